@@ -1,5 +1,5 @@
-import type { View } from './core/view.ts'
-import type { ReplicatorError } from './errors.ts'
+import type { View } from './core/model/view.ts'
+import type { ReplicatorError } from './base/errors.ts'
 
 /**
  * The members of the cluster, and its coordinator, from one epoch on. Members are named by their ids, 32 hex digits

@@ -1,14 +1,14 @@
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { Environment } from './env.ts'
-import { realEnvironment } from './env.ts'
+import type { Environment } from './base/env.ts'
+import { realEnvironment } from './base/env.ts'
 import type { Network } from './net/network.ts'
 import type { Resolver } from './net/resolver.ts'
 import type { Listener } from './net/stream-network.ts'
 import { StreamNetwork } from './net/stream-network.ts'
 import { assertTcp } from './net/tcp.ts'
-import { NodeDirectory } from './node-directory.ts'
-import type { Settings } from './options.ts'
+import { NodeDirectory } from './store/node-directory.ts'
+import type { Settings } from './options/options.ts'
 import type { Directory } from './store/files.ts'
 
 /** A network that can also be served to: what the replicator needs of one. */

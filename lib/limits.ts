@@ -5,8 +5,8 @@ import {
   NUMBERS_AHEAD_MAX,
   ORIGINS_MAX,
   REJECTED_RUNS_MAX
-} from './core/constants.ts'
-import { FETCH_BYTES, FETCH_GROUPS } from './core/source.ts'
+} from './core/model/constants.ts'
+import { FETCH_BYTES, FETCH_GROUPS } from './core/catch-up/source.ts'
 import { ITEMS_MAX, WRITE_ITEMS_MAX } from './wire/bytes.ts'
 import { KEY_BYTES_MAX } from './wire/group.ts'
 import { handshakeBytesMax } from './wire/handshake.ts'

@@ -1,7 +1,7 @@
-import type { Environment } from './env.ts'
-import type { ErrorCode } from './errors.ts'
-import { codes, ReplicatorError } from './errors.ts'
-import type { Logger } from './options.ts'
+import type { Environment } from './base/env.ts'
+import type { ErrorCode } from './base/errors.ts'
+import { codes, ReplicatorError } from './base/errors.ts'
+import type { Logger } from './options/options.ts'
 import type { TraceEvent, TraceName } from './trace.ts'
 
 /** People hardly read more different texts than that, and strangers may cause some. */

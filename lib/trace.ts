@@ -1,8 +1,8 @@
 import createDebug from 'debug'
-import type { MemberId } from './core/entry.ts'
-import type { LeaseState } from './core/heartbeats.ts'
-import type { Environment } from './env.ts'
-import type { ErrorCode, Outcome, ReplicatorError } from './errors.ts'
+import type { MemberId } from './core/model/entry.ts'
+import type { LeaseState } from './core/members/heartbeats.ts'
+import type { Environment } from './base/env.ts'
+import type { ErrorCode, Outcome, ReplicatorError } from './base/errors.ts'
 import type { Address } from './net/network.ts'
 
 const debug = createDebug('quorum-level:trace')

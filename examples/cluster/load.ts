@@ -1,7 +1,7 @@
 /** Writes the entries of a file, `{"key": "...", "value": ...}` each, to a database. */
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import type { AnyLevel } from '../../lib/any-level.ts'
+import type { AnyLevel } from '../../lib/base/any-level.ts'
 import { readEntries, type FileEntry } from '../../lib/archive/entries.ts'
 import type { Failure, LoadProgress, LoadResult } from './messages.ts'
 

@@ -1,6 +1,6 @@
 import type { AbstractBatchOperation } from 'abstract-level'
-import type { AnyLevel } from '../any-level.ts'
-import { codes } from '../errors.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import { codes } from '../base/errors.ts'
 
 export type Operations = Array<AbstractBatchOperation<AnyLevel, any, any>>
 

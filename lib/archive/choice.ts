@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Catalog, State } from './catalog.ts'
 import type { ArchiveFile } from './names.ts'
 

@@ -1,4 +1,4 @@
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { Batches } from './batches.ts'
 import type { Pieces } from './entries.ts'
 import { readEntries } from './entries.ts'

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Folder } from './folder.ts'
 import type { ArchiveFile, Unnamed } from './names.ts'
 import { nameFile } from './names.ts'

@@ -1,4 +1,4 @@
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import type { OwnSublevel } from '../lock/own-sublevel.ts'
 import { ownSublevel } from '../lock/own-sublevel.ts'
 

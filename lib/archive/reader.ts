@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { Catalog } from './catalog.ts'
 import type { Content } from './content.ts'
 import { readContent } from './content.ts'

@@ -1,5 +1,5 @@
 import type { AwsClient } from 'aws4fetch'
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Folder } from './folder.ts'
 
 export interface Credentials {

@@ -1,5 +1,5 @@
-import type { AnyLevel } from '../any-level.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { RESERVED } from '../store/keys.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Operations } from './batches.ts'

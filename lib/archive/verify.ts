@@ -1,4 +1,4 @@
-import { codes } from '../errors.ts'
+import { codes } from '../base/errors.ts'
 import type { Branch } from './choice.ts'
 import { branchesOf, isWhole } from './choice.ts'
 import type { Folder } from './folder.ts'

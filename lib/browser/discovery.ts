@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type * as discovery from '../links/discovery.ts'
 
 /** Finds no peers: pages cannot look up names. */

@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type * as files from '../store/open-log.ts'
 import { StoreMedium } from '../store/store-medium.ts'
 

@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type * as tcp from '../net/tcp.ts'
 
 export function assertTcp (): never {

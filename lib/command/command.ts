@@ -57,3 +57,6 @@ export function interruption (): AbortSignal {
   }
   return controller.signal
 }
+
+/** Commands by name, in the order of the help text. Each is loaded when it is needed. */
+export type Commands = Readonly<Record<string, () => Promise<Command>>>

@@ -1,8 +1,7 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
-import type { Command, Option, Options } from './command.ts'
+import type { Command, Commands, Option, Options } from './command.ts'
 import { UsageError } from './command.ts'
-import { commands } from './commands.ts'
 import type { Streams } from './output.ts'
 import { Output } from './output.ts'
 
@@ -12,13 +11,13 @@ const common: Options = {
 }
 
 /** Runs a command line of `quorum-level`. Resolves with the exit code. */
-export async function run (typed: readonly string[], streams: Streams = process): Promise<number> {
+export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
   const [name = '--help', ...rest] = typed
   // As soon as the options are known, they say how the output is wanted.
   let output = new Output(false, streams)
   try {
     if (name === '--help' || name === '-h' || name === 'help') {
-      await output.tell(null, await overview())
+      await output.tell(null, await overview(commands))
       return 0
     }
     if (name === '--version') {
@@ -77,7 +76,7 @@ function checkWords (name: string, { words }: Command, given: readonly string[])
   )
 }
 
-async function overview (): Promise<string> {
+async function overview (commands: Commands): Promise<string> {
   const all = await Promise.all(Object.entries(commands).map(async ([name, load]) => {
     const { words, summary } = await load()
     return [`${name} ${words}`, summary] as const

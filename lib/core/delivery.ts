@@ -1,10 +1,10 @@
-import { assert } from '../errors.ts'
+import { assert } from '../base/errors.ts'
 import type { Parts } from './assembly.ts'
-import type { MemberId } from './entry.ts'
-import type { Host } from './host.ts'
-import type { Message } from './messages.ts'
-import { epochOf, membersOnly, observersMay } from './messages.ts'
-import type { View } from './view.ts'
+import type { MemberId } from './model/entry.ts'
+import type { Host } from './model/host.ts'
+import type { Message } from './model/messages.ts'
+import { epochOf, membersOnly, observersMay } from './model/messages.ts'
+import type { View } from './model/view.ts'
 
 /** Routes each message to its part, if the sender may send it, and if it belongs to the view that this node is in. */
 export class Delivery {

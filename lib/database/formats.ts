@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Data, Format, PrivateLevel } from './private-api.ts'
 
 const encoder = new TextEncoder()

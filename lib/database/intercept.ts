@@ -1,7 +1,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { AbstractLevel } from 'abstract-level'
-import type { AnyLevel } from '../any-level.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { optionLimits } from '../limits.ts'
 import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
@@ -20,8 +20,8 @@ import { watchWrites } from './batches.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
-import type { PutOptions, WriteOptions } from '../write-options.ts'
-import { batchOptions } from '../write-options.ts'
+import type { PutOptions, WriteOptions } from './write-options.ts'
+import { batchOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
 const wrapped = Symbol.for('quorum-level')

@@ -1,4 +1,4 @@
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 
 /** What abstract-level hands to a store: a key or value in one of its formats, 'utf8', 'buffer' or 'view'. */
 export type Data = string | Uint8Array

@@ -1,5 +1,5 @@
-import { joinRanges, readHash } from '../core/read-set.ts'
-import type { KeyRange, ReadSet } from '../core/read-set.ts'
+import { joinRanges, readHash } from '../core/model/read-set.ts'
+import type { KeyRange, ReadSet } from '../core/model/read-set.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { RESERVED } from '../store/keys.ts'
 import { compareBytes } from '../wire/bytes.ts'

@@ -3,7 +3,7 @@ import type { AbstractLevel } from 'abstract-level'
 import type { Data, PrivateLevel, PrivateOperation } from './private-api.ts'
 import type { Submission } from './submission.ts'
 import { OperationsWriter } from '../wire/operations.ts'
-import type { WriteOptions } from '../write-options.ts'
+import type { WriteOptions } from './write-options.ts'
 
 type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 

@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 
 /**
  * `values`: of many keys that a store has read. browser-level also resolves if it could not read some of them, and

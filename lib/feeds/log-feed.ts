@@ -1,5 +1,5 @@
-import type { Entry, Group } from '../core/entry.ts'
-import { lastPosition } from '../core/entry.ts'
+import type { Entry, Group } from '../core/model/entry.ts'
+import { lastPosition } from '../core/model/entry.ts'
 import type { Followed } from './follow.ts'
 import { GapError } from './log-reader.ts'
 import type { Place } from './place.ts'

@@ -1,5 +1,5 @@
-import type { Group } from '../core/entry.ts'
-import { groupBytes, lastPosition } from '../core/entry.ts'
+import type { Group } from '../core/model/entry.ts'
+import { groupBytes, lastPosition } from '../core/model/entry.ts'
 
 /** The log does not reach back so far, or goes on elsewhere. */
 export class GapError extends Error {}

@@ -1,6 +1,6 @@
 import { crc32c } from '../wire/crc32c.ts'
 import { ByteReader, ByteWriter } from '../wire/bytes.ts'
-import type { KeyRange } from '../core/read-set.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
 import { DIGITS, fromHex, toHex } from '../wire/hex.ts'
 
 /** How far a feed has come. */

@@ -1,4 +1,4 @@
-import type { KeyRange } from '../core/read-set.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
 interface Item<T> {

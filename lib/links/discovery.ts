@@ -1,17 +1,12 @@
-import type { Environment, Timer } from '../env.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { Environment, Timer } from '../base/env.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { isAddress } from '../wire/handshake.ts'
-import type { Address } from '../net/network.ts'
+import type { Address, PeerName } from '../net/network.ts'
 import { explainFailure } from '../net/diagnosis.ts'
 import type { Resolver } from '../net/resolver.ts'
 import { systemResolver } from '../net/resolver.ts'
 
 // In a browser, `lib/browser/discovery.ts` takes the place of this file.
-
-/** A name behind which peers are: each address of a host, at one port; or each target of a service. */
-export type PeerName =
-  | { readonly dns: string, readonly port: number }
-  | { readonly srv: string }
 
 export interface DiscoveryEvents {
   /**

@@ -3,8 +3,8 @@ import { isGoing } from '../store/layout.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { WireMessage } from '../wire/messages.ts'
 import { readMessages } from '../wire/messages.ts'
-import type { Group } from '../core/entry.ts'
-import { touches } from '../core/operations.ts'
+import type { Group } from '../core/model/entry.ts'
+import { touches } from '../core/model/operations.ts'
 
 /** Decodes a frame. Throws a WireError on an invalid one, and on one that reaches into the reserved key space. */
 export function readFrame (body: Uint8Array): WireMessage[] {

@@ -1,4 +1,4 @@
-import type { Environment } from '../env.ts'
+import type { Environment } from '../base/env.ts'
 import type { Address, Session } from '../net/network.ts'
 import { Outbox } from './outbox.ts'
 

@@ -1,7 +1,7 @@
 import type { WireMessage } from '../wire/messages.ts'
 import { ByteWriter } from '../wire/bytes.ts'
 import { MESSAGES_MAX, writeMessage } from '../wire/messages.ts'
-import { codes } from '../errors.ts'
+import { codes } from '../base/errors.ts'
 import { fixedLimits } from '../limits.ts'
 import type { Session } from '../net/network.ts'
 

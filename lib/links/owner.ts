@@ -1,7 +1,7 @@
-import type { Input } from '../core/effects.ts'
-import type { MemberId } from '../core/entry.ts'
-import type { View } from '../core/view.ts'
-import type { ErrorCode } from '../errors.ts'
+import type { Input } from '../core/model/effects.ts'
+import type { MemberId } from '../core/model/entry.ts'
+import type { View } from '../core/model/view.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import type { Address } from '../net/network.ts'
 import type { Sighting } from '../store/layout.ts'
 

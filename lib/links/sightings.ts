@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../limits.ts'
 import type { Identity } from '../net/network.ts'
 import type { Sighting } from '../store/layout.ts'

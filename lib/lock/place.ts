@@ -1,5 +1,5 @@
-import type { AnyLevel } from '../any-level.ts'
-import { codes } from '../errors.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import { codes } from '../base/errors.ts'
 import type { OwnSublevel } from './own-sublevel.ts'
 import { ownSublevel } from './own-sublevel.ts'
 

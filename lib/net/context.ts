@@ -1,26 +1,11 @@
-import type { Environment } from '../env.ts'
-import type { ErrorCode } from '../errors.ts'
-import type { Address, Identity, NetworkHandler } from './network.ts'
+import type { ErrorCode } from '../base/errors.ts'
+import type { SessionContext } from './live-session.ts'
+import type { Address, Identity } from './network.ts'
 import type { Secret } from './secret.ts'
 import type { SessionTable } from './session-table.ts'
 
-export interface NetLimits {
-  frameBytesMax: number
-  heartbeatMs: number
-  failureTimeoutMs: number
-  handshakeTimeoutMs: number
-  dialTimeoutMs: number
-  handshakesMax: number
-  reconnectMinMs: number
-  reconnectMaxMs: number
-  failAfter: number
-}
-
 /** What the parts of one running network share. */
-export interface NetContext {
-  readonly env: Environment
-  readonly limits: NetLimits
-  readonly handler: NetworkHandler
+export interface NetContext extends SessionContext {
   readonly sessions: SessionTable
   /** Random bytes in hex that only this running network tells. */
   readonly instance: string

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'events'
 import reconnect from 'reconnect-core'
-import { codes } from '../errors.ts'
+import { codes } from '../base/errors.ts'
 import type { NetContext } from './context.ts'
 import type { LiveSession } from './live-session.ts'
 import { log } from './log.ts'

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
-import type { Timer } from '../env.ts'
-import { codes, ReplicatorError, secondsOf } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
+import type { Timer } from '../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import { challengeBytes, decodeAuth, decodeProof, encodeChallenge, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
 import {

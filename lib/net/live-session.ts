@@ -1,12 +1,19 @@
-import type { Timer } from '../env.ts'
-import { codes, ReplicatorError, secondsOf } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
+import type { Environment, Timer } from '../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { Method } from '../wire/rpc-frame.ts'
-import type { NetContext } from './context.ts'
 import { log } from './log.ts'
-import type { Address, Identity, Session } from './network.ts'
+import type { NetLimits } from './net-limits.ts'
+import type { Address, Identity, NetworkHandler, Session } from './network.ts'
 import type { LinkHandler, RpcLink } from './rpc-link.ts'
+
+export interface SessionContext {
+  readonly env: Environment
+  readonly limits: NetLimits
+  readonly handler: NetworkHandler
+  readonly sessions: { remove (session: LiveSession): void }
+}
 
 export interface LiveSessionOptions {
   link: RpcLink
@@ -30,7 +37,7 @@ export class LiveSession implements Session, LinkHandler {
   /** Called after the handler's onClose. */
   readonly onceClosed = new Set<() => void>()
 
-  readonly #context: NetContext
+  readonly #context: SessionContext
   readonly #link: RpcLink
   #error: ReplicatorError | null = null
   #told = false
@@ -39,7 +46,7 @@ export class LiveSession implements Session, LinkHandler {
   #silentTurns = 0
   #pinged = false
 
-  constructor (context: NetContext, options: LiveSessionOptions) {
+  constructor (context: SessionContext, options: LiveSessionOptions) {
     this.#context = context
     this.#link = options.link
     this.peer = options.peer

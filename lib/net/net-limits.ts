@@ -1,5 +1,16 @@
 import { fixedLimits, optionLimits } from '../limits.ts'
-import type { NetLimits } from './context.ts'
+
+export interface NetLimits {
+  frameBytesMax: number
+  heartbeatMs: number
+  failureTimeoutMs: number
+  handshakeTimeoutMs: number
+  dialTimeoutMs: number
+  handshakesMax: number
+  reconnectMinMs: number
+  reconnectMaxMs: number
+  failAfter: number
+}
 
 const defaults: NetLimits = {
   frameBytesMax: fixedLimits.frameBytes.value,

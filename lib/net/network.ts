@@ -1,4 +1,4 @@
-import type { ReplicatorError, ErrorCode } from '../errors.ts'
+import type { ReplicatorError, ErrorCode } from '../base/errors.ts'
 import type { VersionRange } from '../wire/handshake.ts'
 import type { Address, Identity } from '../wire/identity.ts'
 
@@ -70,3 +70,8 @@ export interface Network {
   /** Closes all links and dials no more. Resolves when every link is closed. Idempotent. */
   close (): Promise<void>
 }
+
+/** A name behind which peers are: each address of a host, at one port; or each target of a service. */
+export type PeerName =
+  | { readonly dns: string, readonly port: number }
+  | { readonly srv: string }

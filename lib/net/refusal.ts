@@ -1,5 +1,5 @@
-import type { ErrorCode } from '../errors.ts'
-import { codes } from '../errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
+import { codes } from '../base/errors.ts'
 
 /** Why one node does not let in another, as the end of a sentence that says who refused whom. */
 export function reasonFor (code: ErrorCode): string {

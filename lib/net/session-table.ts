@@ -1,8 +1,7 @@
-import { codes, ReplicatorError } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
-import type { NetContext } from './context.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import { LiveSession } from './live-session.ts'
-import type { LiveSessionOptions } from './live-session.ts'
+import type { LiveSessionOptions, SessionContext } from './live-session.ts'
 import { log } from './log.ts'
 import type { Identity } from './network.ts'
 
@@ -54,7 +53,7 @@ export class SessionTable {
   }
 
   /** Starts a session, in place of an old one. Null if the link was closed by then. */
-  start (context: NetContext, options: LiveSessionOptions): LiveSession | null {
+  start (context: SessionContext, options: LiveSessionOptions): LiveSession | null {
     const { peer, link } = options
     const old = this.#sessions.get(peer.id)
     if (old !== undefined) {

@@ -1,8 +1,8 @@
-import type { Settlement } from '../core/effects.ts'
-import type { ErrorCode, ReplicatorError } from '../errors.ts'
-import { codes } from '../errors.ts'
-import type { Latency } from '../latency.ts'
-import { LatencyCounter } from '../latency.ts'
+import type { Settlement } from '../core/model/effects.ts'
+import type { ErrorCode, ReplicatorError } from '../base/errors.ts'
+import { codes } from '../base/errors.ts'
+import type { Latency } from '../base/latency.ts'
+import { LatencyCounter } from '../base/latency.ts'
 import { rejectionError } from './rejection.ts'
 
 interface Caller {

@@ -1,6 +1,6 @@
-import { samePart } from '../core/part.ts'
+import { samePart } from '../core/model/part.ts'
 import { staleIdentityError } from '../links/sightings.ts'
-import type { Settings } from '../options.ts'
+import type { Settings } from '../options/options.ts'
 import type { RecoveredDisk } from '../store/recovery.ts'
 import { levelError, partError, reachedError } from './changes.ts'
 

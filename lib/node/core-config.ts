@@ -1,7 +1,7 @@
-import type { CoreConfig } from '../core/config.ts'
-import type { MemberId } from '../core/entry.ts'
+import type { CoreConfig } from '../core/model/config.ts'
+import type { MemberId } from '../core/model/entry.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../limits.ts'
-import type { Settings } from '../options.ts'
+import type { Settings } from '../options/options.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
 export function beginsWithout ({ founders, minConsensus, discovery }: Settings): boolean {

@@ -1,9 +1,9 @@
 import type { Core } from '../core/core.ts'
-import type { MemberId } from '../core/entry.ts'
-import type { Beginning } from '../core/founders.ts'
-import type { Founding } from '../core/messages.ts'
-import type { View } from '../core/view.ts'
-import { holders, isQuorum, majority } from '../core/view.ts'
+import type { MemberId } from '../core/model/entry.ts'
+import type { Beginning } from '../core/views/founders.ts'
+import type { Founding } from '../core/model/messages.ts'
+import type { View } from '../core/model/view.ts'
+import { holders, isQuorum, majority } from '../core/model/view.ts'
 
 /** What the links of a node know of the others. */
 export interface Others {

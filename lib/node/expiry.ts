@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
-import type { Input } from '../core/effects.ts'
-import { owns } from '../core/origins.ts'
+import type { Input } from '../core/model/effects.ts'
+import { owns } from '../core/model/origins.ts'
 import type { GoingKeys } from '../store/going.ts'
 import { findGoing, nextGoing } from '../store/going.ts'
 import type { Store } from '../store/store.ts'

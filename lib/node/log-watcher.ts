@@ -1,5 +1,5 @@
-import type { Group } from '../core/entry.ts'
-import type { ReplicatorError } from '../errors.ts'
+import type { Group } from '../core/model/entry.ts'
+import type { ReplicatorError } from '../base/errors.ts'
 
 /** Is told of the log as it gets into the data. */
 export interface LogWatcher {

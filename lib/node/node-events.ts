@@ -1,6 +1,6 @@
-import type { Progress } from '../core/catch-up.ts'
-import type { View } from '../core/view.ts'
-import type { ReplicatorError } from '../errors.ts'
+import type { Progress } from '../core/catch-up/catch-up.ts'
+import type { View } from '../core/model/view.ts'
+import type { ReplicatorError } from '../base/errors.ts'
 import type { LinkEvents } from '../links/owner.ts'
 
 /** What a node tells its replicator. */

@@ -1,7 +1,7 @@
-import { NEWEST_LEVEL } from '../core/level.ts'
-import { lineAt } from '../core/lineage.ts'
-import { nameOf } from '../core/view.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import { NEWEST_LEVEL } from '../core/model/level.ts'
+import { lineAt } from '../core/model/lineage.ts'
+import { nameOf } from '../core/model/view.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Node } from './node.ts'
 
 /**

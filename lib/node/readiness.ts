@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
-import { holders, isQuorum } from '../core/view.ts'
-import type { Environment, Timer } from '../env.ts'
+import { holders, isQuorum } from '../core/model/view.ts'
+import type { Environment, Timer } from '../base/env.ts'
 
 /**
  * Members join, and the coordination changes hands, in less than this. Writes wait meanwhile, and no event is needed.

@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
-import type { Environment } from '../env.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { Environment } from '../base/env.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 
 /** A read that waits until this node is readable, and then until what touches its keys is applied. */
 interface WaitingRead {

@@ -1,6 +1,6 @@
-import type { Rejection, Settlement } from '../core/effects.ts'
-import type { ErrorCode } from '../errors.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { Rejection, Settlement } from '../core/model/effects.ts'
+import type { ErrorCode } from '../base/errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 
 const codeOf = {
   timeout: codes.timeout,

@@ -1,4 +1,4 @@
-import type { Environment } from '../env.ts'
+import type { Environment } from '../base/env.ts'
 
 /** Callers that wait until a node has nothing more to do. */
 export class Rest {

@@ -1,5 +1,5 @@
-import type { SubmittedWrite } from '../core/messages.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { SubmittedWrite } from '../core/model/messages.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { WRITE_BYTES_LIMIT } from '../limits.ts'
 import { foundingData } from '../store/founding-data.ts'
 import { storeError } from '../store/store-error.ts'

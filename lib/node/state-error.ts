@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { witnessError } from './changes.ts'
 import type { Node } from './node.ts'
 

@@ -1,6 +1,6 @@
 import createDebug from 'debug'
-import type { Environment } from '../env.ts'
-import type { ReplicatorError } from '../errors.ts'
+import type { Environment } from '../base/env.ts'
+import type { ReplicatorError } from '../base/errors.ts'
 import { staleIdentityError } from '../links/sightings.ts'
 import type { NodeEvents } from './node-events.ts'
 import type { OwnerSession } from './owner-session.ts'

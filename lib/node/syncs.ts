@@ -1,7 +1,7 @@
 import type { Core } from '../core/core.ts'
-import type { Input } from '../core/effects.ts'
-import type { Environment } from '../env.ts'
-import { codes, ReplicatorError } from '../errors.ts'
+import type { Input } from '../core/model/effects.ts'
+import type { Environment } from '../base/env.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 
 interface Waiting {
   readonly number: number

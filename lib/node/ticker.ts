@@ -1,5 +1,5 @@
-import { HEARTBEAT_MS } from '../core/heartbeats.ts'
-import type { Environment, Timer } from '../env.ts'
+import { HEARTBEAT_MS } from '../core/members/heartbeats.ts'
+import type { Environment, Timer } from '../base/env.ts'
 
 const TICK_MS = 50
 /** While the node is idle. */

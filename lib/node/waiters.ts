@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
-import type { Input } from '../core/effects.ts'
-import type { Environment } from '../env.ts'
+import type { Input } from '../core/model/effects.ts'
+import type { Environment } from '../base/env.ts'
 import { Outcomes } from './outcomes.ts'
 import { Reads } from './reads.ts'
 import { Syncs } from './syncs.ts'

@@ -1,6 +1,6 @@
 import { AbstractIterator, AbstractLevel, AbstractSnapshot } from 'abstract-level'
 import type { AbstractDatabaseHooks } from 'abstract-level'
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import type { SimDisk } from './disk.ts'
 import { toBytes, toText } from './disk.ts'
 import type { DiskBehaviour } from './disk-calls.ts'

@@ -1,16 +1,27 @@
-import { codes, ReplicatorError } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
 import type { ServedNetwork } from '../internals.ts'
-import type { Fabric } from './fabric.ts'
 import type { SimProcess } from './process.ts'
+import type { Random } from './random.ts'
+
+/** What connections need of the fabric between the machines. */
+export interface Wires {
+  readonly now: number
+  readonly random: Random
+  readonly behaviour: { readonly bandwidth: number }
+  delay (from: string, to: string, bytes: number): number
+  isCut (from: string, to: string): boolean
+  tellEnd (session: SimSession): void
+  handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean }
+}
 
 const IN_FLIGHT_MAX = 256 * 1024
 
 /** One direction of a connection: frames arrive in order, or not at all. */
 export class SimChannel {
-  readonly #fabric: Fabric
+  readonly #fabric: Wires
   readonly #from: string
   readonly #to: SimProcess
   /** Without a body: the end. */
@@ -24,7 +35,7 @@ export class SimChannel {
   onEnd: () => void = () => {}
   onDrain: () => void = () => {}
 
-  constructor (fabric: Fabric, from: string, to: SimProcess) {
+  constructor (fabric: Wires, from: string, to: SimProcess) {
     this.#fabric = fabric
     this.#from = from
     this.#to = to
@@ -229,7 +240,7 @@ export class SimSession implements Session {
 /** The network of one simulated process. Connections, but not the bytes of handshakes, are simulated. */
 export class SimNetwork implements ServedNetwork {
   readonly process: SimProcess
-  readonly fabric: Fabric
+  readonly fabric: Wires
   readonly failureTimeoutMs: number
   readonly #failAfter: number
   readonly #sessions = new Map<string, SimSession>()
@@ -242,7 +253,7 @@ export class SimNetwork implements ServedNetwork {
   handler: NetworkHandler | null = null
   #closed = false
 
-  constructor (fabric: Fabric, process: SimProcess, failAfter: number, failureTimeoutMs: number) {
+  constructor (fabric: Wires, process: SimProcess, failAfter: number, failureTimeoutMs: number) {
     this.fabric = fabric
     this.process = process
     this.#failAfter = failAfter

@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../env.ts'
+import type { Environment, Timer } from '../base/env.ts'
 import type { Random } from './random.ts'
 import type { World } from './world.ts'
 

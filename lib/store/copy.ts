@@ -1,4 +1,4 @@
-import type { Effect } from '../core/effects.ts'
+import type { Effect } from '../core/model/effects.ts'
 import type { Operation } from '../wire/operations.ts'
 import { Digest } from './digest.ts'
 import type { ByteRange } from './keys.ts'

@@ -1,5 +1,5 @@
 import { crc32c } from '../wire/crc32c.ts'
-import { hashKey } from '../core/operations.ts'
+import { hashKey } from '../core/model/operations.ts'
 
 /** A running digest of entries, 64 bits in 16 hex digits: against accidents, not against attackers. */
 export class Digest {

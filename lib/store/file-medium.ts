@@ -1,5 +1,5 @@
-import type { Group } from '../core/entry.ts'
-import type { Environment } from '../env.ts'
+import type { Group } from '../core/model/entry.ts'
+import type { Environment } from '../base/env.ts'
 import { toHex } from '../wire/hex.ts'
 import type { FileLog } from './file-log.ts'
 import { encodeLogFile, logFileKey } from './layout.ts'

@@ -1,5 +1,5 @@
-import type { Group } from '../core/entry.ts'
-import { hashKey, Operations } from '../core/operations.ts'
+import type { Group } from '../core/model/entry.ts'
+import { hashKey, Operations } from '../core/model/operations.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Lasting, Operation } from '../wire/operations.ts'

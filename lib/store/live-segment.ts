@@ -1,4 +1,4 @@
-import type { LogName } from '../core/entry.ts'
+import type { LogName } from '../core/model/entry.ts'
 import { WireError } from '../wire/bytes.ts'
 import { FormatError, decodeGroupHeader } from '../wire/group.ts'
 import type { Files } from './files.ts'

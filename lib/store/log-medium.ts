@@ -1,4 +1,4 @@
-import type { Group, LogName } from '../core/entry.ts'
+import type { Group, LogName } from '../core/model/entry.ts'
 import type { Operation } from '../wire/operations.ts'
 
 /** What is written at once: in the order of these fields, or as one. */

@@ -1,4 +1,4 @@
-import type { Group, LogName } from '../core/entry.ts'
+import type { Group, LogName } from '../core/model/entry.ts'
 import { ByteReader, ByteWriter, WireError, compareBytes } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError } from '../wire/group.ts'

@@ -1,5 +1,5 @@
-import { codes, ReplicatorError } from '../errors.ts'
-import { systemAdvice } from '../system-advice.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { systemAdvice } from './system-advice.ts'
 
 /** The store, or the files beside it, refused something without which a node cannot take part. */
 export function storeError (what: string, cause: unknown): ReplicatorError {

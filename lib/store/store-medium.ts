@@ -1,5 +1,5 @@
-import type { Group, LogName } from '../core/entry.ts'
-import { lastPosition } from '../core/entry.ts'
+import type { Group, LogName } from '../core/model/entry.ts'
+import { lastPosition } from '../core/model/entry.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeGroup, encodeGroup } from '../wire/group.ts'
 import type { Operation } from '../wire/operations.ts'

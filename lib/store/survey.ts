@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { reapply } from './apply.ts'
 import type { FileLog } from './file-log.ts'
 import { Digest } from './digest.ts'

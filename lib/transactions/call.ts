@@ -1,8 +1,8 @@
-import { abortError, assertSignal } from '../abort-error.ts'
+import { abortError, assertSignal } from '../base/abort-error.ts'
 import { idempotencyKeyOf } from '../database/submission.ts'
-import type { Environment, Timer } from '../env.ts'
-import { codes, ReplicatorError } from '../errors.ts'
-import { assertOptions } from '../read-flags.ts'
+import type { Environment, Timer } from '../base/env.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { assertOptions } from '../base/read-flags.ts'
 import type { Transaction } from './transaction.ts'
 
 /** What `transaction()` takes beside its function. */

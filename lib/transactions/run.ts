@@ -1,10 +1,10 @@
 import type { AbstractSnapshot } from 'abstract-level'
-import type { AnyLevel } from '../any-level.ts'
-import type { Part } from '../core/part.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Part } from '../core/model/part.ts'
 import { ReadTracker } from '../database/read-tracker.ts'
 import type { Overlay } from '../database/overlay.ts'
 import { TransactionView } from '../database/transaction-view.ts'
-import type { Environment } from '../env.ts'
+import type { Environment } from '../base/env.ts'
 import type { Call } from './call.ts'
 import { Transaction } from './transaction.ts'
 

@@ -14,7 +14,7 @@ import type {
   AbstractValueIterator,
   AbstractValueIteratorOptions
 } from 'abstract-level'
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { assertWithin } from '../database/decoder.ts'
 import { TransactionStep } from '../database/transaction-view.ts'
 import type { TransactionView } from '../database/transaction-view.ts'

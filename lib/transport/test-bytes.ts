@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { realEnvironment } from '../env.ts'
+import { realEnvironment } from '../base/env.ts'
 
 const { nextTurn } = realEnvironment
 

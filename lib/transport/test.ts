@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { AnyLevel } from '../any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import type { Address } from '../net/network.ts'
 import type { Transport } from '../net/transport.ts'
 import { Replicator } from '../replicator.ts'

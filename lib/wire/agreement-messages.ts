@@ -1,4 +1,4 @@
-import { denials } from '../core/messages.ts'
+import { denials } from '../core/model/messages.ts'
 import type { Formats } from './message-format.ts'
 import {
   readDenial,

@@ -1,4 +1,4 @@
-import type { ErrorCode } from '../errors.ts'
+import type { ErrorCode } from '../base/errors.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { commonVersion, ownVersions, readCode, readVersions, strangerCode, writeVersions } from './handshake.ts'
 import type { VersionRange } from './handshake.ts'

@@ -1,4 +1,4 @@
-export { compareBytes } from '../core/compare-bytes.ts'
+export { compareBytes } from '../core/model/compare-bytes.ts'
 
 /** Thrown by every decoder on bytes that are not a whole, valid encoding. */
 export class WireError extends Error {

@@ -1,5 +1,5 @@
-import { noLineage } from '../core/lineage.ts'
-import type { Message } from '../core/messages.ts'
+import { noLineage } from '../core/model/lineage.ts'
+import type { Message } from '../core/model/messages.ts'
 import type { Format, Formats } from './message-format.ts'
 import {
   DIGEST_BYTES_MAX,

@@ -1,5 +1,5 @@
 // In a browser, `lib/browser/describe.ts` takes the place of this file.
-import { lastPosition } from '../core/entry.ts'
+import { lastPosition } from '../core/model/entry.ts'
 import type { WireMessage } from './messages.ts'
 
 /** A message in a few words, for a person who follows a write through two nodes. */

@@ -1,4 +1,4 @@
-import type { Message } from '../core/messages.ts'
+import type { Message } from '../core/model/messages.ts'
 import { encodeGroup } from './group.ts'
 import type { Format, Formats } from './message-format.ts'
 import { readGroup, readOutline, writeOutline } from './message-parts.ts'

@@ -1,6 +1,5 @@
-import type { Entry, Group, SkipReason } from '../core/entry.ts'
-import { groupBytes, skipReasons } from '../core/entry.ts'
-import type { Stamp } from '../core/lineage.ts'
+import type { Entry, Group, SkipReason, Stamp } from '../core/model/entry.ts'
+import { groupBytes, skipReasons } from '../core/model/entry.ts'
 import { ByteReader, ByteWriter, WireError } from './bytes.ts'
 import { crc32c } from './crc32c.ts'
 import { fromHex, toHex } from './hex.ts'

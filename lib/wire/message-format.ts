@@ -1,4 +1,4 @@
-import type { Message } from '../core/messages.ts'
+import type { Message } from '../core/model/messages.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
 
 /** How one type of messages travels: its code, and then its fields. See `spec/wire.md`, "Messages". */

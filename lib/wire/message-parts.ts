@@ -1,6 +1,6 @@
-import { LINES_MAX, MEMBERS_MAX, REJECTED_NUMBERS } from '../core/constants.ts'
-import type { Group, LogName } from '../core/entry.ts'
-import { lastPosition } from '../core/entry.ts'
+import { LINES_MAX, MEMBERS_MAX, REJECTED_NUMBERS } from '../core/model/constants.ts'
+import type { Group, LogName } from '../core/model/entry.ts'
+import { lastPosition } from '../core/model/entry.ts'
 import type {
   Denial,
   Founding,
@@ -11,14 +11,14 @@ import type {
   Removal,
   SubmissionKind,
   SubmittedWrite
-} from '../core/messages.ts'
-import { denials, submissionKinds } from '../core/messages.ts'
-import type { KeyRow } from '../core/idempotency.ts'
-import { COPIED_KEYS_MAX } from '../core/idempotency.ts'
-import type { Lineage } from '../core/lineage.ts'
-import type { Schema } from '../core/level.ts'
-import type { OriginRow, Rejected } from '../core/origins.ts'
-import type { ReadSet } from '../core/read-set.ts'
+} from '../core/model/messages.ts'
+import { denials, submissionKinds } from '../core/model/messages.ts'
+import type { KeyRow } from '../core/model/idempotency.ts'
+import { COPIED_KEYS_MAX } from '../core/model/idempotency.ts'
+import type { Lineage } from '../core/model/lineage.ts'
+import type { Schema } from '../core/model/level.ts'
+import type { OriginRow, Rejected } from '../core/model/origins.ts'
+import type { ReadSet } from '../core/model/read-set.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
 import { compareBytes, ITEMS_MAX } from './bytes.ts'
 import { decodeGroup, encodeGroup, KEY_BYTES_MAX, LINE_BYTES, readKey } from './group.ts'

@@ -1,4 +1,4 @@
-import type { Message } from '../core/messages.ts'
+import type { Message } from '../core/model/messages.ts'
 import { agreement } from './agreement-messages.ts'
 import { ByteReader } from './bytes.ts'
 import type { ByteWriter } from './bytes.ts'

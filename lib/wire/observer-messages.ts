@@ -1,4 +1,4 @@
-import type { RelayedMessage } from '../core/messages.ts'
+import type { RelayedMessage } from '../core/model/messages.ts'
 import type { Format, Formats } from './message-format.ts'
 import { readId, writeId } from './view.ts'
 import { writing } from './writing-messages.ts'

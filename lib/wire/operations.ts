@@ -1,4 +1,4 @@
-import { Operations } from '../core/operations.ts'
+import { Operations } from '../core/model/operations.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 
 /** One change of one key. Keys and values are bytes as the store keeps them. */

@@ -1,5 +1,5 @@
-import { MEMBERS_MAX } from '../core/constants.ts'
-import type { LiveMember, View } from '../core/view.ts'
+import { MEMBERS_MAX } from '../core/model/constants.ts'
+import type { LiveMember, View } from '../core/model/view.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
 import { fromHex, toHex } from './hex.ts'
 

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
-import { codes } from '../../lib/errors.ts'
-import { realEnvironment } from '../../lib/env.ts'
+import { codes } from '../../lib/base/errors.ts'
+import { realEnvironment } from '../../lib/base/env.ts'
 import { readFrame } from '../../lib/links/inbox.ts'
 import { Secret } from '../../lib/net/secret.ts'
 import type { Random } from '../../lib/sim/random.ts'

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { ReplicatorError } from '../../lib/errors.ts'
+import { ReplicatorError } from '../../lib/base/errors.ts'
 import type { Random } from '../../lib/sim/random.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { toHex } from '../../lib/wire/hex.ts'

@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { LogTail } from '../../lib/core/log-tail.ts'
-import { AssertionError } from '../../lib/errors.ts'
+import { LogTail } from '../../lib/core/log/log-tail.ts'
+import { AssertionError } from '../../lib/base/errors.ts'
 import { coreLiar } from './liar.ts'
 
 const timeout = { timeout: 60_000 }

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { realEnvironment } from '../../lib/env.ts'
+import { realEnvironment } from '../../lib/base/env.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { RpcLink } from '../../lib/net/rpc-link.ts'
 import type { Seals } from '../../lib/net/seal.ts'

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
 import type { DatabaseReplicator } from '../../index.ts'
-import { codes } from '../../lib/errors.ts'
+import { codes } from '../../lib/base/errors.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import { addressOf, Switchboard } from '../unit/replicator/trio.ts'
 

@@ -1,4 +1,4 @@
-import type { Group } from '../../lib/core/entry.ts'
+import type { Group } from '../../lib/core/model/entry.ts'
 import { readFrame } from '../../lib/links/inbox.ts'
 import * as layout from '../../lib/store/layout.ts'
 import type { Block, Segment, SegmentHeader } from '../../lib/store/segment.ts'

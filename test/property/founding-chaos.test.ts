@@ -1,6 +1,6 @@
 import tape from 'tape'
-import type { Beginning } from '../../lib/core/founders.ts'
-import { Founders } from '../../lib/core/founders.ts'
+import type { Beginning } from '../../lib/core/views/founders.ts'
+import { Founders } from '../../lib/core/views/founders.ts'
 import type { FoundingRun } from '../support/founding-chaos.ts'
 import { foundingChaos, splitFounding } from '../support/founding-chaos.ts'
 

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Peers } from '../../lib/core/peers.ts'
+import { Peers } from '../../lib/core/members/peers.ts'
 import { Random } from '../../lib/sim/random.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
 import { founded } from '../transcript/members.ts'

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import test from 'tape'
-import type { AnyLevel } from '../../lib/any-level.ts'
+import type { AnyLevel } from '../../lib/base/any-level.ts'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import { mkdtemp, rm } from 'node:fs/promises'

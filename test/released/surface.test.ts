@@ -30,7 +30,7 @@ test('each entry point and each option of the first release is there', { timeout
   const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as { exports: object }
   for (const entry of Object.keys((JSON.parse(read('package.json')) as { exports: object }).exports)) t.ok(entry in exports, entry)
 
-  const [, options = ''] = /export interface ReplicatorOptions \{(.*?)\n\}/s.exec(read('lib/options.ts')) ?? []
+  const [, options = ''] = /export interface ReplicatorOptions \{(.*?)\n\}/s.exec(read('lib/options/options.ts')) ?? []
   const names = [...options.matchAll(/^ {2}(\w+)\?:/gm)].map(([, name]) => name as string)
   t.ok(names.includes('minConsensus'), `${names.length} options`)
   const db = new MemoryLevel()

@@ -10,7 +10,7 @@ const asking: Focus = { ...repeating, repeats: 0, asks: 1 }
 export const doubtMutants: readonly Mutant[] = [
   {
     name: 'a write under the same key is made again',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'this.#keys.get(key)',
     replace: "this.#keys.get(key + '?')",
     focus: repeating
@@ -18,7 +18,7 @@ export const doubtMutants: readonly Mutant[] = [
   {
     name: 'the table of keys is not in copies',
     slow: true,
-    file: 'lib/core/application.ts',
+    file: 'lib/core/log/application.ts',
     find: 'keys: [...this.#keys.entries(COPIED_KEYS_MAX)]',
     replace: 'keys: []',
     focus: { ...repeating, logBytesMax: SMALL_LOG, valueBytesMax: 20_000, operations: 400, keys: 5 }
@@ -34,7 +34,7 @@ export const doubtMutants: readonly Mutant[] = [
   {
     name: 'a key is forgotten when enough others have come, however soon',
     slow: true,
-    file: 'lib/core/idempotency.ts',
+    file: 'lib/core/model/idempotency.ts',
     find: 'if (this.#rows.size <= this.#recent.max && now - (first[1].at ?? since) < this.#recent.ms) break',
     replace: '',
     with: [{ file: 'lib/limits.ts', find: 'keys: { value: KEYS_MAX }', replace: 'keys: { value: 2 }' }],
@@ -42,7 +42,7 @@ export const doubtMutants: readonly Mutant[] = [
   },
   {
     name: 'a skip is taken for committed',
-    file: 'lib/core/origins.ts',
+    file: 'lib/core/model/origins.ts',
     find: "if (entry.kind === 'skip' && entry.reason !== 'repeated'",
     replace: "if (entry.kind === 'skip' && entry.reason === 'differs'",
     focus: asking,

@@ -9,14 +9,14 @@ const apart = changingWith({ minConsensus: 0, founders: 1, apartMs: 30_000 }, {}
 export const foundingMutants: readonly Mutant[] = [
   {
     name: 'as many as were asked for begin without the others, also if these are as many',
-    file: 'lib/core/founders.ts',
+    file: 'lib/core/views/founders.ts',
     find: 'Math.max(founding.founders, minConsensus + 1, Math.floor(listed / 2) + 1)',
     replace: 'founding.founders',
     focus: apart
   },
   {
     name: 'who is no member stays behind when the survivors go on',
-    file: 'lib/core/own-views.ts',
+    file: 'lib/core/members/own-views.ts',
     find: 'const isNext = this.#isOutsider &&',
     replace: 'const isNext = false &&',
     focus: changingWith({ recover: true }, {}, { operations: 50, faults: {}, observers: { count: 1, knows: 'all', own: false, ...plainObservers, wipes: 0 } })
@@ -24,7 +24,7 @@ export const foundingMutants: readonly Mutant[] = [
   {
     name: 'two bootstraps: a founder that forgets to whom it is bound',
     slow: true,
-    file: 'lib/core/own-views.ts',
+    file: 'lib/core/members/own-views.ts',
     find: 'const vowed = this.vow.members',
     replace: 'const vowed: readonly string[] = []',
     focus: changingWith({ wrongPeers: 'two groups', minConsensus: 1 }, {}, { nodes: 5, operations: 10, thinkMs: 10, ambush: 1, faults: { split: 5 } }),

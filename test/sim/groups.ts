@@ -1,4 +1,4 @@
-import type { Group } from '../../lib/core/entry.ts'
+import type { Group } from '../../lib/core/model/entry.ts'
 import type { DiskChange } from '../../lib/sim/disk.ts'
 import { decodeGroup } from '../../lib/wire/group.ts'
 import { decodeOperations } from '../../lib/wire/operations.ts'

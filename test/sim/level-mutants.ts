@@ -9,14 +9,14 @@ const upgrading: Focus = { ...withinALease, brief: true, operations: 300, client
 export const levelMutants: readonly Mutant[] = [
   {
     name: 'what is new is used as soon as the coordinator knows it',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'entries, ...level > 1 ? { stamp:',
     replace: 'entries, ...(this.#host as unknown as { level: number }).level > 1 ? { stamp:',
     focus: upgrading
   },
   {
     name: 'the level rises without the promise of all members',
-    file: 'lib/core/succession.ts',
+    file: 'lib/core/views/succession.ts',
     find: 'mayRise\n    ? risen(previous, next.members.map(candidacy.termsOf))\n    :',
     replace: 'previous !== null\n    ? risen(previous, promised.map(candidacy.termsOf))\n    :',
     focus: upgrading

@@ -36,21 +36,21 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a copy that hides from an owner that it has ended',
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: 'if (ended) return this.#onEnded()',
     replace: '',
     focus: { ...competing, locks: 1, goingBytes: 20_000, faults: { isolate: 0.05 } }
   },
   {
     name: 'an owner that counts for twice as long as the coordinator',
-    file: 'lib/core/ownership.ts',
+    file: 'lib/core/client/ownership.ts',
     find: 'this.#sessionMs - 2 * slack - passed',
     replace: '2 * this.#sessionMs - passed',
     focus: { ...competing, faults: { isolate: 0.05 } }
   },
   {
     name: 'an owner that counts by the clock that stands still with it',
-    file: 'lib/core/ownership.ts',
+    file: 'lib/core/client/ownership.ts',
     find: 'Math.max(now - this.#answered.now, wall - this.#answered.wall)',
     replace: 'now - this.#answered.now',
     focus: { ...competing, faults: { suspend: 0.05 } }
@@ -60,7 +60,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'lib/node/stopping.ts',
     find: 'this.#host.session.end(closedError())\n      this.#steps.take(',
     replace: 'this.#steps.take(',
-    with: [{ file: 'lib/core/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
+    with: [{ file: 'lib/core/client/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
     focus: {
       ...competing,
       nodes: 1,
@@ -72,10 +72,10 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a new coordinator that has not heard of the owners yet, and takes them for lost',
-    file: 'lib/core/owners.ts',
+    file: 'lib/core/commit/owners.ts',
     find: '?? this.#since',
     replace: '?? this.#since - 20_000',
-    with: [{ file: 'lib/core/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
+    with: [{ file: 'lib/core/client/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
     focus: { ...competing, faults: { killCoordinator: 0.05 } }
   },
   {
@@ -102,14 +102,14 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a clock of the log that runs ahead',
-    file: 'lib/core/log-clock.ts',
+    file: 'lib/core/members/log-clock.ts',
     find: 'age: this.#stamp.age + passed }',
     replace: 'age: this.#stamp.age + passed * 1.5 }',
     focus: { ...competing, driftMax: 0, faults: { killCoordinator: 0.05 } }
   },
   {
     name: 'keys lose the time for which the machine of the coordinator was suspended',
-    file: 'lib/core/log-clock.ts',
+    file: 'lib/core/members/log-clock.ts',
     find: 'age: age > this.#told ? age : this.#stamp.age + passed',
     replace: 'age: Math.max(age, this.#stamp.age + passed)',
     focus: { ...competing, driftMax: 0, faults: { suspend: 0.3, killCoordinator: 0.05 } }

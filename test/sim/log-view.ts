@@ -1,5 +1,5 @@
-import type { LogName } from '../../lib/core/entry.ts'
-import { emptyLog } from '../../lib/core/entry.ts'
+import type { LogName } from '../../lib/core/model/entry.ts'
+import { emptyLog } from '../../lib/core/model/entry.ts'
 import type { DiskChange, SimDisk } from '../../lib/sim/disk.ts'
 import { toBytes, toText } from '../../lib/sim/disk.ts'
 import type { FileContent, SimFile } from '../../lib/sim/file.ts'

@@ -36,14 +36,14 @@ export interface Edit {
 
 /** Any survivor will do: so one that has the shortest log will, too. */
 const worstSurvivor: Edit = {
-  file: 'lib/core/succession.ts',
+  file: 'lib/core/views/succession.ts',
   find: 'liveUnder(a).length - liveUnder(b).length ||\n      reach(a) - reach(b) ||\n      Number(isAnew(b)) - Number(isAnew(a)) ||\n      Number(a === preferred) - Number(b === preferred) ||\n      compareNames(promise(candidacy, a).end, promise(candidacy, b).end)',
   replace: 'compareNames(promise(candidacy, b).end, promise(candidacy, a).end)'
 }
 
 /** A coordinator tells its view to everybody by itself: that others pass it on only makes it sooner known. */
 const untoldByOthers: Edit = {
-  file: 'lib/core/agreement.ts',
+  file: 'lib/core/views/agreement.ts',
   find: 'if (status.view !== null) this.#parts.role.learn(status.view)',
   replace: ''
 }
@@ -80,35 +80,35 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'vote before the view is installed',
-    file: 'lib/core/participant.ts',
+    file: 'lib/core/commit/participant.ts',
     find: 'end: this.#end, installed: this.installed',
     replace: 'end: this.#log.end, installed: true',
     from: 4
   },
   {
     name: 'skip the cut',
-    file: 'lib/core/participant.ts',
+    file: 'lib/core/commit/participant.ts',
     find: 'if (message.common < end) this.#log.cut(message.common)',
     replace: '',
     from: 456
   },
   {
     name: 'commit by a majority of the live',
-    file: 'lib/core/view.ts',
+    file: 'lib/core/model/view.ts',
     find: 'return some ? lowest : 0',
     replace: 'const ends = [...acknowledged].sort((a, b) => b - a)\n  return some ? ends[Math.floor(ends.length / 2)] as number : 0',
     from: 5
   },
   {
     name: 'commit without waiting for any vote',
-    file: 'lib/core/coordinator.ts',
+    file: 'lib/core/commit/coordinator.ts',
     find: 'const votes = [this.#ownEnd]',
     replace: 'const votes = [this.#ownEnd]\n    if (this.#ownEnd > 0) return this.#log.commit(this.#ownEnd, this.view)'
   },
   {
     name: 'lead again in the same epoch after a restart',
     slow: true,
-    file: 'lib/core/initiative.ts',
+    file: 'lib/core/views/initiative.ts',
     find: 'if (coordinatorStart !== start) return true',
     replace:
       'if (coordinatorStart !== start) {\n' +
@@ -118,21 +118,21 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'ignore the epoch: go on in the old view after a promise',
     slow: true,
-    file: 'lib/core/role.ts',
+    file: 'lib/core/views/role.ts',
     find: '    ownViews.vow = vow\n    this.leave()\n',
     replace: '    ownViews.vow = vow\n',
     from: 87
   },
   {
     name: 'two promises in one epoch',
-    file: 'lib/core/acceptor.ts',
+    file: 'lib/core/views/acceptor.ts',
     find: 'message.epoch > vow.epoch &&\n      message.epoch <= this',
     replace: 'message.epoch >= vow.epoch && message.epoch <= this',
     from: 50
   },
   {
     name: "a view without a survivor's promise",
-    file: 'lib/core/succession.ts',
+    file: 'lib/core/views/succession.ts',
     find: 'return from !== null && intact && complete && installed >= from',
     replace: 'return intact && complete && installed >= 0',
     with: [worstSurvivor]
@@ -140,7 +140,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'live in the last view taken for a survivor',
     slow: true,
-    file: 'lib/core/succession.ts',
+    file: 'lib/core/views/succession.ts',
     find: 'return from !== null && intact && complete && installed >= from',
     replace: 'return from !== null && intact && complete && installed >= 0',
     with: [worstSurvivor],
@@ -150,7 +150,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'no since: a member that is admitted again believes that it survived',
     slow: true,
-    file: 'lib/core/succession.ts',
+    file: 'lib/core/views/succession.ts',
     find: 'since: survivors.includes(id) && previous !== null ? since(previous, id) as number : epoch',
     replace: 'since: Math.min(epoch, 1)',
     with: [worstSurvivor],
@@ -159,7 +159,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a stale lease: commit before the leases of the excluded have passed',
-    file: 'lib/core/coordinator.ts',
+    file: 'lib/core/commit/coordinator.ts',
     find: 'if (this.#deposed || this.#host.now < this.#waitUntil) return',
     replace: 'if (this.#deposed) return',
     from: 87
@@ -167,7 +167,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'no full lease wait after a restart',
     slow: true,
-    file: 'lib/core/leases.ts',
+    file: 'lib/core/members/leases.ts',
     find: "add('', this.#unknownUntil)",
     replace: '',
     with: [untoldByOthers],
@@ -176,7 +176,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a lease by the monotonic clock alone',
-    file: 'lib/core/leases.ts',
+    file: 'lib/core/members/leases.ts',
     find: 'return now < this.#asked.now + length && wall >= this.#asked.latest && wall < this.#asked.earliest + length',
     replace: 'return now < this.#asked.now + length && wall > -1',
     from: 623
@@ -184,7 +184,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'consistent reads without a lease',
     slow: true,
-    file: 'lib/core/standing.ts',
+    file: 'lib/core/catch-up/standing.ts',
     find: "(lease === 'free' || lease === 'valid')",
     replace: "lease !== 'none'",
     from: 214
@@ -192,7 +192,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a lease that is granted after a promise of a later view',
     slow: true,
-    file: 'lib/core/heartbeats.ts',
+    file: 'lib/core/members/heartbeats.ts',
     find: 'if (epoch === 0 || epoch < this.#ownViews.vow.epoch) return',
     replace: 'if (epoch === 0) return',
     with: [untoldByOthers],
@@ -202,7 +202,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'resolve although too few members have it',
     slow: true,
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: 'const position = Math.min(this.#assured, applied)',
     replace: 'const position = applied',
     focus: { ...withinALease, minConsensus: [2, 0, 0], thinkMs: 1, writeTimeoutMs: 10_000, keys: 5, operations: 1000 },
@@ -210,14 +210,14 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'the table of origins is not in copies',
-    file: 'lib/core/application.ts',
+    file: 'lib/core/log/application.ts',
     find: 'rows: [...this.#table.entries()]',
     replace: 'rows: []',
     from: 196
   },
   {
     name: 'forget the number of a submission',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'if (number <= this.#highest(message.origin)) continue',
     replace: '',
     from: 65
@@ -237,19 +237,19 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'read while not readable',
-    file: 'lib/core/standing.ts',
+    file: 'lib/core/catch-up/standing.ts',
     find: 'if (view === null || vow.epoch !== view.epoch || !isLive(view, self)) return false',
     replace: 'if (view === null) return true'
   },
   {
     name: 'a range read that does not wait',
-    file: 'lib/core/log.ts',
+    file: 'lib/core/log/log.ts',
     find: 'return this.pending.empty',
     replace: 'return !this.pending.empty'
   },
   {
     name: 'a read of several keys that waits for the first only',
-    file: 'lib/core/pending.ts',
+    file: 'lib/core/log/pending.ts',
     find: 'return keys.reduce(',
     replace: 'return keys.slice(0, 1).reduce(',
     from: 25
@@ -263,26 +263,26 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a definite rejection that is told too early',
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: "this.#tell(submission, { outcome: 'unknown', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now",
     replace: "this.#tell(submission, { outcome: 'aborted', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now"
   },
   {
     name: 'abort what was submitted when the node stops',
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: "this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })\n      // Nobody",
     replace: "this.#tell(submission, { outcome: 'aborted', why, transaction: nameOf(submission) })\n      // Nobody",
     from: 48
   },
   {
     name: 'resolve when the coordinator has the write',
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: 'if (submission !== undefined) submission.logged = true',
     replace: "if (submission !== undefined) {\n      submission.logged = true\n      this.#tell(submission, { outcome: 'committed' })\n    }"
   },
   {
     name: 'the last committed point is lost with its session',
-    file: 'lib/core/coordinator.ts',
+    file: 'lib/core/commit/coordinator.ts',
     find: "follower.state = 'asked'\n    follower.told = 0",
     replace: "follower.state = 'asked'",
     from: 309
@@ -317,14 +317,14 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a founder without data that does not wait for those of the others',
-    file: 'lib/core/standing.ts',
+    file: 'lib/core/catch-up/standing.ts',
     find: '(view.seeder === null || application.seeded) &&',
     replace: ''
   },
   {
     name: 'one majority instead of two',
     slow: true,
-    file: 'lib/core/proposer.ts',
+    file: 'lib/core/views/proposer.ts',
     find: 'if (!isQuorum([...proposal.accepted], view, false)) return',
     replace: 'if (!isQuorum([...proposal.accepted], view, true)) return',
     focus: changingWith({}, { join: 1, joinSeveral: 4, leave: 2, remove: 2 }, { ambush: 0.3, faults: { kill: 0.3 } }),
@@ -333,19 +333,19 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'admission of a joiner that has not caught up',
     slow: true,
-    file: 'lib/core/membership.ts',
+    file: 'lib/core/views/membership.ts',
     find: 'const follows = caughtUp &&',
     replace: 'const follows =',
     with: [
-      { file: 'lib/core/succession.ts', find: 'previous === null || promise(candidacy, id).caughtUp || ', replace: 'id !== "" || ' },
-      { file: 'lib/core/standing.ts', find: 'complete: complete && !ownViews.mustCopy && !this.#config.witness', replace: 'complete: !this.#config.witness' }
+      { file: 'lib/core/views/succession.ts', find: 'previous === null || promise(candidacy, id).caughtUp || ', replace: 'id !== "" || ' },
+      { file: 'lib/core/catch-up/standing.ts', find: 'complete: complete && !ownViews.mustCopy && !this.#config.witness', replace: 'complete: !this.#config.witness' }
     ],
     focus: changingWith({}, { joinSeveral: 2, leave: 2 }),
     from: 34
   },
   {
     name: 'a joiner that keeps its own data',
-    file: 'lib/core/own-views.ts',
+    file: 'lib/core/members/own-views.ts',
     find: 'this.mustCopy = true',
     replace: 'this.mustCopy = false',
     focus: changingWith({}, { joinSeveral: 2, leave: 2 })
@@ -353,19 +353,19 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a witness that counts as a member with the data',
     slow: true,
-    file: 'lib/core/succession.ts',
+    file: 'lib/core/views/succession.ts',
     find: 'const data = holders(next)',
     replace: 'const data = next.members',
-    with: [{ file: 'lib/core/standing.ts', find: ' && !this.#config.witness,\n      caughtUp', replace: ',\n      caughtUp' }],
+    with: [{ file: 'lib/core/catch-up/standing.ts', find: ' && !this.#config.witness,\n      caughtUp', replace: ',\n      caughtUp' }],
     focus: changingWith({ witness: true }, { joinWitness: 1 })
   },
   {
     name: 'a member that missed too many views is never let in again',
     slow: true,
-    file: 'lib/core/epochs.ts',
+    file: 'lib/core/views/epochs.ts',
     find: 'this.#steps++',
     replace: 'this.#steps = 1',
-    with: [{ file: 'lib/core/constants.ts', find: 'EPOCHS_AHEAD_MAX = 1_000_000', replace: 'EPOCHS_AHEAD_MAX = 3' }],
+    with: [{ file: 'lib/core/model/constants.ts', find: 'EPOCHS_AHEAD_MAX = 1_000_000', replace: 'EPOCHS_AHEAD_MAX = 3' }],
     focus: leftBehind,
     from: 7
   },
@@ -379,12 +379,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a removed node that goes on reading',
-    file: 'lib/core/standing.ts',
+    file: 'lib/core/catch-up/standing.ts',
     find: 'vow.epoch !== view.epoch || ',
     replace: '(vow.epoch !== view.epoch && this.#parts.ownViews.knownView?.members.includes(self) === true) || ',
     with: [
-      { file: 'lib/core/own-views.ts', find: "this.#host.emit({ type: 'removed' })", replace: '' },
-      { file: 'lib/core/heartbeats.ts', find: 'view === null || vow.epoch !== view.epoch || !isLive(view, self)) return', replace: 'view === null || (vow.epoch !== view.epoch && !view.leaseFree) || !isLive(view, self)) return' }
+      { file: 'lib/core/members/own-views.ts', find: "this.#host.emit({ type: 'removed' })", replace: '' },
+      { file: 'lib/core/members/heartbeats.ts', find: 'view === null || vow.epoch !== view.epoch || !isLive(view, self)) return', replace: 'view === null || (vow.epoch !== view.epoch && !view.leaseFree) || !isLive(view, self)) return' }
     ],
     focus: changingWith({ minConsensus: null }, { remove: 2, joinSeveral: 4 }, { clientsPerNode: 2, thinkMs: 20, faults: {} }),
     from: 3

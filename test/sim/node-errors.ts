@@ -1,4 +1,4 @@
-import { AssertionError, codes } from '../../lib/errors.ts'
+import { AssertionError, codes } from '../../lib/base/errors.ts'
 import type { SimMachine } from '../../lib/sim/index.ts'
 
 /** What a node says of a disk that does not hold what was once durable. */

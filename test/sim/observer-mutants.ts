@@ -42,7 +42,7 @@ const putBack: Focus = { ...observing, operations: 1000, thinkMs: 30, faults: { 
 export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer acknowledges what is in its log',
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: 'if (submission !== undefined) submission.logged = true',
     replace:
       'if (submission !== undefined) {\n      submission.logged = true\n' +
@@ -53,7 +53,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer reads while half of a copy is in place',
     slow: true,
-    file: 'lib/core/standing.ts',
+    file: 'lib/core/catch-up/standing.ts',
     find: 'return knownView !== null && complete && !mustCopy',
     replace: 'return knownView !== null && !mustCopy',
     focus: { ...observing, observers: { ...following, count: 2, wipes: 10 } },
@@ -61,7 +61,7 @@ export const observerMutants: readonly Mutant[] = [
   },
   {
     name: 'a member that is not current answers a read index',
-    file: 'lib/core/read-index.ts',
+    file: 'lib/core/catch-up/read-index.ts',
     find: 'if (isCurrent && (question.position',
     replace: 'if ((isCurrent || end > 0) && (question.position',
     focus: { ...observing, brief: false, operations: 1500, keys: 1, thinkMs: 300, writeTimeoutMs: 300, faults: { split: 1 } }
@@ -69,7 +69,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a read index is what is committed, and not the end of the log',
     slow: true,
-    file: 'lib/core/read-index.ts',
+    file: 'lib/core/catch-up/read-index.ts',
     find: '{ position: end, cuts }',
     replace: '{ position: Math.min(end, committed), cuts }',
     focus: observing,
@@ -78,7 +78,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'sync() does not wait until that is applied',
     slow: true,
-    file: 'lib/core/observer.ts',
+    file: 'lib/core/catch-up/observer.ts',
     find: 'if (this.#position !== null && applied >= this.#position) {',
     replace: 'if (this.#position !== null && applied >= 0) {',
     focus: observing
@@ -86,7 +86,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer keeps its own data',
     slow: true,
-    file: 'lib/core/own-views.ts',
+    file: 'lib/core/members/own-views.ts',
     find: 'this.mustCopy = true',
     replace: 'this.mustCopy = !this.#config.observer',
     focus: { ...observing, observers: { ...following, own: true } }
@@ -94,7 +94,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer keeps the view before it has the data',
     slow: true,
-    file: 'lib/core/observer.ts',
+    file: 'lib/core/catch-up/observer.ts',
     find: 'if (knownView !== null && hasCopy && caughtUp && ',
     replace: 'if (knownView !== null && (hasCopy || !caughtUp) && ',
     focus: { ...observing, operations: 1000, thinkMs: 100, delayMaxMs: 20, syncMs: 10, failureTimeoutMs: 200, faults: { kill: 10 }, observers: { ...following, count: 2, own: true, wipes: 10 } }
@@ -102,11 +102,11 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer never asks for an id',
     slow: true,
-    file: 'lib/core/submissions.ts',
+    file: 'lib/core/client/submissions.ts',
     find: 'if (this.#id === 0 && this.#limits.registersLate && this.queued === 1) this.#register()',
     replace: '',
     with: [{
-      file: 'lib/core/submissions.ts',
+      file: 'lib/core/client/submissions.ts',
       find: 'if (!this.#limits.registersLate || this.queued > 0) this.#register()',
       replace: 'if (!this.#limits.registersLate) this.#register()'
     }],
@@ -114,7 +114,7 @@ export const observerMutants: readonly Mutant[] = [
   },
   {
     name: 'an observer is given what is not committed',
-    file: 'lib/core/source.ts',
+    file: 'lib/core/catch-up/source.ts',
     find: 'const { base, committed, tail } = this.#log',
     replace: 'const { base, tail } = this.#log\n    const committed = tail.end.position',
     focus: observing
@@ -122,15 +122,15 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'relayed numbers are taken out of order, and those that are passed over count as committed',
     slow: true,
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: "if (number > this.#highest(message.origin) + 1) return this.#refuse(node, via, 'leaves out a number')",
     replace: '',
     with: [{
-      file: 'lib/core/submissions.ts',
+      file: 'lib/core/client/submissions.ts',
       find: "this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: nameOf(submission) })",
       replace: "this.#settle(submission, { outcome: 'committed' })"
     }, {
-      file: 'lib/core/relay.ts',
+      file: 'lib/core/client/relay.ts',
       find: "if (to === peer) this.#end(node, 'has to submit again what may be lost')",
       replace: "if (to === '') this.#end(node, '')"
     }],
@@ -140,7 +140,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a write is passed on in the name of the member that does it',
     slow: true,
-    file: 'lib/core/relay.ts',
+    file: 'lib/core/client/relay.ts',
     find: 'node: from, start, message',
     replace: 'node: self, start: this.#host.start, message',
     focus: behindWalls
@@ -148,7 +148,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'sync() waits for nothing while the coordinator is out of reach',
     slow: true,
-    file: 'lib/core/observer.ts',
+    file: 'lib/core/catch-up/observer.ts',
     find: 'if (this.#position !== null && applied >= this.#position) {',
     replace:
       'if (this.#position !== null && (applied >= this.#position || ' +
@@ -182,11 +182,11 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer on an old image takes what was written since for its own',
     slow: true,
-    file: 'lib/core/observer.ts',
+    file: 'lib/core/catch-up/observer.ts',
     find: 'this.#reached === 0 && this.#isFromThePast()',
     replace: 'this.#reached < 0 && this.#isFromThePast()',
     with: [{
-      file: 'lib/core/observer.ts',
+      file: 'lib/core/catch-up/observer.ts',
       find: 'knownView === null || this.#reached === 0 ? null',
       replace: 'knownView === null ? null'
     }],

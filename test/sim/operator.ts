@@ -1,4 +1,4 @@
-import { codes } from '../../lib/errors.ts'
+import { codes } from '../../lib/base/errors.ts'
 import type { DiskImage } from '../../lib/sim/disk.ts'
 import type { MachineOptions, SimCluster, SimMachine } from '../../lib/sim/index.ts'
 import { Random } from '../../lib/sim/random.ts'

@@ -1,7 +1,7 @@
 import type { AbstractIterator, AbstractLevel } from 'abstract-level'
 import type { SimLevel, SimMachine } from '../../lib/sim/index.ts'
 import type { Random } from '../../lib/sim/random.ts'
-import type { WriteOptions } from '../../lib/write-options.ts'
+import type { WriteOptions } from '../../lib/database/write-options.ts'
 import type { Change, KeyRange } from '../support/check/history.ts'
 import { isObserver } from './observers.ts'
 import { BEYOND, PREFIX, SUBLEVEL } from './parts.ts'

@@ -1,7 +1,7 @@
 import type { SimDisk } from '../../lib/sim/index.ts'
 import { toText } from '../../lib/sim/disk.ts'
-import type { View } from '../../lib/core/view.ts'
-import { since } from '../../lib/core/view.ts'
+import type { View } from '../../lib/core/model/view.ts'
+import { since } from '../../lib/core/model/view.ts'
 import { acceptedKey, copyKey, decodeIdentity, decodeView, identityKey, viewKey } from '../../lib/store/layout.ts'
 
 /** What is on it, or was. */

@@ -1,4 +1,4 @@
-import { codes } from '../../lib/errors.ts'
+import { codes } from '../../lib/base/errors.ts'
 import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
 import { isIdle } from './log-view.ts'
 import { isDamage } from './node-errors.ts'

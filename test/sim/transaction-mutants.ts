@@ -23,14 +23,14 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'recent writes that begin with the first transaction',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'new RecentWrites(tail.base, tail.after(tail.base)',
     replace: 'new RecentWrites(0, []',
     focus: trading
   },
   {
     name: 'two of one group that read the same',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'this.#recent?.take(first + entries.length, entry)',
     replace: 'queueMicrotask(() => this.#recent?.take(first + entries.length, entry))',
     focus: trading
@@ -58,7 +58,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'a transaction that is repeated, and told that it is another',
-    file: 'lib/core/intake.ts',
+    file: 'lib/core/commit/intake.ts',
     find: 'reads !== undefined || first.digest',
     replace: 'first.digest',
     focus: { ...trading, repeats: 1, writeTimeoutMs: 100, faults: { cutLink: 1, isolate: 4 } }
@@ -96,7 +96,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'what is older than all that is known of recent writes counts as unchanged',
-    file: 'lib/core/recent-writes.ts',
+    file: 'lib/core/commit/recent-writes.ts',
     find: 'if (position < this.#base) return true',
     replace: '',
     focus: trading

@@ -1,4 +1,4 @@
-import type { View } from '../../lib/core/view.ts'
+import type { View } from '../../lib/core/model/view.ts'
 import type { DiskChange } from '../../lib/sim/disk.ts'
 import { toText } from '../../lib/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'

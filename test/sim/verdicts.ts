@@ -1,5 +1,5 @@
-import type { Line } from '../../lib/core/lineage.ts'
-import { extend, noLineage } from '../../lib/core/lineage.ts'
+import type { Line } from '../../lib/core/model/lineage.ts'
+import { extend, noLineage } from '../../lib/core/model/lineage.ts'
 import type { SimMachine } from '../../lib/sim/index.ts'
 import { toBytes, toText } from '../../lib/sim/disk.ts'
 import { fixedLimits } from '../../lib/limits.ts'

@@ -16,8 +16,8 @@ export const wearMutants: readonly Mutant[] = [
     find: 'this.#parts.pace.onTime(this.#now - before)',
     replace: 'this.#parts.pace.onTime(this.#now - before)\n    if (this.#now - before > 200) {\n      this.#parts.peers.forgive(this.awake)\n      this.#parts.role.coordinator?.forgive()\n    }',
     with: [
-      { file: 'lib/core/coordinator.ts', find: '  depose (): void {', replace: '  forgive (): void { this.#heldSince &&= this.#host.awake; for (const follower of this.#followers.values()) follower.owesSince &&= this.#host.awake }\n  depose (): void {' },
-      { file: 'lib/core/peers.ts', find: 'onHeard (id', replace: 'forgive (awake: number): void { for (const peer of this.#peers.values()) peer.heard = awake }\n\n  onHeard (id' }
+      { file: 'lib/core/commit/coordinator.ts', find: '  depose (): void {', replace: '  forgive (): void { this.#heldSince &&= this.#host.awake; for (const follower of this.#followers.values()) follower.owesSince &&= this.#host.awake }\n  depose (): void {' },
+      { file: 'lib/core/members/peers.ts', find: 'onHeard (id', replace: 'forgive (awake: number): void { for (const peer of this.#peers.values()) peer.heard = awake }\n\n  onHeard (id' }
     ],
     focus: { ...calm, chronic: { kind: 'stutter', whom: 'coordinator', forMs: 300, everyMs: 700, dead: true, twice: false } }
   },
@@ -37,7 +37,7 @@ export const wearMutants: readonly Mutant[] = [
   },
   {
     name: 'who is new believes in a million epochs only',
-    file: 'lib/core/epochs.ts',
+    file: 'lib/core/views/epochs.ts',
     find: 'if (knownView === null ? !isFounder : !knownView.members.includes(self)) return true',
     replace: '',
     focus: changingWith({}, { join: 4 }, { epochs: 2 ** 32, operations: 50, faults: {} })

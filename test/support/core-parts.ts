@@ -1,6 +1,6 @@
-import type { Candidacy } from '../../lib/core/succession.ts'
-import type { Founding, Joining, PromiseMessage, StatusMessage } from '../../lib/core/messages.ts'
-import type { View } from '../../lib/core/view.ts'
+import type { Candidacy } from '../../lib/core/views/succession.ts'
+import type { Founding, Joining, PromiseMessage, StatusMessage } from '../../lib/core/model/messages.ts'
+import type { View } from '../../lib/core/model/view.ts'
 
 // Views, and what is said of them, of which a test says only what matters to it.
 

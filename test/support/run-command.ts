@@ -1,5 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { commands } from '../../bin/commands.ts'
 import { run } from '../../lib/command/run.ts'
 
 export interface Ended {
@@ -13,7 +14,7 @@ export async function runCommand (words: readonly string[], terminal = false): P
   const stdout = new PassThrough()
   const stderr = Object.assign(new PassThrough(), { isTTY: terminal })
   const texts = Promise.all([text(stdout), text(stderr)])
-  const code = await run(words, { stdout, stderr })
+  const code = await run(commands, words, { stdout, stderr })
   stdout.end()
   stderr.end()
   const [out, err] = await texts

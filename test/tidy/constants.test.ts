@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
-import * as constants from '../../lib/core/constants.ts'
+import * as constants from '../../lib/core/model/constants.ts'
 
 const timeout = 30_000
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import ts from 'typescript'
-import { version } from '../../lib/version.ts'
+import { version } from '../../lib/base/version.ts'
 import { readSource, walk } from './source.ts'
 
 const timeout = 30_000

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import ts from 'typescript'
-import { codes } from '../../lib/errors.ts'
+import { codes } from '../../lib/base/errors.ts'
 import { listFiles, readSource, walk } from './source.ts'
 
 const timeout = 30_000
@@ -25,13 +25,13 @@ test('each code is a heading in docs/errors.md, with cause, outcome and remedy, 
 
 test('each code is used, and explained where it is defined', { timeout }, async (t) => {
   const used = new Set<string>()
-  for (const source of listFiles('lib').filter((path) => path.endsWith('.ts') && path !== 'lib/errors.ts').map(readSource)) {
+  for (const source of listFiles('lib').filter((path) => path.endsWith('.ts') && path !== 'lib/base/errors.ts').map(readSource)) {
     walk(source.tree, (node) => {
       if (ts.isPropertyAccessExpression(node) && node.expression.getText() === 'codes') used.add(node.name.text)
     })
   }
   t.deepEqual(Object.keys(codes).filter((name) => !used.has(name)), [])
-  const { text } = readSource('lib/errors.ts')
+  const { text } = readSource('lib/base/errors.ts')
   for (const [name, code] of Object.entries(codes)) t.ok(new RegExp(`\\*/\\n  ${name}: '${code}'`).test(text), code)
 })
 

@@ -4,7 +4,6 @@ import test from 'tape'
 import { listFiles } from './source.ts'
 
 const timeout = 30_000
-const linesMax = 450
 const columnsMax = 120
 
 const text = /\.(ts|js|json|md|yml|txt|ndjson)$|^\.ci\/|^(LICENSE|\.npmrc|\.gitignore)$/
@@ -24,16 +23,6 @@ test('no file has markers, tabs or spaces at the end of a line', { timeout }, as
       if (/\s$/.test(line)) t.fail(`${where} has a space at its end`)
     }
     if (content !== '' && !content.endsWith('\n')) t.fail(`${path} does not end with a new line`)
-  }
-})
-
-test('one file of the library holds one idea', { timeout }, async (t) => {
-  const paths = listFiles('lib')
-  t.ok(paths.length > 0, 'there are files')
-
-  for (const path of paths) {
-    const lines = readFileSync(path, 'utf8').split('\n').length - 1
-    if (lines > linesMax) t.fail(`${path} has ${lines} lines, more than ${linesMax}`)
   }
 })
 

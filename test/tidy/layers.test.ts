@@ -5,52 +5,48 @@ import { at, importsOf, listFiles, readSource, walk } from './source.ts'
 
 const timeout = 30_000
 
-/** What any program could have written for itself. */
-const leaves = ['lib/abort-error.ts', 'lib/async-dispose.ts', 'lib/read-flags.ts']
+/** The layers of the core, from the top. Each imports only those below it. */
+const coreLayers = ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/'].map(name => `lib/core/${name}`)
 
-/**
- * Each room with the rooms and packages that it may import; `lib/` is what all share. The room of a file is the longest of these that its
- * path starts with.
- */
-const rooms: Record<string, string[]> = {
-  'lib/errors.ts': [],
-  'lib/core/': ['lib/errors.ts'],
-  'lib/wire/': ['lib/core/', 'lib/errors.ts'],
-  'lib/store/': ['lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/'],
-  'lib/database/': ['lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'abstract-level', '@noble/hashes/sha2.js'],
-  'lib/net/': ['lib/wire/', 'lib/errors.ts', 'lib/', 'node:', 'events', 'debug', 'rpc-stream', 'reconnect-core', '@noble/hashes/hkdf.js', '@noble/hashes/hmac.js', '@noble/hashes/sha2.js'],
-  'lib/links/': ['lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'debug'],
-  'lib/node/': ['lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'debug'],
-  'lib/feeds/': [
-    ...leaves, 'lib/node/', 'lib/database/', 'lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'abstract-level'
-  ],
-  // What stands on top uses what a user can use.
-  'lib/lock/': [...leaves, 'lib/errors.ts', 'abstract-level'],
-  'lib/archive/': ['lib/lock/', 'lib/store/', 'lib/wire/', ...leaves, 'lib/errors.ts', 'node:', 'abstract-level', 'aws4fetch'],
-  ...Object.fromEntries(leaves.map(leaf => [leaf, []])),
-  'lib/transactions/': [...leaves, 'lib/node/', 'lib/database/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'abstract-level'],
-  'lib/': [
-    ...leaves, 'lib/feeds/', 'lib/transactions/', 'lib/node/', 'lib/links/', 'lib/database/', 'lib/net/', 'lib/store/',
-    'lib/wire/', 'lib/core/', 'lib/errors.ts', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'
-  ],
-  'lib/browser/': ['lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/', 'lib/errors.ts', 'streamx'],
-  'lib/transport/': ['lib/net/', 'node:'],
-  'lib/transport/test': ['lib/', 'lib/net/', 'lib/env.ts', 'node:', 'abstract-level'],
-  // What is built on top uses what a user could use.
-  'lib/monitor/': ['index.ts', 'node:'],
-  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'examples/cluster/', 'index.ts', 'node:', 'classic-level'],
-  // What the demo plays with.
-  'examples/cluster/': ['index.ts', 'lib/command/'],
-  'lib/log.ts': ['lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'lib/', 'node:'],
-  'lib/sim/': [...leaves, 'lib/', 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'lib/errors.ts', 'abstract-level'],
-  'index.ts': ['abstract-level', 'lib/', 'lib/feeds/', 'lib/transactions/', 'lib/node/', 'lib/net/', 'lib/store/', 'lib/errors.ts']
+/** The folders between the API and the core, from the top. Each imports only those below it, and the core. */
+const kernel = ['transactions', 'feeds', 'node', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
+
+/** Limits, trace events and settings: any folder of the kernel but `wire` may import them. */
+const shared = ['lib/limits.ts', 'lib/trace.ts', 'lib/options/options.ts']
+
+const packages: Record<string, string[]> = {
+  'lib/transactions/': ['abstract-level'],
+  'lib/feeds/': ['abstract-level'],
+  'lib/node/': ['debug'],
+  'lib/links/': ['debug'],
+  'lib/database/': ['abstract-level', '@noble/hashes/'],
+  'lib/net/': ['node:', 'events', 'debug', 'rpc-stream', 'reconnect-core', '@noble/hashes/'],
+  'lib/store/': ['node:']
 }
 
-/** A type of abstract-level's, as TypeScript can bear it. */
-const anyLevel = 'lib/any-level.ts'
-
-/** Only the shell knows everything, so nothing below may know the shell. The simulator and the suite for transports stand above it. */
-const shell = 'lib/replicator.ts'
+/**
+ * What each folder may import beside itself and `lib/base/`, by the beginning of a path or package name. A file belongs
+ * to the longest entry that its path starts with.
+ */
+const rooms: Record<string, string[]> = {
+  'bin/': ['lib/command/', 'examples/cluster/'],
+  'index.ts': ['lib/'],
+  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'index.ts', 'node:', 'classic-level'],
+  'lib/monitor/': ['index.ts', 'node:'],
+  'lib/archive/': ['lib/lock/', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch'],
+  'lib/lock/': ['abstract-level'],
+  'lib/sim/': ['lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
+  'lib/transport/': ['lib/net/', 'node:'],
+  'lib/transport/test': ['lib/transport/', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
+  'lib/browser/': ['lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
+  'lib/': ['lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
+  'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
+  ...Object.fromEntries(kernel.map((room, i) => [
+    room, [...kernel.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]
+  ])),
+  ...Object.fromEntries(coreLayers.map((layer, i) => [layer, coreLayers.slice(i + 1)])),
+  'lib/base/': ['abstract-level']
+}
 
 /** What only an impure program has: time, chance, turns of the event loop, and the outside world. */
 const impure = new Set([
@@ -58,28 +54,37 @@ const impure = new Set([
   'Promise', 'process', 'Buffer', 'console', 'debug', 'fetch', 'globalThis', 'window', 'require'
 ])
 
-test('each room imports only what it may', { timeout }, async (t) => {
-  const sources = listFiles('.').filter((path) => /^(lib\/.*|index)\.ts$/.test(path)).map(readSource)
-  t.ok(sources.length > 0, 'there are sources')
+const library = listFiles('.').filter((path) => /^((lib|bin)\/.*|index)\.ts$/.test(path)).map(readSource)
 
-  for (const source of sources) {
+function targetOf (path: string, name: string): string {
+  return name.startsWith('.') ? join(dirname(path), name) : name
+}
+
+test('each folder imports only what it may', { timeout }, async (t) => {
+  t.ok(library.length > 0, 'there are sources')
+
+  for (const source of library) {
     const room = roomOf(source.path)
+    const base = room.startsWith('lib/core/') ? 'lib/base/errors.ts' : 'lib/base/'
     for (const { name, node } of importsOf(source)) {
-      const target = name.startsWith('.') ? join(dirname(source.path), name) : name
-      const other = target === anyLevel ? 'abstract-level' : name.startsWith('.') ? roomOf(target) : name.startsWith('node:') ? 'node:' : name
-      if (other !== room && !rooms[room]?.includes(other)) t.fail(`${at(source, node)} may not import ${name}`)
-      if (target === shell && source.path !== 'index.ts' && !/^lib\/(sim\/|transport\/test)/.test(source.path)) t.fail(`${at(source, node)} imports the shell`)
+      const target = targetOf(source.path, name)
+      if (roomOf(target) === room || [base, ...rooms[room] ?? []].some(allowed => target.startsWith(allowed))) continue
+      t.fail(`${at(source, node)} may not import ${name}`)
     }
   }
 })
 
-test('no two rooms import each other', { timeout }, async (t) => {
-  const isRoom = (name: string): boolean => /^lib\/[a-z]+\/$/.test(name)
-  for (const [room, others] of Object.entries(rooms)) {
-    for (const other of others.filter(isRoom)) {
-      t.notOk(isRoom(room) && rooms[other]?.includes(room), `${room} and ${other}`)
-    }
+test('no file is part of an import cycle, type imports included', { timeout }, async (t) => {
+  const imports = new Map(library.map(source => [source.path, importsOf(source).map(({ name }) => targetOf(source.path, name))]))
+  const done = new Set<string>()
+  const cycles: string[] = []
+  const visit = (path: string, trail: string[]): void => {
+    if (trail.includes(path)) cycles.push([...trail.slice(trail.indexOf(path)), path].join(' > '))
+    else if (!done.has(path)) for (const target of imports.get(path) ?? []) visit(target, [...trail, path])
+    done.add(path)
   }
+  for (const path of imports.keys()) visit(path, [])
+  t.deepEqual(cycles, [])
 })
 
 test('the core and the wire format are pure', { timeout }, async (t) => {

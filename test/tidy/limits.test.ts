@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
-import { codes } from '../../lib/errors.ts'
+import { codes } from '../../lib/base/errors.ts'
 import type { Limit, OptionLimit } from '../../lib/limits.ts'
 import { fixedLimits, optionLimits } from '../../lib/limits.ts'
-import { readOptions } from '../../lib/read-options.ts'
+import { readOptions } from '../../lib/options/read-options.ts'
 
 const timeout = 30_000
 

@@ -10,7 +10,7 @@ function readTable (): Map<string, string[]> {
 }
 
 test('spec/messages.md has each message, with the files that send and take it', { timeout }, async (t) => {
-  const source = readFileSync('lib/core/messages.ts', 'utf8')
+  const source = readFileSync('lib/core/model/messages.ts', 'utf8')
   const types = new Set([...source.matchAll(/readonly type: '(\w+)'/g)].map(([, type = '']) => type))
   const table = readTable()
   t.ok(types.size > 30, 'there are messages')

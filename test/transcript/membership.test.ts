@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { holders } from '../../lib/core/view.ts'
+import { holders } from '../../lib/core/model/view.ts'
 import { CoreCluster } from '../support/core-cluster.ts'
 import type { CoreNode, Step } from '../support/core-cluster.ts'
 import { founded, membersOf, present, walk, writesOfAll } from './members.ts'

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { EPOCHS_AHEAD_MAX } from '../../lib/core/constants.ts'
+import { EPOCHS_AHEAD_MAX } from '../../lib/core/model/constants.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
 import { ready, runSteps } from './survive.ts'
 

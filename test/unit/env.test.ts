@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { realEnvironment } from '../../lib/env.ts'
+import { realEnvironment } from '../../lib/base/env.ts'
 
 const timeout = 30_000
 

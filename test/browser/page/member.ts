@@ -1,4 +1,4 @@
-import type { AnyLevel } from '../../../lib/any-level.ts'
+import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { Replicator } from 'quorum-level'
 import type { Address, DatabaseReplicator, ReplicatorOptions, ReplicatorStats, WriteOptions, WriteOutcome } from 'quorum-level'
 import { messagePortStream } from 'quorum-level/transport/message-port'

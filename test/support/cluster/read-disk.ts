@@ -1,7 +1,7 @@
 import { ClassicLevel } from 'classic-level'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import { baseKey, decodeLogFile, encodeBase, logFileKey, logKey } from '../../../lib/store/layout.ts'
-import { nodeFiles } from '../../../lib/system-files.ts'
+import { nodeFiles } from '../../../lib/store/system-files.ts'
 import { compareBytes } from '../../../lib/wire/bytes.ts'
 
 export interface Disk {

@@ -1,6 +1,6 @@
 import test from 'tape'
 import { Discovery } from '../../../lib/browser/discovery.ts'
-import { realEnvironment } from '../../../lib/env.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 
 test('in a browser, names are refused once, and nothing else happens', { timeout: 30_000 }, async (t) => {
   const codes: unknown[] = []

@@ -27,7 +27,7 @@ test('archive beside a running node, verify, restore', { timeout }, async (t) =>
   await replicator.listen({ host: '127.0.0.1', port })
   await db.put('a', '1')
   const folder = join(directory, 'backup')
-  const child = spawn(process.execPath, ['--import', 'tsx', 'lib/command/main.ts', 'archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
   let told = ''
   child.stderr.on('data', (data: Buffer) => { told += data.toString() })
   const [first] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]) as [Buffer]
@@ -67,7 +67,7 @@ test('a second one beside the same folder says that it waits', { timeout }, asyn
   const first = keep(replicators[0]!, folder)
   t.teardown(async () => { await first.close() })
   await first.flush()
-  const child = spawn(process.execPath, ['--import', 'tsx', 'lib/command/main.ts', 'archive', folder, `127.0.0.1:${peers[0]!.port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', folder, `127.0.0.1:${peers[0]!.port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
   const exit = once(child, 'exit')
   let told = ''
   for await (const line of createInterface(child.stderr)) if ((told = line).startsWith('Another')) break
@@ -91,7 +91,7 @@ test('an observer that has stopped ends the command', { timeout }, async (t) => 
   t.teardown(async () => { await replicator.close() })
   await replicator.listen({ host: '127.0.0.1', port })
   const args = ['archive', join(directory, 'backup'), `127.0.0.1:${port}`, '--data', data]
-  const child = spawn(process.execPath, ['--import', 'tsx', 'lib/command/main.ts', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   const told = Promise.all([text(child.stdout), text(child.stderr)])
   t.equal((await once(child, 'exit'))[0], 2)
   const [out, err] = await told
@@ -117,7 +117,7 @@ test('what is wrong is told before anything begins', { timeout }, async (t) => {
   t.deepEqual(await readdir(directory), [], 'no database is there, or even open')
 
   // Of a database that cannot be used: the process ends.
-  const child = spawn(process.execPath, ['--import', 'tsx', 'lib/command/main.ts', 'archive', join(directory, 'backup'), '127.0.0.1:1', '--data', data], {
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', join(directory, 'backup'), '127.0.0.1:1', '--data', data], {
     stdio: 'ignore', env: { ...process.env, QUORUM_LEVEL_SECRET: 'short' }
   })
   t.equal((await once(child, 'exit'))[0], 2)

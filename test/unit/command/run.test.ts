@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import test from 'tape'
-import { commands } from '../../../lib/command/commands.ts'
+import { commands } from '../../../bin/commands.ts'
 import { Output } from '../../../lib/command/output.ts'
 import { runCommand } from '../../support/run-command.ts'
 
@@ -71,7 +71,7 @@ if (existsSync('/dev/full')) {
   test('output to a disk that is full', { timeout }, async (t) => {
     const full = await open('/dev/full', 'w')
     t.teardown(async () => { await full.close() })
-    const main = ['--import', 'tsx', 'lib/command/main.ts']
+    const main = ['--import', 'tsx', 'bin/quorum-level.ts']
     const child = spawn(process.execPath, [...main, '--version'], { stdio: ['ignore', full.fd, 'pipe'] })
     const [told] = await Promise.all([text(child.stderr as Readable), once(child, 'exit')])
     t.equal(child.exitCode, 2, 'not 1, which says that a cluster is not well')

@@ -1,7 +1,7 @@
 import tape from 'tape'
-import type { StatusMessage } from '../../../lib/core/messages.ts'
-import type { View } from '../../../lib/core/view.ts'
-import { noVow } from '../../../lib/core/view.ts'
+import type { StatusMessage } from '../../../lib/core/model/messages.ts'
+import type { View } from '../../../lib/core/model/view.ts'
+import { noVow } from '../../../lib/core/model/view.ts'
 import { foundingOf, joiningOf, liveOf, viewOf } from '../../support/core-parts.ts'
 import { FakeHost, members, view } from './agreement-host.ts'
 

@@ -1,8 +1,8 @@
 import tape from 'tape'
-import { EPOCHS_AHEAD_MAX } from '../../../lib/core/constants.ts'
-import type { Founding } from '../../../lib/core/messages.ts'
-import type { View, Vow } from '../../../lib/core/view.ts'
-import { noVow } from '../../../lib/core/view.ts'
+import { EPOCHS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
+import type { Founding } from '../../../lib/core/model/messages.ts'
+import type { View, Vow } from '../../../lib/core/model/view.ts'
+import { noVow } from '../../../lib/core/model/view.ts'
 import { foundingOf, statusOf } from '../../support/core-parts.ts'
 import { FakeHost, members, view } from './agreement-host.ts'
 

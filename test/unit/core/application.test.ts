@@ -1,7 +1,7 @@
-import { noLineage } from '../../../lib/core/lineage.ts'
+import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import { Application } from '../../../lib/core/application.ts'
-import type { Effect } from '../../../lib/core/effects.ts'
+import { Application } from '../../../lib/core/log/application.ts'
+import type { Effect } from '../../../lib/core/model/effects.ts'
 import { group, tailOf } from './groups.ts'
 
 const timeout = 30_000

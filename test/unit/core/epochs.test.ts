@@ -1,7 +1,7 @@
 import tape from 'tape'
-import { EPOCHS_AHEAD_MAX } from '../../../lib/core/constants.ts'
-import { EpochBound } from '../../../lib/core/epochs.ts'
-import { noVow } from '../../../lib/core/view.ts'
+import { EPOCHS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
+import { EpochBound } from '../../../lib/core/views/epochs.ts'
+import { noVow } from '../../../lib/core/model/view.ts'
 import { viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000

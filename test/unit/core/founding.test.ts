@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { decideFounding, mayFound } from '../../../lib/core/founding.ts'
-import type { FounderStatement } from '../../../lib/core/founding.ts'
+import { decideFounding, mayFound } from '../../../lib/core/views/founding.ts'
+import type { FounderStatement } from '../../../lib/core/views/founding.ts'
 import { CoreCluster } from '../../support/core-cluster.ts'
 import { foundingOf } from '../../support/core-parts.ts'
 

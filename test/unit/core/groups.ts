@@ -1,5 +1,5 @@
-import type { Entry, Group } from '../../../lib/core/entry.ts'
-import { LogTail } from '../../../lib/core/log-tail.ts'
+import type { Entry, Group } from '../../../lib/core/model/entry.ts'
+import { LogTail } from '../../../lib/core/log/log-tail.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-cluster.ts'
 

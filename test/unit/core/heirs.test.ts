@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { heirOf, isHeir } from '../../../lib/core/heirs.ts'
+import { heirOf, isHeir } from '../../../lib/core/members/heirs.ts'
 
 tape('which cluster took the place of which', { timeout: 30_000 }, async (t) => {
   const first = `00000000000000ff${'ab'.repeat(8)}`

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { Holdings } from '../../../lib/core/holdings.ts'
+import { Holdings } from '../../../lib/core/log/holdings.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000

@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { CLOCK_RATE_BOUND, LEASE_MS } from '../../../lib/core/constants.ts'
-import { Leases, longer } from '../../../lib/core/leases.ts'
+import { CLOCK_RATE_BOUND, LEASE_MS } from '../../../lib/core/model/constants.ts'
+import { Leases, longer } from '../../../lib/core/members/leases.ts'
 
 const timeout = 30_000
 /** For whom it ends, and for whom it may last. */

@@ -1,10 +1,10 @@
 import tape from 'tape'
-import { LINES_MAX } from '../../../lib/core/constants.ts'
-import type { Host } from '../../../lib/core/host.ts'
-import type { Stamp } from '../../../lib/core/lineage.ts'
-import { extend, lineAt, noLineage, noStamp } from '../../../lib/core/lineage.ts'
-import { LogClock } from '../../../lib/core/log-clock.ts'
-import type { OwnViews } from '../../../lib/core/own-views.ts'
+import { LINES_MAX } from '../../../lib/core/model/constants.ts'
+import type { Stamp } from '../../../lib/core/model/entry.ts'
+import type { Host } from '../../../lib/core/model/host.ts'
+import { extend, lineAt, noLineage, noStamp } from '../../../lib/core/model/lineage.ts'
+import { LogClock } from '../../../lib/core/members/log-clock.ts'
+import type { OwnViews } from '../../../lib/core/members/own-views.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 10_000

@@ -1,8 +1,8 @@
 import tape from 'tape'
 import fc from 'fast-check'
-import type { Group } from '../../../lib/core/entry.ts'
-import { lastPosition } from '../../../lib/core/entry.ts'
-import { LogTail } from '../../../lib/core/log-tail.ts'
+import type { Group } from '../../../lib/core/model/entry.ts'
+import { lastPosition } from '../../../lib/core/model/entry.ts'
+import { LogTail } from '../../../lib/core/log/log-tail.ts'
 
 function group (epoch: number, first: number, count: number): Group {
   return { epoch, first, entries: Array.from({ length: count }, (_, i) => ({ kind: 'skip', origin: 1, number: first + i, reason: 'withdrawn' })) }

@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { Message } from '../../../lib/core/messages.ts'
-import { OriginTable } from '../../../lib/core/origins.ts'
-import { Owners } from '../../../lib/core/owners.ts'
-import { Ownership } from '../../../lib/core/ownership.ts'
+import type { Message } from '../../../lib/core/model/messages.ts'
+import { OriginTable } from '../../../lib/core/model/origins.ts'
+import { Owners } from '../../../lib/core/commit/owners.ts'
+import { Ownership } from '../../../lib/core/client/ownership.ts'
 import { PartHost } from './part-host.ts'
 
 const timeout = 30_000

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Pace } from '../../../lib/core/pace.ts'
+import { Pace } from '../../../lib/core/members/pace.ts'
 
 const timeout = 30_000
 

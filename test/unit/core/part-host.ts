@@ -1,6 +1,6 @@
-import type { Host } from '../../../lib/core/host.ts'
-import type { Effect } from '../../../lib/core/effects.ts'
-import type { Message } from '../../../lib/core/messages.ts'
+import type { Host } from '../../../lib/core/model/host.ts'
+import type { Effect } from '../../../lib/core/model/effects.ts'
+import type { Message } from '../../../lib/core/model/messages.ts'
 
 /** Node a, as a single part of its core sees it. A test adds what that part is to find. */
 export class PartHost implements Host {

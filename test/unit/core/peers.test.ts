@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Peers } from '../../../lib/core/peers.ts'
+import { Peers } from '../../../lib/core/members/peers.ts'
 import { joiningOf, statusOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000

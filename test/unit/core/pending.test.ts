@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { PendingKeys, PendingRanges } from '../../../lib/core/pending.ts'
-import type { Group } from '../../../lib/core/entry.ts'
+import { PendingKeys, PendingRanges } from '../../../lib/core/log/pending.ts'
+import type { Group } from '../../../lib/core/model/entry.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-cluster.ts'
 

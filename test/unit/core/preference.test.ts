@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Preference } from '../../../lib/core/preference.ts'
+import { Preference } from '../../../lib/core/members/preference.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000

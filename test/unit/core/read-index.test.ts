@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { Host } from '../../../lib/core/host.ts'
-import type { Log } from '../../../lib/core/log.ts'
-import { ReadIndexes } from '../../../lib/core/read-index.ts'
-import type { Standing } from '../../../lib/core/standing.ts'
+import type { Host } from '../../../lib/core/model/host.ts'
+import type { Log } from '../../../lib/core/log/log.ts'
+import { ReadIndexes } from '../../../lib/core/catch-up/read-index.ts'
+import type { Standing } from '../../../lib/core/catch-up/standing.ts'
 
 tape('a question that comes again is answered, however long commits take', { timeout: 30_000 }, async (t) => {
   const log = { committed: 10, end: 20, cuts: 0 }

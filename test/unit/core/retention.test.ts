@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { LogMarks, Retention } from '../../../lib/core/retention.ts'
+import { LogMarks, Retention } from '../../../lib/core/log/retention.ts'
 
 const timeout = 30_000
 

@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { LeaseLeft, PromiseMessage } from '../../../lib/core/messages.ts'
-import type { Candidacy, Change, Succession } from '../../../lib/core/succession.ts'
-import { succeed } from '../../../lib/core/succession.ts'
-import type { View } from '../../../lib/core/view.ts'
+import type { LeaseLeft, PromiseMessage } from '../../../lib/core/model/messages.ts'
+import type { Candidacy, Change, Succession } from '../../../lib/core/views/succession.ts'
+import { succeed } from '../../../lib/core/views/succession.ts'
+import type { View } from '../../../lib/core/model/view.ts'
 import { candidacyOf, liveOf, promiseOf, viewOf } from '../../support/core-parts.ts'
 
 // Views whose members are not those of the view before. See `spec/protocol.md`, "Changing members".

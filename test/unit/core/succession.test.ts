@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { PromiseMessage } from '../../../lib/core/messages.ts'
-import type { Candidacy, FoundingView, Succession } from '../../../lib/core/succession.ts'
-import { isSurvivor, succeed } from '../../../lib/core/succession.ts'
-import type { View } from '../../../lib/core/view.ts'
+import type { PromiseMessage } from '../../../lib/core/model/messages.ts'
+import type { Candidacy, FoundingView, Succession } from '../../../lib/core/views/succession.ts'
+import { isSurvivor, succeed } from '../../../lib/core/views/succession.ts'
+import type { View } from '../../../lib/core/model/view.ts'
 import { candidacyOf, promiseOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000

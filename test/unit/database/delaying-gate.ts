@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../../../lib/errors.ts'
+import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
 import type { Gate } from '../../../lib/database/gate.ts'
 import type { ByteRange } from '../../../lib/store/keys.ts'
 import type { Store } from '../../../lib/store/store.ts'

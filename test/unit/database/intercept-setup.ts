@@ -1,4 +1,4 @@
-import type { ReplicatorError } from '../../../lib/errors.ts'
+import type { ReplicatorError } from '../../../lib/base/errors.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 
 export function reservedKey (...suffix: number[]): Uint8Array {

@@ -1,5 +1,5 @@
 import test from 'tape'
-import type { Group } from '../../../lib/core/entry.ts'
+import type { Group } from '../../../lib/core/model/entry.ts'
 import { Hub } from '../../../lib/feeds/hub.ts'
 import type { Node } from '../../../lib/node/node.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'

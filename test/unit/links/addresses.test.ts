@@ -1,6 +1,6 @@
 import test from 'tape'
-import type { View } from '../../../lib/core/view.ts'
-import { realEnvironment } from '../../../lib/env.ts'
+import type { View } from '../../../lib/core/model/view.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import { Addresses } from '../../../lib/links/addresses.ts'
 import type { Link } from '../../../lib/links/link.ts'
 import type { LinkEvents, LinkOwner } from '../../../lib/links/owner.ts'

@@ -1,6 +1,6 @@
 import { EventEmitter, once } from 'node:events'
-import { realEnvironment } from '../../../lib/env.ts'
-import type { ErrorCode, ReplicatorError } from '../../../lib/errors.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
+import type { ErrorCode, ReplicatorError } from '../../../lib/base/errors.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../../lib/net/network.ts'
 import { StreamNetwork } from '../../../lib/net/stream-network.ts'
 import type { StreamNetworkOptions } from '../../../lib/net/stream-network.ts'

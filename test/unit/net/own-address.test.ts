@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 import test from 'tape'
-import { realEnvironment } from '../../../lib/env.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import type { Address } from '../../../lib/net/network.ts'
 import { closeAll, Node } from './node.ts'
 

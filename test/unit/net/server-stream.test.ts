@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import test from 'tape'
-import { codes } from '../../../lib/errors.ts'
+import { codes } from '../../../lib/base/errors.ts'
 import { closeAll, exchange, Node } from './node.ts'
 
 const timeout = { timeout: 30000 }

@@ -1,6 +1,6 @@
 import test from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
-import type { Beginning } from '../../../lib/core/founders.ts'
+import type { Beginning } from '../../../lib/core/views/founders.ts'
 import { describeDelay, describeWaiting } from '../../../lib/node/describe.ts'
 import type { Others } from '../../../lib/node/describe.ts'
 import { joiningOf, liveOf, viewOf } from '../../support/core-parts.ts'

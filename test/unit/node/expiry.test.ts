@@ -1,6 +1,6 @@
 import tape from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
-import type { Effect, Input } from '../../../lib/core/effects.ts'
+import type { Effect, Input } from '../../../lib/core/model/effects.ts'
 import { Expiry } from '../../../lib/node/expiry.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { GoingKeys, goingOperations } from '../../../lib/store/going.ts'

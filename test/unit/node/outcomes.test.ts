@@ -1,6 +1,6 @@
 import test from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
-import { realEnvironment } from '../../../lib/env.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import { Outcomes } from '../../../lib/node/outcomes.ts'
 
 test('many questions that cannot be answered yet do not keep a node busy', { timeout: 10_000 }, async (t) => {

@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream'
 import test from 'tape'
-import { realEnvironment } from '../../../lib/env.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import { fixedLimits, optionLimits } from '../../../lib/limits.ts'
 import type { Session } from '../../../lib/net/network.ts'
 import { Outbox } from '../../../lib/links/outbox.ts'

@@ -4,7 +4,7 @@ import { Replicator, ReplicatorError } from '../../../index.ts'
 import type { ReplicatorOptions } from '../../../index.ts'
 import type { OptionLimit } from '../../../lib/limits.ts'
 import { optionLimits } from '../../../lib/limits.ts'
-import { readOptions } from '../../../lib/read-options.ts'
+import { readOptions } from '../../../lib/options/read-options.ts'
 
 const timeout = 30_000
 

@@ -1,8 +1,8 @@
-import { noLineage, noStamp } from '../../../lib/core/lineage.ts'
+import { noLineage, noStamp } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import type { Effect } from '../../../lib/core/effects.ts'
-import type { Group } from '../../../lib/core/entry.ts'
-import type { OriginRow } from '../../../lib/core/origins.ts'
+import type { Effect } from '../../../lib/core/model/effects.ts'
+import type { Group } from '../../../lib/core/model/entry.ts'
+import type { OriginRow } from '../../../lib/core/model/origins.ts'
 import { Random } from '../../../lib/sim/random.ts'
 import { Applier, reapply } from '../../../lib/store/apply.ts'
 import {

@@ -1,6 +1,6 @@
-import { noLineage } from '../../../lib/core/lineage.ts'
+import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import type { CopyState, Effect } from '../../../lib/core/effects.ts'
+import type { CopyState, Effect } from '../../../lib/core/model/effects.ts'
 import type { DataChunk } from '../../../lib/store/copy.ts'
 import { digestData, readChunk, restore, verificationDigest } from '../../../lib/store/copy.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'

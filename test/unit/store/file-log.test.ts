@@ -1,6 +1,6 @@
 import tape from 'tape'
-import type { Group, LogName } from '../../../lib/core/entry.ts'
-import { emptyLog, lastPosition } from '../../../lib/core/entry.ts'
+import type { Group, LogName } from '../../../lib/core/model/entry.ts'
+import { emptyLog, lastPosition } from '../../../lib/core/model/entry.ts'
 import { Random } from '../../../lib/sim/random.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import type { SegmentHeader } from '../../../lib/store/segment.ts'

@@ -1,7 +1,7 @@
-import { noLineage } from '../../../lib/core/lineage.ts'
+import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import type { Persist } from '../../../lib/core/effects.ts'
-import type { View } from '../../../lib/core/view.ts'
+import type { Persist } from '../../../lib/core/model/effects.ts'
+import type { View } from '../../../lib/core/model/view.ts'
 import {
   acceptedKey, appliedKey, baseKey, copyKey, encodeApplied, encodeBase, encodeCopy, encodeRow, encodeView, encodeVow, logKey,
   originKey, viewKey, vowKey, encodeKeyRow, keyedKey, lineageKey

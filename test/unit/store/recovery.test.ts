@@ -1,12 +1,12 @@
-import { noLineage } from '../../../lib/core/lineage.ts'
+import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
 import { MemoryLevel } from 'memory-level'
 import type { AbstractLevel } from 'abstract-level'
 import { Replicator } from '../../../index.ts'
 import type { ReplicatorError } from '../../../index.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
-import type { CopyState } from '../../../lib/core/effects.ts'
-import type { View, Vow } from '../../../lib/core/view.ts'
+import type { CopyState } from '../../../lib/core/model/effects.ts'
+import type { View, Vow } from '../../../lib/core/model/view.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, encodeAddresses, encodeApplied, encodeBase, encodeCopy,
   encodeMark, encodeSighting, encodeView, encodeVow, identityKey, intactKey, logEnd, logStart, sightingKey, staleKey,

@@ -1,6 +1,6 @@
-import { noLineage } from '../../../lib/core/lineage.ts'
+import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import type { ReplicatorError } from '../../../lib/errors.ts'
+import type { ReplicatorError } from '../../../lib/base/errors.ts'
 import { appliedKey, baseKey, encodeApplied, encodeBase, encodeRow, logKey, originKey } from '../../../lib/store/layout.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { LogWriter } from '../../../lib/store/log-writer.ts'

@@ -1,6 +1,6 @@
 import test from 'tape'
 import fc from 'fast-check'
-import { codes } from '../../../lib/errors.ts'
+import { codes } from '../../../lib/base/errors.ts'
 import { challengeBytes, decodeAuth, decodeChallenge, decodeProof, encodeAuth, encodeChallenge, encodeProof, proofBytes } from '../../../lib/wire/auth.ts'
 import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
 import { decodeWelcome, encodeWelcome, ownVersions } from '../../../lib/wire/handshake.ts'

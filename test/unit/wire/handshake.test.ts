@@ -1,6 +1,6 @@
 import test from 'tape'
 import fc from 'fast-check'
-import { codes } from '../../../lib/errors.ts'
+import { codes } from '../../../lib/base/errors.ts'
 import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
 import {
   commonVersion, decodeHello, decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, encodeWelcome,

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import tape from 'tape'
-import type { Group, SkipReason } from '../../../lib/core/entry.ts'
-import { skipReasons } from '../../../lib/core/entry.ts'
-import type { Denial, SubmissionKind } from '../../../lib/core/messages.ts'
-import { denials, submissionKinds } from '../../../lib/core/messages.ts'
+import type { Group, SkipReason } from '../../../lib/core/model/entry.ts'
+import { skipReasons } from '../../../lib/core/model/entry.ts'
+import type { Denial, SubmissionKind } from '../../../lib/core/model/messages.ts'
+import { denials, submissionKinds } from '../../../lib/core/model/messages.ts'
 import { isReserved } from '../../../lib/store/keys.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeAddresses, decodeApplied, decodeBase, decodeCopy,

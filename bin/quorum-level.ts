@@ -1,0 +1,18 @@
+#!/usr/bin/env node
+/** The command `quorum-level`: see `docs/command.md`. */
+import { run } from '../lib/command/run.ts'
+import { commands } from './commands.ts'
+
+// A backup goes on, whether or not anybody can read how.
+const goesOn = process.argv[2] === 'archive'
+process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+  if (goesOn) return
+  // The reader of the output may have seen enough: `quorum-level log DIR | head`.
+  if (code === 'EPIPE') process.exit()
+  // By itself, Node.js would end with 1, which says that a cluster is not well.
+  process.stderr.write(`quorum-level: The output could not be written: ${message}\n`)
+  process.exit(2)
+})
+process.stderr.on('error', () => {})
+
+process.exitCode = await run(commands, process.argv.slice(2))

@@ -1,0 +1,33 @@
+import { parseOptions } from './options.ts'
+import { commandsHelp } from './parse-command.ts'
+import { play } from './play.ts'
+import { command } from '../../lib/command/command.ts'
+
+export const demo = command({
+  summary: 'A cluster of processes on this machine, to play with: write on one, read on another, kill a third.',
+  words: '',
+  options: {
+    data: { value: 'DIR', what: 'where the databases are kept (default: ./data)' },
+    nodes: { value: 'N', what: 'how many nodes, 1 to 9 (default: 3, or as many as DIR has)' }
+  },
+  examples: [
+    ['demo', 'three nodes, and a prompt; "help" lists its commands'],
+    ['demo --nodes 5 --data /tmp/five', 'five of them']
+  ],
+  async run (words, options, output) {
+    await import('classic-level').catch(() => {
+      throw new Error(
+        'The demo stores its data with classic-level: npx --package quorum-level --package classic-level ' +
+          'quorum-level demo'
+      )
+    })
+    if (process.stdin.isTTY) output.note(commandsHelp)
+    return (
+      (await play(
+        parseOptions(
+          Object.entries(options).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]))
+        )
+      )) === 0
+    )
+  }
+})

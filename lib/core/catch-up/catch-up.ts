@@ -1,0 +1,411 @@
+import type { Application } from '../log/application.ts'
+import type { CoreConfig } from '../model/config.ts'
+import type { Copying } from './copying.ts'
+import type { MemberId } from '../model/entry.ts'
+import { lastPosition } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Log } from '../log/log.ts'
+import type { Message } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Part } from '../model/part.ts'
+import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
+import type { Peers } from '../members/peers.ts'
+
+/** How far a member that catches up has come: positions of the log, or bytes of a copy (`total` 0: not known). */
+export interface Progress {
+  readonly phase: 'log' | 'copy' | 'verify'
+  readonly done: number
+  readonly total: number
+  readonly source: MemberId
+}
+
+type CatchUpParts = Readonly<{ ownViews: OwnViews, peers: Peers, log: Log, application: Application, copying: Copying }>
+
+/**
+ * A digest reads all of the data. Another member gets this long for it, and at least this many times what ours takes.
+ */
+const DIGEST_MS = 600_000
+const DIGEST_TIMES = 4
+/** The patience for an answer doubles up to this many times the first. */
+const PATIENCE_TIMES_MAX = 64
+
+interface Verification {
+  /** The member whose data ours are compared with. Its role may change; its data at this position do not. */
+  readonly peer: MemberId
+  readonly position: number
+  /** Our digest is under way, or done. */
+  begun: boolean
+  readonly at: number
+  /** Empty: this store cannot give one. */
+  ours: string | null
+  theirs: string | null
+}
+
+/**
+ * Brings a member that is not live up to date: fetches the committed log from one that is, or, where that log does not
+ * reach back so far, a copy of the data, chunk by chunk, with pieces of the log in between; and has a copy verified by
+ * a digest. One request is under way at a time, so the other side never sends more than is wanted. See
+ * `spec/protocol.md`, "Catching up".
+ */
+export class CatchUp {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #log: Log
+  readonly #application: Application
+  readonly #copying: Copying
+  readonly #announce: () => void
+  /** How long an answer may take before another member is asked; at least so long. */
+  readonly #patienceMinMs: number
+  #patienceMs: number
+  /** No more is fetched while this many bytes wait to be applied. */
+  readonly #tailBytesMax: number
+  readonly #follows: boolean
+  readonly #part: Part | null
+  readonly #compares: boolean
+  #source: MemberId | null = null
+  #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
+  #askedAt = 0
+  /** After a chunk, a piece of the log. */
+  #fetchNext = true
+  #caughtUp = false
+  #total = 0
+  #copied = 0
+  /** How many bytes are still to be copied; 0 if that is not known. */
+  #left = 0
+  #verifying: Verification | null = null
+  /** How long the other digest may take. */
+  #digestMs = DIGEST_MS
+
+  /**
+   * `observer`: there is always more to come, and it may hold only a part of the data. `announce`: tells the others
+   * that the status of this node has changed.
+   */
+  constructor (
+    host: Host,
+    { ownViews, peers, log, application, copying }: CatchUpParts,
+    patienceMs: number,
+    { tailBytesMax, observer, part, compares }: Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares'>,
+    announce: () => void
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#log = log
+    this.#application = application
+    this.#copying = copying
+    this.#announce = announce
+    this.#follows = observer
+    this.#part = part
+    this.#compares = compares
+    this.#patienceMinMs = this.#patienceMs = patienceMs
+    this.#tailBytesMax = tailBytesMax
+  }
+
+  /** A node that has to begin with a copy has not, whatever it had of the view before. */
+  get caughtUp (): boolean {
+    return this.#caughtUp && !this.#ownViews.mustCopy
+  }
+
+  /** It has not begun. */
+  get idle (): boolean {
+    return this.#source === null
+  }
+
+  /** Nothing beyond this is applied, until a digest is begun there; null: no limit. */
+  get applyLimit (): number | null {
+    return this.#verifying?.begun === false ? this.#verifying.position : null
+  }
+
+  get progress (): Progress | null {
+    const { state: copy } = this.#copying
+    if (this.#verifying !== null) {
+      const { peer, position } = this.#verifying
+      return { phase: 'verify', done: this.#application.applied, total: position, source: peer }
+    }
+    const source = this.#source
+    if (source === null) return null
+    if (copy !== null) {
+      return {
+        phase: 'copy',
+        done: this.#copied,
+        total: copy.after !== null && this.#left === 0 ? 0 : this.#copied + this.#left,
+        source
+      }
+    }
+    if (this.#total === 0) return null
+    return { phase: 'log', done: Math.min(this.#log.end, this.#total), total: this.#total, source }
+  }
+
+  /** This node is live, or in no cluster: there is nothing to catch up with. */
+  stop (): void {
+    // A verification can go on without a source.
+    this.#verifying = null
+    if (this.#source === null) return
+    this.#source = null
+    this.#waiting = null
+    this.#fetchNext = true
+    this.#setCaughtUp(false)
+  }
+
+  onDown (peer: MemberId): void {
+    if (this.#verifying?.peer === peer) this.#verifying = null
+    if (this.#source === peer) this.#giveUp()
+  }
+
+  /** Called with each tick, and after everything that may be waited for. */
+  go (): void {
+    const { now } = this.#host
+    const sources = this.#sources
+    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#askedAt > this.#patienceMs) {
+      // The others may be as slow: without more patience, no answer would ever come in time.
+      this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_TIMES_MAX * this.#patienceMinMs)
+      this.#giveUp()
+    }
+    if (this.#verifying !== null && this.#isLate(this.#verifying)) {
+      this.#verifying = null
+      this.#giveUp()
+    }
+    if (this.#waiting !== null) return
+    if (this.#source === null || !sources.includes(this.#source)) {
+      // Prefer another source to one that has just not answered.
+      this.#source = sources.find(id => id !== this.#source) ?? sources[0] ?? null
+    }
+    if (this.#source !== null) this.#next(this.#source)
+  }
+
+  onFetched (
+    from: MemberId,
+    { common, commonEpoch, committed, truncated, groups }: Message & { type: 'fetched' }
+  ): void {
+    if (!this.#answers(from, 'fetch')) return
+    const { tail } = this.#log
+    const differs =
+      !truncated &&
+      common >= this.#log.base.position &&
+      common <= tail.end.position &&
+      !tail.has({ position: common, epoch: commonEpoch })
+    // An answer to an earlier request may tell of a log that was cut since, here or there.
+    if (differs && common > Math.min(committed, this.#log.committed)) return
+    if (differs && this.#copying.complete) {
+      this.#waiting = 'disk'
+      this.#host.emit({ type: 'diverged', position: common, peer: from })
+      return
+    }
+    if (truncated || differs) {
+      // Keep the log: others may count on it since our promise.
+      if (this.#ownViews.isCountedOn) return
+      // A copy that is under way fell too far behind, or is of other data: restart it, and drop the comparison.
+      this.#verifying = null
+      this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#application.applied })
+      return
+    }
+    // A source that is itself behind has nothing for us yet.
+    if (common < this.#log.committed) return
+    const end = tail.end.position
+    const last = groups[groups.length - 1]
+    const first = groups[0]
+    const isInOrder =
+      common <= end &&
+      tail.isBoundary(common) &&
+      (first === undefined || (first.first === common + 1 && first.epoch >= tail.nameAt(common).epoch)) &&
+      (last === undefined || lastPosition(last) <= committed)
+    if (!isInOrder) {
+      this.#host.emit({ type: 'disconnect', peer: from, reason: 'sends a log out of order' })
+      return
+    }
+
+    this.#total = committed
+    if (common < end && groups.length > 0) this.#log.cut(common)
+    let left = groups.length
+    if (left > 0) this.#waiting = 'disk'
+    for (const group of groups) {
+      this.#log.append(group, () => {
+        if (--left > 0) return
+        if (this.#waiting === 'disk') this.#waiting = null
+        this.go()
+      })
+    }
+    this.#log.commit(Math.min(committed, last === undefined ? common : lastPosition(last)), null)
+    this.#setCaughtUp(tail.end.position >= committed && this.#copying.complete)
+    this.#fetchNext = groups.length > 0 && tail.end.position < committed
+    // While the data are compared, or the source has nothing new, there is nothing else to do, and the next tick is
+    // soon enough.
+    const { state: copy } = this.#copying
+    // An observer asks again at once: the source answers when there is more.
+    if (this.#follows && copy === null && groups.length === 0) this.go()
+    if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) this.go()
+  }
+
+  onSnapshot (from: MemberId, { type, ...snapshot }: Message & { type: 'snapshot' }): void {
+    if (!this.#answers(from, 'copy')) return
+    const { applied } = this.#application
+    // Applied entries are never undone.
+    if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
+    this.#copied = 0
+    this.#verifying = null
+    this.#waiting = 'disk'
+    this.#copying.begin(snapshot, () => { this.onRestored() })
+  }
+
+  onChunk (from: MemberId, { after, through, applied, high, left, entries }: Message & { type: 'chunk' }): void {
+    const { state: copy, atRest } = this.#copying
+    if (!this.#answers(from, 'copy')) return
+    // The answer to an earlier request may be older than what has been applied since.
+    if (
+      copy === null ||
+      copy.after === null ||
+      !sameBytes(this.#after(copy.after), after) ||
+      applied !== this.#application.applied ||
+      !atRest
+    ) return
+    this.#waiting = 'disk'
+    this.#left = left
+    for (const [key, value] of entries) this.#copied += key.length + value.length
+    const part = this.#part
+    const end = through === null || (part !== null && isBeyondPart(part, through)) ? null : through
+    this.#copying.restore({
+      after: copy.after,
+      through: end,
+      entries: entries.filter(([key]) => isInPart(part, key)),
+      copy: { after: end, high: Math.max(copy.high, high) }
+    })
+    this.#fetchNext = true
+  }
+
+  onRestored (): void {
+    if (this.#waiting === 'disk') this.#waiting = null
+    this.go()
+  }
+
+  onVerifying (from: MemberId, position: number): void {
+    if (!this.#answers(from, 'verify')) return
+    if (position < this.#application.applied) return
+    this.#verifying = { peer: from, position, at: this.#host.now, begun: false, ours: null, theirs: null }
+    this.onApplied()
+    this.go()
+  }
+
+  /** The other member's digest. */
+  onDigest (from: MemberId, { position, digest }: Message & { type: 'digest' }): void {
+    if (this.#waiting === 'verify' && this.#answers(from, 'verify')) {
+      // It is busy with another one, maybe for long. Without the log of that time, this copy would begin anew.
+      this.#fetchNext = true
+      return
+    }
+    if (from !== this.#verifying?.peer || this.#verifying.position !== position) return
+    this.#verifying.theirs = digest
+    this.#compare()
+  }
+
+  /** Our own digest. */
+  onDigested (position: number, digest: string): void {
+    if (this.#verifying?.position !== position) return
+    this.#verifying.ours = digest
+    this.#digestMs = Math.max(this.#digestMs, DIGEST_TIMES * (this.#host.now - this.#verifying.at))
+    this.#compare()
+  }
+
+  /** Called after each apply, before the next one. */
+  onApplied (): void {
+    const verifying = this.#verifying
+    if (verifying?.begun === false && this.#copying.atRest && this.#application.applied === verifying.position) {
+      verifying.begun = true
+      this.#host.emit({ type: 'digest', position: verifying.position })
+    }
+    if (this.#source !== null) this.go()
+  }
+
+  /** Our own digest has no limit: it ends, or this node fails. The other member's gets twice as long each time. */
+  #isLate ({ begun, at, ours }: Verification): boolean {
+    if (begun && ours === null) return false
+    const isLate = this.#host.now - at > (begun ? this.#digestMs : this.#patienceMs)
+    if (isLate && begun) this.#digestMs *= 2
+    return isLate
+  }
+
+  #next (source: MemberId): void {
+    const { state: copy, atRest } = this.#copying
+    const { applied } = this.#application
+    const { committed, tail } = this.#log
+    if (this.#ownViews.mustCopy) {
+      if (atRest && !this.#ownViews.isCountedOn) this.#ask(source, 'copy', { type: 'copy', after: null, applied })
+      return
+    }
+    if (tail.bytes > this.#tailBytesMax && applied < committed) return
+    if (copy === null || this.#fetchNext || committed < copy.high || this.#verifying !== null) {
+      this.#ask(source, 'fetch', { type: 'fetch', outline: tail.outline(committed) })
+      return
+    }
+    // A chunk is newer than all that is applied here: so nothing is applied while it is on its way.
+    if (!atRest || applied < committed) {
+      this.#fetchNext = false
+      return
+    }
+    if (copy.after !== null) {
+      this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
+    } else if (this.#part !== null || !this.#compares) {
+      // No member has the digest of a part; and it would read all of its data for nothing.
+      this.#waiting = 'disk'
+      this.#finish()
+    } else this.#ask(source, 'verify', { type: 'verify', applied })
+  }
+
+  /** The key after which the next chunk begins. A copy of a part skips all keys before it. */
+  #after (key: Uint8Array): Uint8Array {
+    return key.length === 0 && this.#part !== null ? beforePart(this.#part) : key
+  }
+
+  #compare (): void {
+    const verifying = this.#verifying
+    if (verifying === null || verifying.theirs === null || verifying.ours === null) return
+    const { peer, ours, theirs, position } = verifying
+    // Compare only once.
+    verifying.ours = verifying.theirs = null
+    this.#waiting = 'disk'
+    const differ = ours !== theirs && ours !== '' && theirs !== ''
+    if (differ) this.#host.emit({ type: 'diverged', position, peer })
+    else this.#finish()
+  }
+
+  #finish (): void {
+    this.#copying.finish(() => {
+      this.#verifying = null
+      this.onRestored()
+    })
+  }
+
+  #ask (source: MemberId, waiting: 'fetch' | 'copy' | 'verify', message: Message): void {
+    this.#waiting = waiting
+    this.#askedAt = this.#host.now
+    this.#host.send(source, message)
+  }
+
+  #answers (from: MemberId, to: 'fetch' | 'copy' | 'verify'): boolean {
+    if (from !== this.#source || this.#waiting !== to) return false
+    this.#waiting = null
+    const tookMs = Math.min(this.#host.now - this.#askedAt, PATIENCE_TIMES_MAX * this.#patienceMinMs / 2)
+    this.#patienceMs = Math.max(this.#patienceMinMs, 2 * tookMs)
+    return true
+  }
+
+  #giveUp (): void {
+    if (this.#waiting !== 'disk') this.#waiting = null
+    const sources = this.#sources
+    const others = sources.filter(id => id !== this.#source)
+    this.#source = others[0] ?? sources[0] ?? null
+    this.#setCaughtUp(false)
+  }
+
+  #setCaughtUp (caughtUp: boolean): void {
+    if (caughtUp === this.#caughtUp) return
+    this.#caughtUp = caughtUp
+    this.#announce()
+  }
+
+  get #sources (): MemberId[] { return this.#peers.sources(this.#ownViews.knownView) }
+}
+
+function sameBytes (a: Uint8Array, b: Uint8Array): boolean {
+  return a.length === b.length && a.every((byte, i) => byte === b[i])
+}

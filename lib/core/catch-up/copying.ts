@@ -1,0 +1,113 @@
+import type { Application } from '../log/application.ts'
+import type { CoreConfig } from '../model/config.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { CopyState, Effect, Persist } from '../model/effects.ts'
+import { emptyLog } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import { noLineage } from '../model/lineage.ts'
+import type { Log } from '../log/log.ts'
+import type { Pace } from '../members/pace.ts'
+import type { Submissions } from '../client/submissions.ts'
+import type { View } from '../model/view.ts'
+
+type Snapshot = NonNullable<Persist['reset']>
+
+/** Of a node that holds nothing. */
+const nothing: Snapshot = { base: emptyLog, seeded: false, rows: [], keys: [], lineage: noLineage }
+
+type Restore = Omit<Effect & { type: 'restore' }, 'type'>
+
+type CopyingParts = Readonly<{
+  ownViews: OwnViews
+  log: Log
+  application: Application
+  submissions: Submissions
+  pace: Pace
+}>
+
+/**
+ * The copy of the data that is under way here, if any: what it does to the log, the tables, and the writes called here.
+ */
+export class Copying {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #log: Log
+  readonly #application: Application
+  readonly #submissions: Submissions
+  readonly #pace: Pace
+  readonly #isWitness: boolean
+  #state: CopyState | null
+  #restoring = false
+
+  constructor (
+    host: Host,
+    { ownViews, log, application, submissions, pace }: CopyingParts,
+    { witness }: Pick<CoreConfig, 'witness'>,
+    state: CopyState | null
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#log = log
+    this.#application = application
+    this.#submissions = submissions
+    this.#pace = pace
+    this.#isWitness = witness
+    this.#state = witness ? null : state
+  }
+
+  /** As it is on disk; null if none is under way. */
+  get state (): CopyState | null { return this.#state }
+  /** The data are a state of the database, not half of a copy. */
+  get complete (): boolean { return this.#state === null }
+  /** Neither an apply nor a chunk is being written. */
+  get atRest (): boolean { return this.#application.atRest && !this.#restoring }
+
+  /**
+   * For a node that is no member: follows the survivors of its cluster to their new one, which may lack data that it
+   * has. `then` runs once that is durable, here and below.
+   */
+  follow (view: View, then: () => void): void {
+    this.#submissions.forsake()
+    this.begin(nothing, then, this.#ownViews.follow(view))
+  }
+
+  /** The log, the tables and all positions begin anew. `step`: what becomes durable with that. */
+  begin (snapshot: Snapshot, then: () => void, step: Partial<Persist> = {}): void {
+    const { base, ...tables } = snapshot
+    this.#ownViews.mustCopy = false
+    this.#log.reset(base)
+    this.#application.reset({ position: base.position, ...tables })
+    if (!this.#isWitness) this.#state = { after: new Uint8Array(0), high: base.position }
+    const { self, start } = this.#host
+    const { table } = this.#application
+    const id = table.find(self, start) ?? this.#submissions.id
+    const { highest = null, ended = false } = table.get(id) ?? {}
+    this.#submissions.onCopied(id, highest, ended)
+    this.#host.persist(this.#isWitness ? step : { ...step, reset: snapshot }, then)
+  }
+
+  /** A chunk is written: see `onRestored`. */
+  restore (effect: Restore): void {
+    this.#restoring = true
+    this.#pace.onBusy(true)
+    this.#state = effect.copy
+    this.#host.emit({ type: 'restore', ...effect })
+  }
+
+  onRestored (): void {
+    this.#restoring = false
+    this.#pace.onBusy(false)
+  }
+
+  /** The copy is complete, and verified: the data are a state of the database again. */
+  finish (then: () => void): void {
+    const state = this.#state
+    this.#host.persist({ copied: true }, () => {
+      // Another one may have begun before this was on disk.
+      if (this.#state !== state) return
+      this.#state = null
+      this.#log.intact = true
+      then()
+    })
+  }
+}

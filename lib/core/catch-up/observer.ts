@@ -1,0 +1,151 @@
+import type { Application } from '../log/application.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Message } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Standing } from './standing.ts'
+import type { Submissions } from '../client/submissions.ts'
+import type { View } from '../model/view.ts'
+
+type ObserverParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  application: Application
+  standing: Standing
+  catchUp: CatchUp
+  submissions: Submissions
+}>
+
+/** A question to a member that is not answered by then is asked again. */
+const PATIENCE_MS = 1000
+
+/**
+ * An observer's part: it is no member, catches up all the time, submits its writes to the coordinator, and asks members
+ * how far it has to follow the log for `sync()`. See `spec/protocol.md`, "Observers".
+ */
+export class Observer {
+  readonly #host: Host
+  readonly #parts: ObserverParts
+  /** The epoch in which it submits; 0 while there is no way to the coordinator. */
+  #epoch = 0
+  /** Where it submits: the coordinator, or a member that passes on; null: nowhere. */
+  #to: MemberId | null = null
+  /** It had once caught up since it last was without a source. */
+  #follows = false
+  /**
+   * Each `sync()` waits for a number: the highest that is waited for, the one asked for (0: none), and the highest
+   * reached. No caller waits for the first: it is asked for at the start, before anything is submitted.
+   */
+  #wanted = 1
+  #asked = 0
+  #reached = 0
+  #askedOf: MemberId | null = null
+  #askedAt = 0
+  /** The answer: this is to be applied. */
+  #position: number | null = null
+  /** The cluster to whose log that belongs. */
+  #cluster = ''
+
+  constructor (host: Host, parts: ObserverParts) {
+    this.#host = host
+    this.#parts = parts
+  }
+
+  /** Everything that was acknowledged before this number was asked for is applied here. */
+  get synced (): number {
+    return Math.max(0, this.#reached - 1)
+  }
+
+  /** It follows the log, and there is a way to the coordinator. */
+  get ready (): boolean {
+    return this.#follows && this.#epoch > 0 && this.#parts.standing.hasCopy
+  }
+
+  onSync (number: number): void {
+    this.#wanted = Math.max(this.#wanted, number + 1)
+  }
+
+  onIndex ({ number, position }: Message & { type: 'index' }): void {
+    // The member that was asked first may answer late.
+    if (this.#askedOf !== null && number === this.#asked) this.#position ??= position
+  }
+
+  /** After each input. */
+  refresh (): void {
+    const { ownViews, standing: { hasCopy }, catchUp: { caughtUp } } = this.#parts
+    const { knownView, installedView: view } = ownViews
+    // It has all that the log of this view began with. A restart without a connection is to know where it belongs.
+    if (knownView !== null && hasCopy && caughtUp && view?.epoch !== knownView.epoch) {
+      ownViews.installedView = knownView
+      this.#host.persist({ view: knownView })
+    }
+    if (knownView !== null && knownView.cluster !== this.#cluster) {
+      this.#cluster = knownView.cluster
+      this.#position = this.#askedOf = null
+    }
+    this.#follows = this.#sources.length > 0 && (this.#follows || caughtUp)
+    this.#askIndex()
+    this.#submitTo(knownView)
+  }
+
+  /** The coordinator takes writes once it has opened its view. */
+  #submitTo (knownView: View | null): void {
+    const { submissions } = this.#parts
+    const to = knownView === null || this.#reached === 0 ? null : this.#wayTo(knownView)
+    const epoch = knownView === null || to === null ? 0 : knownView.epoch
+    if (to === this.#to && epoch === this.#epoch) return
+    this.#epoch = epoch
+    this.#to = to
+    submissions.disconnect()
+    if (to !== null) submissions.connect(to, epoch)
+  }
+
+  /** The coordinator, if it is connected, or a member that is connected with it: the same one as long as it is. */
+  #wayTo ({ epoch, coordinator, coordinatorStart }: View): MemberId | null {
+    const { peers } = this.#parts
+    if (peers.isUp(coordinator, coordinatorStart)) {
+      return peers.status(coordinator)?.installed === epoch ? coordinator : null
+    }
+    const relays = this.#sources.filter(id => peers.status(id)?.connected.includes(coordinator) === true)
+    return relays.find(id => id === this.#to) ?? relays[0] ?? null
+  }
+
+  /**
+   * This process has not registered yet, and the log knows its start, or a later one: so its disk was put back to an
+   * old image. What was written under that start, another process wrote.
+   */
+  #isFromThePast (): boolean {
+    const { self, start } = this.#host
+    return [...this.#parts.application.table.entries()].some(([, row]) => row.node === self && row.start >= start)
+  }
+
+  /** The members that it can ask. */
+  get #sources (): MemberId[] { return this.#parts.peers.sources(this.#parts.ownViews.knownView) }
+
+  #askIndex (): void {
+    const { now } = this.#host
+    const { applied } = this.#parts.application
+    const sources = this.#sources
+    if (this.#position !== null && applied >= this.#position) {
+      this.#position = this.#askedOf = null
+      if (this.#reached === 0 && this.#isFromThePast()) {
+        this.#wanted = 0
+        return this.#host.emit({ type: 'denied', id: this.#host.self, why: 'stale' })
+      }
+      this.#reached = this.#asked
+    }
+    const isUnderWay =
+      this.#askedOf !== null &&
+      sources.includes(this.#askedOf) &&
+      (this.#position !== null || now - this.#askedAt < PATIENCE_MS)
+    if (this.#wanted === this.#reached || isUnderWay || sources.length === 0) return
+    // The same question, if it has no answer yet: one may be on its way.
+    if (this.#askedOf === null) this.#asked = this.#wanted
+    this.#askedOf = sources.find(id => id !== this.#askedOf) ?? sources[0] as MemberId
+    this.#askedAt = now
+    this.#position = null
+    this.#host.send(this.#askedOf, { type: 'readIndex', number: this.#asked })
+  }
+}

@@ -1,0 +1,57 @@
+import type { MemberId } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Log } from '../log/log.ts'
+import type { Standing } from './standing.ts'
+
+interface Question {
+  readonly number: number
+  /** The end of the log at a moment when this node was current, after the question came; null until then. */
+  position: number | null
+  /** The log that this position belongs to. */
+  cuts: number
+}
+
+/**
+ * Tells observers how far they have to follow the log to have everything that was acknowledged anywhere before they
+ * asked: the "read index" of Raft's literature, here by the leases of any live member. One question for each peer is
+ * under way.
+ */
+export class ReadIndexes {
+  readonly #host: Host
+  readonly #log: Log
+  readonly #standing: Standing
+  readonly #asked = new Map<MemberId, Question>()
+
+  constructor (host: Host, { log, standing }: { log: Log, standing: Standing }) {
+    this.#host = host
+    this.#log = log
+    this.#standing = standing
+  }
+
+  onReadIndex (peer: MemberId, number: number): void {
+    // A question that comes again goes on waiting for the same position: the end of the log may move on faster.
+    if (this.#asked.get(peer)?.number !== number) this.#asked.set(peer, { number, position: null, cuts: 0 })
+    this.answer()
+  }
+
+  onDown (peer: MemberId): void {
+    this.#asked.delete(peer)
+  }
+
+  /** Answers what can be answered by now. */
+  answer (): void {
+    if (this.#asked.size === 0) return
+    const { committed, end, cuts } = this.#log
+    const { isCurrent } = this.#standing
+    for (const [peer, question] of this.#asked) {
+      // After a cut of the log, wait for its new end.
+      if (isCurrent && (question.position === null || question.cuts !== cuts)) {
+        Object.assign(question, { position: end, cuts })
+      }
+      const { number, position } = question
+      if (position === null || question.cuts !== cuts || position > committed) continue
+      this.#asked.delete(peer)
+      this.#host.send(peer, { type: 'index', number, position })
+    }
+  }
+}

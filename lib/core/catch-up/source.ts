@@ -1,0 +1,195 @@
+import type { Application } from '../log/application.ts'
+import type { Copying } from './copying.ts'
+import type { Input } from '../model/effects.ts'
+import type { Group, MemberId } from '../model/entry.ts'
+import { groupBytes, lastPosition } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Log } from '../log/log.ts'
+import type { Message } from '../model/messages.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Standing } from './standing.ts'
+
+export const FETCH_BYTES = 1024 * 1024
+export const FETCH_GROUPS = 4096
+/** An observer that has all of the log waits so long for more. An empty answer tells it that this node is there. */
+const PARK_MS = 1000
+
+type SourceParts = Readonly<{ peers: Peers, log: Log, application: Application, copying: Copying, standing: Standing }>
+
+/** A request that waits for the end of an apply. One for each peer: it has no more under way. */
+type Request = Message & { type: 'copy' | 'verify' }
+
+/**
+ * Gives members that are not live what they lack: the committed log, or a copy of the data, chunk by chunk, each when
+ * it is asked for. Only what is committed is given. See `spec/protocol.md`, "Catching up".
+ */
+export class Source {
+  readonly #host: Host
+  readonly #peers: Peers
+  readonly #log: Log
+  readonly #application: Application
+  readonly #copying: Copying
+  readonly #standing: Standing
+  readonly #fetching = new Map<MemberId, { readonly from: number, readonly common: number }>()
+  readonly #waiting = new Map<MemberId, Request>()
+  /** Observers that have all that was committed then, since when. */
+  readonly #parked = new Map<
+    MemberId,
+    { readonly request: Message & { type: 'fetch' }, readonly committed: number, readonly since: number }
+  >()
+
+  /** What was committed when they were last looked at. */
+  #unparked = 0
+
+  /** Observers that say that they have caught up: others go on to something else when a fetch brings nothing. */
+  readonly #following = new Set<MemberId>()
+  /** The requests whose chunks are being read, one for each peer; false once its session is lost. */
+  readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
+  #digesting: { readonly peers: Set<MemberId>, readonly position: number } | null = null
+
+  constructor (host: Host, { peers, log, application, copying, standing }: SourceParts) {
+    this.#host = host
+    this.#peers = peers
+    this.#log = log
+    this.#application = application
+    this.#copying = copying
+    this.#standing = standing
+  }
+
+  onDown (peer: MemberId): void {
+    this.#fetching.delete(peer)
+    this.#waiting.delete(peer)
+    this.#parked.delete(peer)
+    this.#following.delete(peer)
+    this.#digesting?.peers.delete(peer)
+    const reading = this.#reading.get(peer)
+    if (reading !== undefined) reading.isWanted = false
+  }
+
+  onStatus (observer: MemberId, caughtUp: boolean): void {
+    if (caughtUp) this.#following.add(observer)
+    else this.#following.delete(observer)
+  }
+
+  onFetch (peer: MemberId, request: Message & { type: 'fetch' }, mayPark = true): void {
+    const { tail, base, committed } = this.#log
+    if (!this.#copying.complete || this.#fetching.has(peer)) return
+    const common = tail.common(request.outline)
+    if (mayPark && common >= committed && this.#following.has(peer)) {
+      this.#parked.delete(peer)
+      this.#parked.set(peer, { request, committed, since: this.#host.now })
+    } else if (common < base.position || common >= tail.base || common >= committed) {
+      this.#fetched(peer, common, tail.after(common))
+    } else {
+      this.#fetching.set(peer, { from: common + 1, common })
+      this.#host.emit({ type: 'load', to: peer, from: common + 1 })
+    }
+  }
+
+  onLoaded (peer: MemberId, from: number, groups: readonly Group[]): void {
+    const fetching = this.#fetching.get(peer)
+    if (fetching?.from !== from) return
+    this.#fetching.delete(peer)
+    // What follows may have been cut meanwhile.
+    this.#fetched(peer, fetching.common, groups[0]?.first === from ? groups : [])
+  }
+
+  onRequest (peer: MemberId, request: Request): void {
+    // A founder that writes its data into the log has more in them than the log has.
+    if (!this.#copying.complete || !this.#standing.settledData) return
+    this.#waiting.set(peer, request)
+    this.serve()
+  }
+
+  /** Serves waiting peers, if it is possible now. Called before each apply. */
+  serve (): void {
+    this.#unpark()
+    for (const [peer, request] of this.#waiting) {
+      if (!this.#copying.atRest || this.#application.applied < request.applied || this.#reading.has(peer)) continue
+      this.#waiting.delete(peer)
+      if (request.type === 'verify') {
+        this.#verify(peer)
+      } else if (request.after === null) {
+        this.#host.send(peer, {
+          type: 'snapshot',
+          ...this.#application.snapshot(this.#log.tail)
+        })
+      } else {
+        this.#reading.set(peer, { applied: request.applied, isWanted: true })
+        this.#host.emit({ type: 'chunk', to: peer, after: request.after })
+      }
+    }
+  }
+
+  onChunk ({ to: peer, ...chunk }: Input & { type: 'chunk' }): void {
+    const reading = this.#reading.get(peer)
+    this.#reading.delete(peer)
+    if (reading?.isWanted === true) {
+      this.#host.send(peer, { ...chunk, applied: reading.applied, high: this.#application.at })
+    }
+  }
+
+  onDigested (position: number, digest: string): void {
+    if (this.#digesting?.position !== position) return
+    for (const peer of this.#digesting.peers) this.#host.send(peer, { type: 'digest', position, digest })
+    this.#digesting = null
+  }
+
+  #unpark (): void {
+    if (this.#parked.size === 0) return
+    const { now } = this.#host
+    const { committed } = this.#log
+    const isNews = committed !== this.#unparked
+    this.#unparked = committed
+    for (const [peer, parked] of this.#parked) {
+      if (committed === parked.committed && now - parked.since < PARK_MS) {
+        if (isNews) continue
+        // Those behind it came later.
+        return
+      }
+      this.#parked.delete(peer)
+      this.onFetch(peer, parked.request, false)
+    }
+  }
+
+  #verify (peer: MemberId): void {
+    const position = this.#application.applied
+    // One at a time: each reads all of the data.
+    if (this.#digesting !== null && this.#digesting.position !== position) {
+      this.#host.send(peer, { type: 'digest', position: 0, digest: '' })
+      return
+    }
+    if (this.#digesting === null) {
+      this.#digesting = { peers: new Set(), position }
+      this.#host.emit({ type: 'digest', position })
+    }
+    this.#digesting.peers.add(peer)
+    this.#host.send(peer, { type: 'verifying', position })
+  }
+
+  #fetched (peer: MemberId, common: number, log: readonly Group[]): void {
+    const { base, committed, tail } = this.#log
+    // Maybe only since it was read.
+    if (common < base.position) {
+      this.#host.send(peer, { type: 'fetched', common, commonEpoch: 0, committed, truncated: true, groups: [] })
+      return
+    }
+    const groups: Group[] = []
+    let bytes = 0
+    for (const group of log) {
+      // The groups that were read may have been cut since.
+      if (!tail.holds(group)) break
+      if (lastPosition(group) > committed || bytes >= FETCH_BYTES || groups.length === FETCH_GROUPS) break
+      groups.push(group)
+      bytes += groupBytes(group)
+    }
+    this.#host.send(peer, {
+      type: 'fetched',
+      common,
+      commonEpoch: tail.nameAt(common).epoch,
+      committed,
+      truncated: false,
+      groups
+    })
+  }
+}

@@ -1,0 +1,344 @@
+import type { Application, EndOfLog } from '../log/application.ts'
+import type { IntakeLimits } from '../model/config.ts'
+import type { Group, MemberId } from '../model/entry.ts'
+import { lastPosition } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { IntakeParts } from './intake.ts'
+import { Intake } from './intake.ts'
+import type { Log } from '../log/log.ts'
+import type { LogOutline, Message } from '../model/messages.ts'
+import type { Owners } from './owners.ts'
+import type { View } from '../model/view.ts'
+import { commitPoint } from '../model/view.ts'
+
+/** How far one other member is. */
+interface Follower {
+  /**
+   * 'away': no session. 'asked': the view is sent. 'loading': groups are being read from the log for it. 'waiting':
+   * for its receipt of those. 'streaming': every group is sent as it is made.
+   */
+  state: 'away' | 'asked' | 'loading' | 'waiting' | 'streaming'
+  /** The position to send next. */
+  next: number
+  /** It has installed the view. */
+  installed: boolean
+  /** The end that it acknowledged in this epoch after that: its vote. */
+  vote: number
+  /** The committed point that it was told last. */
+  told: number
+  /** The last position of a write of its own. */
+  own: number
+  /** Since when, by `awake`, it owes an acknowledgement without a step forward; null if it owes none. */
+  owesSince: number | null
+  /** When a part of a message last came from it, by `awake`: its acknowledgements wait behind that. */
+  busyAt: number
+  /** The end that it acknowledged last, as a vote or a receipt. */
+  received: number
+  /** This log does not reach back to what it needs. */
+  lost: boolean
+}
+
+/**
+ * A member that is sending a large message gets this many times as long: if it were excluded, it would have to send it
+ * again. After twice the time, the others accuse the coordinator.
+ */
+const BUSY_STALLS = 1.75
+
+/**
+ * **Has to be right.** Leads one epoch: brings the others into line, sends phase one, counts votes, tells phase two.
+ * Made when the view has been opened durably, by the one process that may lead it. See `spec/protocol.md`, "A write".
+ */
+export class Coordinator {
+  readonly view: View
+  /** The end of the log with which the view was opened. */
+  readonly openEnd: number
+  /** Decides what enters the log. */
+  readonly intake: Intake
+
+  readonly #host: Host
+  readonly #log: Log
+  readonly #application: Application
+  readonly #followers = new Map<MemberId, Follower>()
+  #ownEnd: number
+  /** Reached in this epoch. */
+  #committed = 0
+  /** Nothing commits before that: an excluded member may still answer reads. */
+  readonly #waitUntil: number
+  #deposed = false
+  /** Since when, by `awake`, writes have waited for some followers; null if none have since all followed. */
+  #heldSince: number | null = null
+  /** The next flush tells all followers what is committed. */
+  #tells = false
+
+  /**
+   * `atEnd`: of this node's log. `line`: the random name of the log from here on. `owners`: as this process has heard
+   * of them, if it has led the view before.
+   */
+  constructor (
+    host: Host,
+    parts: IntakeParts,
+    view: View,
+    atEnd: EndOfLog,
+    waitUntil: number,
+    limits: IntakeLimits,
+    line: string,
+    owners: Owners | null = null
+  ) {
+    this.#host = host
+    this.#log = parts.log
+    this.#application = parts.application
+    this.view = view
+    this.intake = new Intake(host, parts, view, atEnd, waitUntil, limits, line, owners)
+    this.#waitUntil = waitUntil
+    this.openEnd = parts.log.end
+    this.#ownEnd = this.openEnd
+    for (const { id } of view.live) {
+      if (id === host.self) continue
+      const follower: Follower = {
+        state: 'away',
+        next: 0,
+        installed: false,
+        vote: 0,
+        told: 0,
+        own: 0,
+        owesSince: null,
+        busyAt: -Infinity,
+        received: 0,
+        lost: false
+      }
+      this.#followers.set(id, follower)
+    }
+    this.#count()
+  }
+
+  /** How many others follow and have installed the view. */
+  get following (): number {
+    let following = 0
+    for (const { state, installed } of this.#followers.values()) if (state === 'streaming' && installed) following++
+    return following
+  }
+
+  /** No member that was excluded can have a lease any more. */
+  get waited (): boolean {
+    return this.#host.now >= this.#waitUntil
+  }
+
+  /** The end that this member acknowledged last; 0 if it has not in this epoch. */
+  receivedBy (member: MemberId): number {
+    return this.#followers.get(member)?.received ?? 0
+  }
+
+  /** True while every live member follows: only then are new entries made. */
+  get allFollow (): boolean {
+    return this.following === this.#followers.size
+  }
+
+  /** Members that can never follow in this epoch. */
+  get lost (): MemberId[] {
+    return [...this.#followers].filter(([, { lost }]) => lost).map(([id]) => id)
+  }
+
+  /**
+   * Members that have owed an acknowledgement for longer than this, in milliseconds, while this node has done its own
+   * part; and those that are away after writes have waited for so long, for one or another that comes and goes.
+   */
+  stalled (ms: number): MemberId[] {
+    if (this.#ownEnd < this.#log.end) return []
+    const { awake } = this.#host
+    const isHeld = this.#heldSince !== null && awake - this.#heldSince > ms
+    return [...this.#followers]
+      .filter(([, { state, owesSince, busyAt }]) => {
+        if (isHeld && state === 'away') return true
+        return owesSince !== null && awake - owesSince > (awake - busyAt > ms ? ms : BUSY_STALLS * ms)
+      })
+      .map(([id]) => id)
+  }
+
+  /** This node has promised a later epoch: nothing commits from votes any more. */
+  depose (): void {
+    this.#deposed = true
+    this.intake.owners.leave(this.#host.awake)
+  }
+
+  onUp (peer: MemberId): void {
+    // A peer that is not live learns that from the view.
+    this.#host.send(peer, { type: 'view', view: this.view })
+    const follower = this.#followers.get(peer)
+    if (follower === undefined) return
+    follower.state = 'asked'
+    follower.told = 0
+    follower.owesSince ??= this.#host.awake
+  }
+
+  onDown (peer: MemberId): void {
+    const follower = this.#followers.get(peer)
+    if (follower === undefined) return
+    follower.state = 'away'
+    // A new session does not reset this: only a new acknowledgement does.
+    follower.owesSince ??= this.#host.awake
+  }
+
+  /** The wait for leases may be over. */
+  onTick (receiving: readonly MemberId[]): void {
+    this.#tells = true
+    for (const peer of receiving) {
+      const follower = this.#followers.get(peer)
+      if (follower !== undefined) follower.busyAt = this.#host.awake
+    }
+    this.intake.onTick()
+    this.#count()
+  }
+
+  /**
+   * `intact`: the peer says that its log holds all that it has ever acknowledged. `applied`: up to where it once had
+   * that applied, durably.
+   */
+  onFollow (peer: MemberId, outline: LogOutline, intact: boolean, applied: number): void {
+    const follower = this.#followers.get(peer)
+    if (follower === undefined || follower.state !== 'asked') return
+    const end = outline.runs[outline.runs.length - 1]?.position ?? outline.base
+    if (intact && end < Math.max(follower.vote, applied)) {
+      follower.lost = true
+      this.#host.send(peer, { type: 'deny', id: peer, why: 'stale' })
+      return
+    }
+
+    const common = this.#log.tail.common(outline)
+    // How much more is common is unknown, and the rest could not be sent.
+    follower.lost = common < this.#log.base.position
+    if (follower.lost) return
+    const { epoch: commonEpoch } = this.#log.tail.nameAt(common)
+    this.#host.send(peer, {
+      type: 'align',
+      epoch: this.view.epoch,
+      common,
+      commonEpoch,
+      openEnd: this.openEnd,
+      end: this.#log.end
+    })
+    follower.next = common + 1
+    this.#feed(peer, follower)
+  }
+
+  onLoaded (peer: MemberId, from: number, groups: readonly Group[]): void {
+    const follower = this.#followers.get(peer)
+    if (follower?.state !== 'loading' || follower.next !== from) return
+    // The log may have been truncated beyond it.
+    follower.lost = groups[0]?.first !== from
+    if (follower.lost) return
+    for (const group of groups) {
+      // The groups that were read may have been cut since, and replaced.
+      if (this.#log.tail.holds(group)) this.#prepare(peer, follower, group)
+      else break
+    }
+    // The next chunk goes out when this one has arrived.
+    follower.state = 'waiting'
+  }
+
+  onAck (peer: MemberId, end: number, installed: boolean): void {
+    const follower = this.#followers.get(peer)
+    if (follower === undefined || follower.state === 'away' || follower.state === 'asked') return
+    if (end > this.#log.end) {
+      this.#host.emit({ type: 'disconnect', peer, reason: 'acknowledges what was never sent' })
+      return
+    }
+
+    if (end > follower.received || installed !== follower.installed) follower.owesSince = this.#host.awake
+    follower.received = Math.max(follower.received, end)
+    if (follower.state === 'waiting' && end >= follower.next - 1) this.#feed(peer, follower)
+    if (!installed) return
+
+    follower.installed = true
+    if (end > follower.vote) {
+      follower.vote = end
+      this.#count()
+    }
+    if (follower.vote === this.#log.end) follower.owesSince = null
+  }
+
+  /**
+   * Takes writes that were sent before the view changed. Sending a large one may take so long that its origin is
+   * excluded meanwhile, each time. The origin's return changes the view again: so the write enters the log at once.
+   */
+  onLateSubmit (node: MemberId, message: Message & { type: 'submit' }): void {
+    this.intake.onLateSubmit(node, message)
+    this.flush(false)
+  }
+
+  /**
+   * The end of a turn: forms groups of what came in, and sends the committed point to followers that no group has told.
+   * A follower without a waiting caller is told when all is applied here: by then, callers here may have written again,
+   * and a group has told it.
+   */
+  flush (last: boolean): void {
+    if (this.#heldSince !== null && this.allFollow) this.#heldSince = null
+    if (!last && !this.intake.empty && !this.allFollow) this.#heldSince ??= this.#host.awake
+    else if (!last && !this.intake.empty) {
+      this.intake.form(
+        group => {
+          this.#append(group)
+        },
+        (node, position) => {
+          const follower = this.#followers.get(node)
+          if (follower !== undefined) follower.own = position
+        }
+      )
+    }
+
+    const tellsAll = last || this.#tells || this.#application.applied >= this.#committed
+    this.#tells = false
+    for (const [peer, follower] of this.#followers) {
+      if (
+        follower.state === 'streaming' &&
+        follower.told < this.#committed &&
+        (tellsAll || follower.own > follower.told)
+      ) {
+        follower.told = this.#committed
+        this.#host.send(peer, { type: 'commit', epoch: this.view.epoch, committed: this.#committed })
+      }
+    }
+  }
+
+  #append (group: Group): void {
+    const end = lastPosition(group)
+    this.#log.append(group, () => {
+      this.#ownEnd = end
+      this.#count()
+    })
+    for (const [peer, follower] of this.#followers) {
+      if (follower.state === 'streaming') this.#prepare(peer, follower, group)
+    }
+  }
+
+  #prepare (peer: MemberId, follower: Follower, group: Group): void {
+    follower.next = lastPosition(group) + 1
+    follower.told = this.#committed
+    follower.owesSince ??= this.#host.awake
+    this.#host.send(peer, { type: 'prepare', epoch: this.view.epoch, committed: this.#committed, group })
+  }
+
+  /** Sends a follower what it lacks: from memory, or else from the log on disk. */
+  #feed (peer: MemberId, follower: Follower): void {
+    const { tail } = this.#log
+    if (follower.next <= tail.base) {
+      follower.state = 'loading'
+      this.#host.emit({ type: 'load', to: peer, from: follower.next })
+      return
+    }
+    tail.visit(follower.next - 1, group => {
+      this.#prepare(peer, follower, group)
+      return true
+    })
+    follower.state = 'streaming'
+  }
+
+  #count (): void {
+    if (this.#deposed || this.#host.now < this.#waitUntil) return
+    const votes = [this.#ownEnd]
+    for (const follower of this.#followers.values()) votes.push(follower.vote)
+    const committed = commitPoint(votes)
+    if (committed <= this.#committed) return
+    this.#committed = committed
+    this.#log.commit(committed, this.view)
+  }
+}

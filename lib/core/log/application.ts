@@ -1,0 +1,156 @@
+import type { ApplicationLimits } from '../model/config.ts'
+import type { Effect, Persist } from '../model/effects.ts'
+import type { Group } from '../model/entry.ts'
+import { lastPosition, levelOfGroup } from '../model/entry.ts'
+import type { KeyRow } from '../model/idempotency.ts'
+import { COPIED_KEYS_MAX, KeyTable } from '../model/idempotency.ts'
+import type { Lineage } from '../model/lineage.ts'
+import { extend } from '../model/lineage.ts'
+import type { LogTail } from './log-tail.ts'
+import type { OriginRow } from '../model/origins.ts'
+import { OriginTable } from '../model/origins.ts'
+
+/** The state at the end of the log that decides what may enter it. */
+export interface EndOfLog {
+  readonly table: OriginTable
+  readonly keys: KeyTable
+  readonly lineage: Lineage
+  /** The mark that ends a founder's data is in it, or there are none. */
+  readonly seeded: boolean
+}
+
+export interface ApplicationState {
+  readonly position: number
+  readonly seeded: boolean
+  readonly rows: Iterable<readonly [number, OriginRow]>
+  readonly keys: Iterable<readonly [number, KeyRow]>
+  readonly lineage: Lineage
+}
+
+/**
+ * Tracks up to where the log is applied to the data, and what follows from that: the tables of origins and keys, and
+ * whether the founders' data are there. One apply runs at a time.
+ */
+export class Application {
+  readonly #limits: ApplicationLimits
+  #applied: number
+  /** *applied*, or where it will be after the apply under way: the point of `table` and `seeded`. */
+  #at: number
+  #size = 0
+  #table: OriginTable
+  #keys: KeyTable
+  #lineage: Lineage
+  #seeded: boolean
+  #seededApplied: boolean
+
+  constructor (limits: ApplicationLimits, state: ApplicationState) {
+    this.#limits = limits
+    this.#applied = this.#at = state.position
+    this.#seeded = this.#seededApplied = state.seeded
+    this.#table = new OriginTable(limits.originsMax, state.rows)
+    this.#keys = new KeyTable(limits.keysMax, state.keys, limits.recentKeys)
+    this.#lineage = state.lineage
+  }
+
+  get applied (): number { return this.#applied }
+  get at (): number { return this.#at }
+  get atRest (): boolean { return this.#at === this.#applied }
+  /** The size of the last apply, in ordinary ones: above 1 if it has a large write. */
+  get size (): number { return this.#size }
+  get table (): OriginTable { return this.#table }
+  get lineage (): Lineage { return this.#lineage }
+  /** The mark that ends a founder's data is applied. */
+  get seeded (): boolean { return this.#seededApplied }
+
+  /** A write with this idempotency key is applied, or about to be. */
+  hasKey (key: string): boolean { return this.#keys.get(key) !== undefined }
+
+  /** A copy begins here. */
+  reset (state: ApplicationState): void {
+    this.#applied = this.#at = state.position
+    this.#seeded = this.#seededApplied = state.seeded
+    this.#table = new OriginTable(this.#limits.originsMax, state.rows)
+    this.#keys = new KeyTable(this.#limits.keysMax, state.keys, this.#limits.recentKeys)
+    this.#lineage = state.lineage
+  }
+
+  lineageAtEnd (tail: LogTail): Lineage { return extend(this.#lineage, tail.after(this.#at)) }
+
+  /** This state at the end of the log. Its table of keys extends the one here. */
+  atEnd (tail: LogTail): EndOfLog {
+    const table = this.#table.clone()
+    const keys = new KeyTable(Infinity, [], undefined, this.#keys)
+    let seeded = this.#seeded
+    tail.visit(this.#at, (group) => {
+      group.entries.forEach((entry, i) => {
+        table.take(group.first + i, entry, undefined, levelOfGroup(group))
+        keys.take(group.first + i, entry)
+        if (entry.kind === 'seeded') seeded = true
+      })
+      return true
+    })
+    return { table, keys, lineage: this.lineageAtEnd(tail), seeded }
+  }
+
+  /** The state that a copy begins with; called only at rest. */
+  snapshot (tail: LogTail): NonNullable<Persist['reset']> {
+    return {
+      base: tail.nameAt(this.#applied),
+      seeded: this.#seeded,
+      rows: [...this.#table.entries()],
+      keys: [...this.#keys.entries(COPIED_KEYS_MAX)],
+      lineage: this.#lineage
+    }
+  }
+
+  /** The next apply, up to `through` at most; null if there is nothing to apply, or one is under way. */
+  next (tail: LogTail, through: number, now = 0): Effect | null {
+    if (!this.atRest || through <= this.#applied) return null
+    const groups: Group[] = []
+    const rows = new Map<number, OriginRow | null>()
+    let bytes = 0
+    tail.visit(this.#applied, (group) => {
+      if (lastPosition(group) > through) return false
+      groups.push(group)
+      for (const entry of group.entries) bytes += entry.kind === 'write' ? entry.body.length : 0
+      return bytes < this.#limits.applyBytesMax
+    })
+    const last = groups[groups.length - 1]
+    if (last === undefined) return null
+
+    const gone = this.#keys.excess.splice(0)
+    for (const group of groups) {
+      group.entries.forEach((entry, i) => {
+        this.#table.take(group.first + i, entry, rows, levelOfGroup(group))
+        this.#keys.take(group.first + i, entry, gone, now)
+        if (entry.kind === 'seeded') this.#seeded = true
+      })
+    }
+    this.#at = lastPosition(last)
+    this.#size = bytes / this.#limits.applyBytesMax
+    this.#lineage = extend(this.#lineage, groups)
+    return {
+      type: 'apply',
+      lineage: this.#lineage,
+      groups,
+      through: this.#at,
+      epoch: last.epoch,
+      rows,
+      gone,
+      seeded: this.#seeded
+    }
+  }
+
+  /** The apply under way is done: returns what it applied. */
+  done (tail: LogTail): Group[] {
+    const groups: Group[] = []
+    tail.visit(this.#applied, (group) => {
+      if (lastPosition(group) > this.#at) return false
+      groups.push(group)
+      return true
+    })
+    this.#applied = this.#at
+    this.#seededApplied = this.#seeded
+    return groups
+  }
+}

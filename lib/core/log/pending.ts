@@ -1,0 +1,131 @@
+import type { Entry, Group } from '../model/entry.ts'
+import { lastPosition } from '../model/entry.ts'
+import { hashKey, Operations, touches } from '../model/operations.ts'
+
+/**
+ * The keys of a write with more operations are gathered only when a caller reads. Then one key in 32 that it does not
+ * touch has to wait for it, and so does every range.
+ */
+const MANY = 100_000
+
+/**
+ * The keys that entries between *applied* and the end of the log touch, each with the last such position. A read of
+ * such a key waits until that position is applied (CRAQ, Hermes): the entry may have been acknowledged elsewhere.
+ */
+export class PendingKeys {
+  readonly #last = new Map<number, number>()
+  /** Writes with many operations, by position. */
+  readonly #large = new Map<number, KeyBits>()
+
+  get empty (): boolean {
+    return this.#last.size === 0 && this.#large.size === 0
+  }
+
+  /** The position that a read of this key has to wait for; 0 if none. */
+  position (key: Uint8Array): number {
+    if (this.empty) return 0
+    const hash = hashKey(key)
+    let last = this.#last.get(hash) ?? 0
+    for (const [position, keys] of this.#large) if (position > last && keys.mayHave(hash)) last = position
+    return last
+  }
+
+  /** The same for all of these keys. */
+  positionOf (keys: readonly Uint8Array[]): number {
+    return keys.reduce((position, key) => Math.max(position, this.position(key)), 0)
+  }
+
+  mark (group: Group): void {
+    for (const [position, operations] of writesOf(group)) {
+      if (operations.count > MANY) this.#large.set(position, new KeyBits(operations))
+      else while (operations.next()) this.#last.set(operations.keyHash, position)
+    }
+  }
+
+  /** The group is applied. */
+  release (group: Group): void {
+    for (const [position, operations] of writesOf(group)) {
+      if (this.#large.delete(position)) continue
+      while (operations.next()) {
+        const hash = operations.keyHash
+        if (this.#last.get(hash) === position) this.#last.delete(hash)
+      }
+    }
+  }
+
+  clear (): void {
+    this.#last.clear()
+    this.#large.clear()
+  }
+}
+
+/** The keys of a large write. */
+class KeyBits {
+  readonly #operations: Operations
+  /** One for each hash, as far as there is room: 32 for a key. */
+  #bits: Int32Array | null = null
+
+  constructor (operations: Operations) {
+    this.#operations = operations
+  }
+
+  mayHave (hash: number): boolean {
+    const bits = this.#bits ??= this.#gather()
+    return ((bits[(hash >>> 5) % bits.length] as number) & (1 << hash)) !== 0
+  }
+
+  #gather (): Int32Array {
+    const operations = this.#operations
+    const bits = new Int32Array(operations.count)
+    while (operations.next()) {
+      const hash = operations.keyHash
+      const i = (hash >>> 5) % bits.length
+      bits[i] = (bits[i] as number) | (1 << hash)
+    }
+    return bits
+  }
+}
+
+/** So many operations are looked through for ranges in this time, in milliseconds. */
+const LOOKS_MAX = 100_000
+const LOOKS_MS = 50
+
+/**
+ * Finds what the read of a range has to wait for. Each time, it goes through all that is pending: so where that is
+ * much, and read often, the rest waits for all of it, which is sooner.
+ */
+export class PendingRanges {
+  #looks = 0
+  #since = 0
+
+  /**
+   * The last position in these groups, which are pending, that touches a key for which `inRange` holds; 0 if none. It
+   * may be a later one.
+   */
+  lastTouching (groups: readonly Group[], inRange: (key: Uint8Array) => boolean, awake: number): number {
+    if (awake - this.#since >= LOOKS_MS) {
+      this.#since = awake
+      this.#looks = 0
+    }
+    const last = groups[groups.length - 1]
+    if (last !== undefined && this.#looks > LOOKS_MAX) return lastPosition(last)
+    for (let i = groups.length - 1; i >= 0; i--) {
+      const { first, entries } = groups[i] as Group
+      for (let j = entries.length - 1; j >= 0; j--) {
+        const entry = entries[j] as Entry
+        if (entry.kind !== 'write') continue
+        this.#looks += new Operations(entry.body).count
+        if (this.#looks > LOOKS_MAX || touches(entry.body, inRange)) return first + j
+      }
+    }
+    return 0
+  }
+}
+
+function * writesOf ({ first, entries }: Group): Generator<[position: number, operations: Operations]> {
+  let position = first
+  for (const entry of entries) {
+    if (entry.kind === 'write') yield [position, new Operations(entry.body)]
+    position++
+  }
+}

@@ -1,0 +1,147 @@
+import type { Durability } from './durability.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import { Leases } from './leases.ts'
+import type { LogClock } from './log-clock.ts'
+import type { Message } from '../model/messages.ts'
+import type { OwnViews } from './own-views.ts'
+import type { Peers } from './peers.ts'
+import { isLive, majority } from '../model/view.ts'
+
+/**
+ * How often a lease is asked for, in milliseconds: several times while one lasts, and the answer to one may take as
+ * long.
+ */
+export const HEARTBEAT_MS = 150
+/** Ticks are not exact: one that comes this much too soon still counts. */
+const SLACK_MS = 25
+
+type HeartbeatParts = Readonly<{ ownViews: OwnViews, peers: Peers, durability: Durability, clock: LogClock }>
+
+export type LeaseState = 'free' | 'valid' | 'expired' | 'none'
+
+/**
+ * Exchanges heartbeats with the other members: they tell that a member is there, what it has applied, and grant leases.
+ */
+export class Heartbeats {
+  readonly leases: Leases
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #durability: Durability
+  readonly #clock: LogClock
+  readonly #intervalMs: number
+  /** What each member has applied, as last heard. */
+  readonly #applied = new Map<MemberId, number>()
+  /** The epoch of each member's newest grant. */
+  readonly #granted = new Map<MemberId, number>()
+  /** Grants that go with the next heartbeat. */
+  readonly #owed = new Map<MemberId, Message & { type: 'grant' }>()
+  #sentAt = -Infinity
+
+  constructor (host: Host, { ownViews, peers, durability, clock }: HeartbeatParts, failureTimeoutMs: number) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#durability = durability
+    this.#clock = clock
+    this.leases = new Leases(host.now)
+    this.#intervalMs = Math.min(HEARTBEAT_MS, failureTimeoutMs / 5)
+  }
+
+  onTick (): void {
+    if (this.#host.now - this.#sentAt >= this.#intervalMs - SLACK_MS) this.#beat()
+  }
+
+  /** Another view is installed: leases of the last one are void. */
+  onEntered (): void {
+    this.leases.drop()
+    this.#beat()
+  }
+
+  /** This node answers no more reads: no member need wait for its lease. */
+  onStop (): void {
+    this.#beat(0)
+  }
+
+  /** It is no member. */
+  forget (peer: MemberId): void {
+    this.#applied.delete(peer)
+    this.#granted.delete(peer)
+    this.#owed.delete(peer)
+    this.#clock.forget(peer)
+  }
+
+  onHeartbeat (from: MemberId, { epoch, sent, applied, clock }: Message & { type: 'heartbeat' }): void {
+    if (clock !== undefined) this.#clock.onHeard(from, clock)
+    this.#applied.set(from, Math.max(applied, this.#applied.get(from) ?? 0))
+    if (epoch === 0) {
+      this.leases.release(from)
+      this.#owed.delete(from)
+    }
+    // After promising a later epoch, this node grants no lease in this one.
+    if (epoch === 0 || epoch < this.#ownViews.vow.epoch) return
+    const holds = this.#granted.get(from) === epoch && this.leases.holds(from, this.#host.now)
+    this.#granted.set(from, epoch)
+    this.leases.grant(from, this.#host.now)
+    this.#owed.set(from, { type: 'grant', epoch, sent })
+    // A peer whose lease lasts for a while yet can wait for our next heartbeat: so two idle nodes send each other one
+    // frame, not two.
+    if (!holds) this.#pay(from)
+  }
+
+  onGrant (from: MemberId, { epoch, sent }: Message & { type: 'grant' }): void {
+    const { installedView: view } = this.#ownViews
+    if (view !== null && view.epoch === epoch && view.members.includes(from)) {
+      this.leases.hold(from, sent, majority(view.members) - 1)
+    }
+  }
+
+  /** Whether consistent reads may be answered at this moment, as far as others are concerned. */
+  lease (now: number, wall: number): LeaseState {
+    const { self } = this.#host
+    const { installedView: view, vow } = this.#ownViews
+    // A witness needs none.
+    if (view === null || vow.epoch !== view.epoch || !isLive(view, self)) return 'none'
+    if (view.leaseFree) return 'free'
+    return this.leases.valid(now, wall, majority(view.members) - 1) ? 'valid' : 'expired'
+  }
+
+  /** The position that all these members are known to have applied durably. */
+  appliedBy (members: readonly MemberId[]): number {
+    const own = this.#durability.applied
+    return Math.min(...members.map(id => id === this.#host.self ? own : this.#applied.get(id) ?? 0))
+  }
+
+  #beat (epoch = this.#epoch): void {
+    const { now, wall } = this.#host
+    const { reading } = this.#clock
+    this.#sentAt = now
+    const sent = this.leases.ask(now, wall)
+    for (const peer of this.#peers.connected) {
+      this.#host.send(peer, {
+        type: 'heartbeat',
+        epoch,
+        sent,
+        applied: this.#durability.applied,
+        ...reading === null ? {} : { clock: reading }
+      })
+      this.#pay(peer)
+    }
+  }
+
+  #pay (peer: MemberId): void {
+    const grant = this.#owed.get(peer)
+    if (grant === undefined) return
+    this.#owed.delete(peer)
+    if (grant.epoch >= this.#ownViews.vow.epoch) this.#host.send(peer, grant)
+  }
+
+  /** The epoch in which this node needs a lease; 0 if in none. */
+  get #epoch (): number {
+    const { self } = this.#host
+    const { installedView: view, vow } = this.#ownViews
+    // A witness needs no lease, and the others would have to wait for it.
+    return view === null || view.leaseFree || vow.epoch !== view.epoch || !isLive(view, self) ? 0 : view.epoch
+  }
+}

@@ -1,0 +1,125 @@
+import type { MemberId, Stamp } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { ClockReading } from '../model/messages.ts'
+import type { OwnViews } from './own-views.ts'
+import type { View } from '../model/view.ts'
+
+/** Where the log is ahead of the wall clocks, its time runs so much slower than they do, until they have caught up. */
+const SLOWED = 0.9
+
+/**
+ * The two clocks of the log. Its *time* is the median of what the live members have on the wall, so that one wrong
+ * clock changes nothing. Its *age* is driven by the coordinator's monotonic clock, which cannot be set: keys expire by
+ * that. Neither ever goes back. See `spec/protocol.md`, "Time".
+ */
+export class LogClock {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  /** The newest stamp that is known, here or elsewhere. */
+  #stamp: Stamp
+  /** When it was made, by this node's clock; null: before this node started. */
+  #at: number | null = null
+  /** No heartbeats come: groups are as new as anything. */
+  readonly #follows: boolean
+  /** The newest age that this node was told, or has given to a group. */
+  #told: number
+  /** The highest age in this node's log. */
+  #logged: number
+  /** The age was told by a member that does not lead: the log may be behind that. */
+  #isGuess = false
+  /** How far the walls of others are from this node's clock. */
+  readonly #walls = new Map<MemberId, number>()
+
+  constructor (host: Host, ownViews: OwnViews, stamp: Stamp, follows = false) {
+    this.#follows = follows
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#stamp = stamp
+    this.#told = this.#logged = stamp.age
+  }
+
+  /** What this node tells the others; null at level 1, where some may not know this. */
+  get reading (): ClockReading | null {
+    const { wall } = this.#host
+    const { knownView } = this.#ownViews
+    if (knownView === null || knownView.level === 1) return null
+    return { wall: Math.floor(wall), age: this.#at === null ? 0 : Math.floor(this.#stamp.age + this.#passed) }
+  }
+
+  /** As far as it is known here. */
+  get age (): number { return Math.floor(this.#stamp.age + this.#passed) }
+
+  /** How far the time of the log is ahead of what the live members have on the wall, in milliseconds. */
+  get aheadMs (): number {
+    const { knownView } = this.#ownViews
+    return knownView === null || knownView.level === 1
+      ? 0
+      : Math.max(0, Math.round(this.#stamp.time + this.#passed - this.#median(knownView)))
+  }
+
+  /**
+   * A group is in the log. It may be an old one: as long as this node knows of no clock that runs, it cannot tell how
+   * old.
+   */
+  take (stamp: Stamp): void {
+    this.#logged = Math.max(this.#logged, stamp.age)
+    if (this.#at !== null || this.#follows) return this.#advance(stamp)
+    this.#stamp = { time: Math.max(this.#stamp.time, stamp.time), age: Math.max(this.#stamp.age, stamp.age) }
+    this.#told = this.#stamp.age
+  }
+
+  onHeard (from: MemberId, { wall, age }: ClockReading): void {
+    this.#walls.set(from, wall - this.#host.now)
+    // Where a machine was suspended, the clocks of others are ahead of the log: if it followed them, keys would go too
+    // early.
+    const leads = from === this.#ownViews.knownView?.coordinator
+    // A node that has just started, and knows no age, sends 0.
+    if (!(this.#at === null || leads) || age === 0) return
+    if (leads && this.#isGuess) {
+      this.#stamp = { time: this.#stamp.time + this.#passed * SLOWED, age: Math.max(age, this.#logged) }
+      this.#told = this.#stamp.age
+      this.#at = this.#host.now
+      this.#isGuess = false
+      return
+    }
+    this.#isGuess ||= !leads
+    this.#advance({ time: 0, age })
+  }
+
+  forget (member: MemberId): void { this.#walls.delete(member) }
+
+  /** For the next group; called by the coordinator of this view. */
+  next (view: View): Stamp {
+    const median = this.#median(view)
+    // After a stop of all nodes, only wall clocks tell how much time has passed.
+    const isFirst = this.#stamp.time === 0
+    const passed = this.#at !== null || isFirst ? this.#passed : Math.max(0, median - this.#stamp.time)
+    this.#stamp = { time: Math.max(median, this.#stamp.time + passed * SLOWED), age: this.#stamp.age + passed }
+    this.#at = this.#host.now
+    this.#told = this.#stamp.age
+    return { time: Math.floor(this.#stamp.time), age: Math.floor(this.#stamp.age) }
+  }
+
+  /** Of the walls of the live members; of an even number, the lower middle one. */
+  #median ({ live }: View): number {
+    const { self, now, wall } = this.#host
+    const walls = live.flatMap(({ id }) =>
+      id !== self && this.#walls.has(id) ? [(this.#walls.get(id) as number) + now] : []
+    )
+    const sorted = [wall, ...walls].sort((a, b) => a - b)
+    return sorted[Math.floor((sorted.length - 1) / 2)] as number
+  }
+
+  get #passed (): number { return this.#at === null ? 0 : this.#host.now - this.#at }
+
+  #advance ({ time, age }: Stamp): void {
+    const passed = this.#passed
+    this.#stamp = {
+      time: Math.max(time, this.#stamp.time + passed * SLOWED),
+      // News counts even where this node has reckoned more: the coordinator's machine may have been suspended.
+      age: age > this.#told ? age : this.#stamp.age + passed
+    }
+    this.#told = Math.max(age, this.#told)
+    this.#at = this.#host.now
+  }
+}

@@ -1,0 +1,181 @@
+import type { MemberId } from '../model/entry.ts'
+import type { Schema } from '../model/level.ts'
+import { firstSchema } from '../model/level.ts'
+import type { Joining, StatusMessage } from '../model/messages.ts'
+import type { View } from '../model/view.ts'
+
+interface Peer {
+  start: number
+  up: boolean
+  readonly observer: boolean
+  /** The newest level that both sides know. */
+  readonly level: number
+  schema: Schema
+  status: StatusMessage | null
+  /** When something was last heard of it. */
+  heard: number
+  /** When its session began. */
+  readonly since: number
+}
+
+/**
+ * What this node knows of the others: who is connected, what they said last, and since when they are silent, by the
+ * clock of `Pace`.
+ */
+export class Peers {
+  readonly #peers = new Map<MemberId, Peer>()
+  readonly #silenceMax: number
+
+  /** A peer that is silent for `silenceMax` milliseconds is gone. */
+  constructor (silenceMax: number) {
+    this.#silenceMax = silenceMax
+  }
+
+  /** Without observers: there may be many, and nothing depends on them. */
+  get connected (): MemberId[] {
+    return [...this.#peers].filter(([, { up, observer }]) => up && !observer).map(([id]) => id).sort()
+  }
+
+  get observers (): MemberId[] {
+    return [...this.#peers].filter(([, { observer }]) => observer).map(([id]) => id)
+  }
+
+  isObserver (id: MemberId): boolean {
+    return this.#peers.get(id)?.observer === true
+  }
+
+  /** `level`: the newest that both sides know. */
+  onUp (id: MemberId, start: number, awake: number, observer = false, level = 1): void {
+    this.#peers.set(id, {
+      start,
+      up: true,
+      observer,
+      level,
+      schema: firstSchema,
+      status: null,
+      heard: awake,
+      since: awake
+    })
+  }
+
+  onDown (id: MemberId): void {
+    const peer = this.#peers.get(id)
+    if (peer === undefined) return
+    peer.up = false
+    // Keep its last status if that says that it stops.
+    if (peer.status?.fit !== false) peer.status = null
+  }
+
+  /** An earlier start of it than this one has said that it stops, and has gone. */
+  hasStopped (id: MemberId, start: number): boolean {
+    const peer = this.#peers.get(id)
+    return peer !== undefined && !peer.up && peer.start < start && peer.status?.fit === false
+  }
+
+  /** Nothing is expected of this peer any more. */
+  forget (id: MemberId): void {
+    this.#peers.delete(id)
+  }
+
+  onHeard (id: MemberId, awake: number): void {
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer.heard = awake
+  }
+
+  onStatus (id: MemberId, status: StatusMessage): void {
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer.status = status
+  }
+
+  onSchema (id: MemberId, schema: Schema): void {
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer.schema = schema
+  }
+
+  /** The newest level that both sides know; 0 while it is away. */
+  level (id: MemberId): number {
+    const peer = this.#peers.get(id)
+    return peer?.up === true ? peer.level : 0
+  }
+
+  schema (id: MemberId): Schema { return this.#peers.get(id)?.schema ?? firstSchema }
+
+  isUp (id: MemberId, start?: number): boolean {
+    const peer = this.#peers.get(id)
+    return peer?.up === true && (start === undefined || peer.start === start)
+  }
+
+  /** What all that are connected have said last, in the order of their ids. */
+  get statuses (): Array<[MemberId, StatusMessage]> {
+    return this.connected.flatMap(id => {
+      const status = this.status(id)
+      return status === null ? [] : [[id, status]]
+    })
+  }
+
+  /** Those of them that ask to become members of the cluster of this view; not of the one whose place it took. */
+  joiners (knownView: View | null): Array<[MemberId, StatusMessage & { readonly joining: Joining }]> {
+    return this.statuses.flatMap(([id, status]) => {
+      const { joining, view } = status
+      return joining === null || (view !== null && view.cluster !== knownView?.cluster)
+        ? []
+        : [[id, { ...status, joining }]]
+    })
+  }
+
+  /** Those of them that will hold the data. */
+  newHolders (knownView: View | null): MemberId[] {
+    return this.joiners(knownView).filter(([, { joining }]) => !joining.witness).map(([id]) => id)
+  }
+
+  /** Live members that have installed this view, the newest known, and can be asked; not the coordinator first. */
+  sources (knownView: View | null): MemberId[] {
+    if (knownView === null) return []
+    const sources = knownView.live.map(({ id }) => id).filter(id => this.status(id)?.installed === knownView.epoch)
+    return sources.sort((a, b) => Number(a === knownView.coordinator) - Number(b === knownView.coordinator))
+  }
+
+  /** The last status of a connected peer. */
+  status (id: MemberId): StatusMessage | null {
+    const peer = this.#peers.get(id)
+    return peer?.up === true ? peer.status : null
+  }
+
+  /** For how long there has been a session with it. */
+  upFor (id: MemberId, awake: number): number { return awake - (this.#peers.get(id)?.since ?? awake) }
+
+  /** The start of its session; null without one. */
+  start (id: MemberId): number | null {
+    const peer = this.#peers.get(id)
+    return peer?.up === true ? peer.start : null
+  }
+
+  /** It can take part in a view, for all that is known. */
+  isReachable (id: MemberId, awake: number): boolean {
+    return this.status(id)?.fit === true && !this.#isSilent(id, awake)
+  }
+
+  /** It is to be excluded: silent for too long, or it said that it stops. */
+  isGone (id: MemberId, awake: number): boolean {
+    return this.#peers.get(id)?.status?.fit === false || this.#isSilent(id, awake)
+  }
+
+  /** Both say that they are connected. */
+  areConnected (a: MemberId, b: MemberId, self: MemberId): boolean {
+    return this.#reaches(a, b, self) && this.#reaches(b, a, self)
+  }
+
+  /** How many of these it reaches, itself included. */
+  reach (id: MemberId, members: readonly MemberId[], self: MemberId): number {
+    return members.filter(member => member === id || this.#reaches(id, member, self)).length
+  }
+
+  #reaches (a: MemberId, b: MemberId, self: MemberId): boolean {
+    if (a === self) return this.isUp(b)
+    return this.status(a)?.connected.includes(b) === true
+  }
+
+  #isSilent (id: MemberId, awake: number): boolean {
+    return awake - (this.#peers.get(id)?.heard ?? 0) >= this.#silenceMax
+  }
+}

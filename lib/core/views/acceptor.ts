@@ -1,0 +1,131 @@
+import type { MemberId } from '../model/entry.ts'
+import type { EpochBound } from './epochs.ts'
+import { mayFound } from './founding.ts'
+import type { Host } from '../model/host.ts'
+import type { Message, StatusMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Role } from './role.ts'
+import type { Standing } from '../catch-up/standing.ts'
+import type { View } from '../model/view.ts'
+import { sameMembers } from '../model/view.ts'
+
+type AcceptorParts = Readonly<{ ownViews: OwnViews, peers: Peers, role: Role, standing: Standing }>
+
+interface Speaker {
+  readonly status: StatusMessage
+  /** This node's status has changed. */
+  announce (): void
+}
+
+/**
+ * Answers proposals, this node's own included: it promises, and accepts, once per epoch. See `spec/protocol.md`,
+ * "Views".
+ */
+export class Acceptor {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #role: Role
+  readonly #standing: Standing
+  readonly #epochs: EpochBound
+  readonly #speaker: Speaker
+
+  constructor (
+    host: Host, { ownViews, peers, role, standing }: AcceptorParts, epochs: EpochBound, speaker: Speaker
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#role = role
+    this.#standing = standing
+    this.#epochs = epochs
+    this.#speaker = speaker
+  }
+
+  onPropose (from: MemberId, message: Message & { type: 'propose' }): void {
+    const { vow, knownView } = this.#ownViews
+    const acceptable =
+      this.#standing.fit &&
+      message.epoch > vow.epoch &&
+      message.epoch <= this.#epochs.proposalMax(vow) &&
+      this.#mayPromise(from, message)
+
+    if (!acceptable) {
+      // Our status tells the proposer what it did not know.
+      this.#host.send(from, this.#speaker.status)
+      this.#host.send(from, { type: 'refuse', epoch: message.epoch })
+      return
+    }
+
+    const { epoch } = message
+    // Bound to a cluster of survivors, it stays so until a view is chosen: that may go on from one that they accepted.
+    const isBound = knownView === null || this.#ownViews.cluster === ''
+    const cluster = isBound && !message.recover ? vow.cluster : message.cluster
+    this.#role.promise(
+      { epoch, to: from, members: message.members, cluster },
+      () => {
+        // Another promise may have overtaken this one on its way to the disk.
+        if (this.#ownViews.vow.epoch !== epoch) return
+        if (from !== this.#host.self) this.#speaker.announce()
+        this.#host.send(from, { type: 'promise', epoch, ...this.#standing.testimony })
+      }
+    )
+  }
+
+  onAccept (from: MemberId, { view }: Message & { type: 'accept' }): void {
+    const { vow } = this.#ownViews
+    if (vow.epoch !== view.epoch || vow.to !== from) return
+    // A founder is bound to those that it has promised to.
+    if (vow.cluster === '' && !sameMembers(vow.members, view.members)) return
+    this.#role.accept(view, () => {
+      if (this.#ownViews.vow.epoch === view.epoch) this.#host.send(from, { type: 'accepted', epoch: view.epoch })
+    })
+  }
+
+  onLead (from: MemberId, { view, waitMs }: Message & { type: 'lead' }): void {
+    const { self, start } = this.#host
+    const { vow, knownView } = this.#ownViews
+    // Only the process that promised, and only once.
+    if (vow.epoch !== view.epoch || vow.to !== from) return
+    if (view.coordinator !== self || view.coordinatorStart !== start) return
+    if (knownView !== null && knownView.epoch >= view.epoch) return
+    this.#role.open(view, waitMs)
+  }
+
+  #mayPromise (
+    from: MemberId,
+    { known: epoch, cluster, members, without, recover }: Message & { type: 'propose' }
+  ): boolean {
+    const { knownView, recovering, mustCopy } = this.#ownViews
+    // `recover()` has to be called on each of them.
+    if (recover) return knownView !== null && members.includes(from) && sameMembers(members, recovering)
+    // Only the first founder proposes: so it knows whether their vows can lead to a view.
+    if (knownView === null) {
+      return (
+        epoch === 0 &&
+        members[0] === from &&
+        mayFound(members, this.#host.self, this.#speaker.status, id => this.#peers.isUp(id))
+      )
+    }
+    return (
+      epoch === knownView.epoch &&
+      cluster === knownView.cluster &&
+      knownView.members.includes(from) &&
+      !mustCopy &&
+      without.every(accused => this.#agrees(knownView, from, accused))
+    )
+  }
+
+  /** Whether this member, too, would exclude the accused one. */
+  #agrees (knownView: View, from: MemberId, accused: MemberId): boolean {
+    const { self, awake } = this.#host
+    // The coordinator knows who keeps up.
+    if (accused === self || from === self || from === knownView.coordinator) return true
+    if (!this.#peers.isReachable(accused, awake)) return true
+    if (accused === knownView.coordinator && this.#role.accused) return true
+    const live = knownView.live.map(({ id }) => id)
+    const difference = this.#peers.reach(from, live, self) - this.#peers.reach(accused, live, self)
+    return difference > 0 || (difference === 0 && accused !== knownView.coordinator && from < accused)
+  }
+}

@@ -1,0 +1,206 @@
+import { Acceptor } from './acceptor.ts'
+import type { CatchUp } from '../catch-up/catch-up.ts'
+import type { MemberId } from '../model/entry.ts'
+import { EpochBound } from './epochs.ts'
+import type { FoundersConfig } from './founders.ts'
+import { Founders } from './founders.ts'
+import type { Heartbeats } from '../members/heartbeats.ts'
+import type { Host } from '../model/host.ts'
+import type { InitiativeConfig } from './initiative.ts'
+import { Initiative } from './initiative.ts'
+import type { Schema } from '../model/level.ts'
+import { firstSchema } from '../model/level.ts'
+import { Membership } from './membership.ts'
+import type { StatusMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Preference } from '../members/preference.ts'
+import type { ProposerConfig } from './proposer.ts'
+import { Proposer } from './proposer.ts'
+import type { Role } from './role.ts'
+import type { Standing } from '../catch-up/standing.ts'
+import type { View } from '../model/view.ts'
+import { isLive, isQuorum } from '../model/view.ts'
+
+type AgreementParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  role: Role
+  standing: Standing
+  catchUp: CatchUp
+  heartbeats: Heartbeats
+  preference: Preference
+}>
+
+/**
+ * How the members agree on views: what each tells of itself (STATUS), and the parts that promise, propose, and decide
+ * when to. See `spec/protocol.md`, "Views".
+ */
+export class Agreement {
+  readonly #host: Host
+  readonly #parts: AgreementParts
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #schema: Schema
+  readonly #membership: Membership
+  readonly #initiative: Initiative
+  readonly #epochs = new EpochBound()
+  readonly founders: Founders
+  readonly acceptor: Acceptor
+  readonly proposer: Proposer
+
+  constructor (host: Host, parts: AgreementParts, config: FoundersConfig & InitiativeConfig & ProposerConfig) {
+    const announce = (): void => { this.announce() }
+    this.#host = host
+    this.#parts = parts
+    this.#ownViews = parts.ownViews
+    this.#peers = parts.peers
+    this.#schema = config.schema
+    this.#membership = new Membership(host, parts, config.failureTimeoutMs)
+    this.founders = new Founders(host, parts, config, announce)
+    this.acceptor = new Acceptor(host, parts, this.#epochs, this)
+    this.proposer = new Proposer(host, parts, config, why => { this.#initiative.onFailed(why) })
+    this.#initiative = new Initiative(
+      host, parts, this.#membership, this.founders, this.proposer, config, announce
+    )
+  }
+
+  /** The last status of a connected peer. */
+  statusOf (peer: MemberId): StatusMessage | null {
+    return this.#peers.status(peer)
+  }
+
+  /**
+   * A majority has installed the newest known view: it goes on without the others, also after a restart of all its
+   * members.
+   */
+  get isInstalled (): boolean {
+    const { knownView } = this.#ownViews
+    return (
+      knownView !== null &&
+      isQuorum(
+        knownView.members.filter(id => this.#initiative.installedBy(id) >= knownView.epoch),
+        knownView,
+        true
+      )
+    )
+  }
+
+  /** Why a member is not live in the view known, for people; empty if it is. */
+  whyNotLive (id: MemberId): string {
+    const { knownView } = this.#ownViews
+    if (knownView === null || isLive(knownView, id)) return ''
+    if (knownView.witnesses.includes(id)) return 'a witness'
+    if (id === this.#host.self) return this.#parts.catchUp.caughtUp ? 'about to be admitted' : 'catching up'
+    const status = this.#peers.status(id)
+    if (status === null) return 'not connected'
+    if (!status.fit) return 'its store is stuck, or it is closing'
+    if (!this.#peers.isReachable(id, this.#host.awake)) return 'silent'
+    return status.caughtUp ? 'about to be admitted' : 'catching up'
+  }
+
+  /** As many as a message holds: strangers must not displace members. */
+  get #connected (): MemberId[] {
+    const { connected } = this.#peers
+    if (connected.length <= 64) return connected
+    const { members = [] } = this.#ownViews.knownView ?? {}
+    const isMember = (id: MemberId): boolean => members.includes(id)
+    return [...connected.filter(isMember), ...connected.filter(id => !isMember(id))].slice(0, 64).sort()
+  }
+
+  get status (): StatusMessage {
+    const { vow, knownView, testimony, joining, removing, recovering } = this.#ownViews
+    return {
+      type: 'status',
+      promised: vow.epoch,
+      view: knownView,
+      installed: testimony.installed,
+      connected: this.#connected,
+      minConsensus: testimony.minConsensus,
+      caughtUp: this.#parts.catchUp.caughtUp,
+      fit: this.#parts.standing.fit,
+      founding: this.founders.statement,
+      joining,
+      removing,
+      recovering
+    }
+  }
+
+  /** `level`: the newest that both sides know. */
+  onUp (peer: MemberId, start: number, observer = false, level = 1): void {
+    if (this.#peers.hasStopped(peer, start)) this.#initiative.forgive(peer)
+    this.#peers.onUp(peer, start, this.#host.awake, observer, level)
+    // Goes before the status, on which the peer acts.
+    if (level > 1 && !sameSchema(this.#schema, firstSchema)) {
+      this.#host.send(peer, { type: 'schema', ...this.#schema })
+    }
+    // Do not announce observers to the other nodes.
+    if (observer) return this.#host.send(peer, this.status)
+    this.#membership.onUp(peer)
+    this.announce()
+  }
+
+  onDown (peer: MemberId): void {
+    if (this.#peers.isObserver(peer)) return this.#peers.forget(peer)
+    this.#peers.onDown(peer)
+    this.#membership.forget(peer)
+    if (this.#ownViews.knownView?.members.includes(peer) === false) this.#peers.forget(peer)
+    if (this.proposer.onDown(peer)) this.#initiative.onLeft(peer)
+    this.announce()
+  }
+
+  onSchema (from: MemberId, schema: Schema): void { this.#peers.onSchema(from, schema) }
+
+  onStatus (from: MemberId, status: StatusMessage): void {
+    if (!this.isPossible(from, Math.max(status.promised, status.view?.epoch ?? 0), status.founding !== null)) return
+    this.#peers.onStatus(from, status)
+    this.#membership.onStatus(from)
+    this.founders.onStatus(from, status)
+    if (status.view !== null) this.#parts.role.learn(status.view)
+    this.evaluate()
+  }
+
+  /** Whether any node can have reached the epoch that this peer reports; if not, ends its session. */
+  isPossible (from: MemberId, epoch: number, isFounder = false): boolean {
+    const { self, awake } = this.#host
+    const { vow, knownView } = this.#ownViews
+    const others = this.#peers.statuses.map(([id]) => id)
+    if (this.#epochs.allows(epoch, { self, awake, vow, knownView }, others, isFounder)) return true
+    const reason = 'tells of an epoch that nobody can have reached'
+    this.#host.emit({ type: 'disconnect', peer: from, reason, isFault: !this.#epochs.isInDoubt })
+    return false
+  }
+
+  /** What this node asks for has changed. */
+  onWish (): void {
+    this.#membership.onStatus(this.#host.self)
+    this.announce()
+  }
+
+  /** This node has learned of a newer view. */
+  onLearned (before: View | null, view: View): void {
+    this.proposer.onLearned(view)
+    this.#initiative.onLearned(before, view)
+  }
+
+  /** This node's status has changed. */
+  announce (): void {
+    const { status } = this
+    for (const peer of [...this.#peers.connected, ...this.#peers.observers]) this.#host.send(peer, status)
+    this.evaluate()
+  }
+
+  /**
+   * Proposes a view if one is needed and it is this node's turn. Called after everything that may change that, and with
+   * each tick.
+   */
+  evaluate (): void { this.#initiative.evaluate() }
+
+  /** Why no view is proposed, for people. */
+  get waitingFor (): string { return this.#initiative.waitingFor }
+
+  /** Members that keep the cluster below this node's level: they do not know that level, or are away. */
+  get holdingBack (): MemberId[] { return this.#initiative.holdingBack }
+}
+
+function sameSchema (a: Schema, b: Schema): boolean { return a.newest === b.newest && a.oldest === b.oldest }

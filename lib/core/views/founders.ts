@@ -1,0 +1,142 @@
+import type { CoreConfig } from '../model/config.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { FounderStatement, FoundingDecision } from './founding.ts'
+import { decideFounding } from './founding.ts'
+import type { Host } from '../model/host.ts'
+import type { Founding, StatusMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Role } from './role.ts'
+import { sameMembers } from '../model/view.ts'
+
+/**
+ * A founder begins without the missing nodes when no other has come for this long, or three times the failure time-out.
+ */
+const PATIENCE_MS = 10_000
+
+export type FoundersConfig = Pick<CoreConfig, 'beginsWithout' | 'failureTimeoutMs'>
+
+/** Whether the listed nodes that are there, this one included, will begin without the others. */
+export interface Beginning {
+  readonly there: number
+  readonly listed: number
+  /** So many have to be there. */
+  readonly needed: number
+  /** One of them has data: then they wait for all. */
+  readonly hasData: boolean
+  /** Milliseconds until they begin, if no other comes. */
+  readonly leftMs: number
+}
+
+/**
+ * Decides with which nodes this one founds a cluster, and how long a vow binds it to them. See `spec/protocol.md`,
+ * "Founding".
+ */
+export class Founders {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #role: Role
+  readonly #announce: () => void
+  readonly #beginsWithout: boolean
+  readonly #patienceMs: number
+  /** The listed nodes that are connected, and since when it is these. */
+  #there: readonly MemberId[] = []
+  #since = 0
+  /** This node founds without those that are missing. */
+  #isImpatient = false
+
+  /** `announce`: tells the others that the status of this node has changed. */
+  constructor (
+    host: Host,
+    { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role },
+    { beginsWithout, failureTimeoutMs }: FoundersConfig,
+    announce: () => void
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#role = role
+    this.#beginsWithout = beginsWithout
+    this.#patienceMs = Math.max(PATIENCE_MS, 3 * failureTimeoutMs)
+    this.#announce = announce
+  }
+
+  /** What this node states: it does not require nodes that it gives up. */
+  get statement (): Founding | null {
+    const { founding } = this.#ownViews
+    return founding === null || !this.#isImpatient ? founding : { ...founding, required: this.#there, unresolved: 0 }
+  }
+
+  /** Null if no node is missing, or if this one does not begin without the others. */
+  get beginning (): Beginning | null {
+    const { founding, minConsensus } = this.#ownViews
+    if (founding === null || !this.#beginsWithout || founding.vowed.length > 0) return null
+    const there = this.#there.length + 1
+    const listed = 1 + founding.required.length + founding.unresolved
+    if (there === listed) return null
+    // Those that are missing here may be together elsewhere: more than half of all are in one place only.
+    const needed = Math.max(founding.founders, minConsensus + 1, Math.floor(listed / 2) + 1)
+    const hasData =
+      founding.data !== '' || this.#there.some(id => (this.#peers.status(id)?.founding?.data ?? '') !== '')
+    return { there, listed, needed, hasData, leftMs: Math.max(0, this.#since + this.#patienceMs - this.#host.awake) }
+  }
+
+  /** Checks which nodes are there. Returns whether this node's statement has changed. */
+  look (): boolean {
+    const there = this.#ownViews.founding?.required.filter(id => this.#peers.isUp(id)) ?? []
+    // A peer that is no founder may know of a cluster.
+    const areFounders = there.every(id => this.#peers.status(id)?.founding != null)
+    if (!areFounders || !sameMembers(there, this.#there)) this.#since = this.#host.awake
+    this.#there = there
+    const { beginning } = this
+    const was = this.#isImpatient
+    this.#isImpatient =
+      beginning !== null && beginning.there >= beginning.needed && !beginning.hasData && beginning.leftMs === 0
+    return was !== this.#isImpatient
+  }
+
+  decide (founding: Founding): FoundingDecision {
+    const { self } = this.#host
+    const { minConsensus } = this.#ownViews
+    const statements = new Map<MemberId, FounderStatement>([
+      [self, { ...founding, connected: this.#peers.connected, minConsensus }]
+    ])
+    for (const [id, { founding, fit, connected, minConsensus }] of this.#peers.statuses) {
+      // A peer with a view is no founder: if that view includes us, its coordinator will tell us.
+      if (founding !== null && fit) statements.set(id, { ...founding, connected, minConsensus })
+    }
+    return decideFounding(self, statements)
+  }
+
+  /**
+   * Ends a vow that can lead to nothing. A proposer binds itself last, and for good: if it has promised that epoch, and
+   * is not bound to these founders, it never was, and the view that it proposed will never be.
+   */
+  onStatus (from: MemberId, { promised, founding }: StatusMessage): void {
+    const { vow, knownView } = this.#ownViews
+    const isBound = knownView === null && vow.cluster === '' && vow.members.length > 0
+    if (
+      !isBound ||
+      vow.to !== from ||
+      founding === null ||
+      promised < vow.epoch ||
+      sameMembers(founding.vowed, vow.members)
+    ) return
+    this.#promiseNobody(promised + 1)
+  }
+
+  /** Abandons this node's proposal. As long as this node is not bound to it, it frees the founders that are. */
+  giveUp (): void {
+    const { self } = this.#host
+    const { vow } = this.#ownViews
+    if (vow.members.length > 0) return
+    const bound = this.#peers.statuses.filter(([, { founding }]) => founding?.vowed[0] === self)
+    const promised = Math.max(0, ...bound.map(([, status]) => status.promised))
+    if (promised > vow.epoch) this.#promiseNobody(promised)
+  }
+
+  #promiseNobody (epoch: number): void {
+    this.#role.promise({ epoch, to: '', members: [], cluster: '' }, this.#announce)
+  }
+}

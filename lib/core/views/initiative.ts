@@ -1,0 +1,455 @@
+import type { CoreConfig } from '../model/config.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Founders } from './founders.ts'
+import type { Host } from '../model/host.ts'
+import { LEASE_LEFT_MAX_MS, longer } from '../members/leases.ts'
+import type { Membership } from './membership.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Preference } from '../members/preference.ts'
+import { Probation } from '../members/probation.ts'
+import type { Proposer } from './proposer.ts'
+import type { Role } from './role.ts'
+import type { Standing } from '../catch-up/standing.ts'
+import type { Change } from './succession.ts'
+import { isAnyLeaving, isSurvivor, risen } from './succession.ts'
+import type { View } from '../model/view.ts'
+import { holders, isEverybody, isLive, isQuorum, majority, sameMembers, sameRoles, since } from '../model/view.ts'
+
+/** The members propose one after the other, in the order of their ids, this many milliseconds apart. */
+const STAGGER_MS = 150
+/** Doubles with each promised epoch that led to nothing, at most this many times. */
+const DOUBLINGS_MAX = 6
+
+export type InitiativeConfig = Pick<CoreConfig, 'freshCluster' | 'failureTimeoutMs'>
+
+type InitiativeParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  role: Role
+  standing: Standing
+  preference: Preference
+}>
+
+/**
+ * **For progress only: nothing goes wrong if it is mistaken.** Decides when another view is needed, with whom, and
+ * whose turn it is to propose it. The one exception is whom it leaves out on a person's word (`forced`): that node must
+ * not be connected, for it may be reading. See `spec/protocol.md`, "Who proposes, and when".
+ */
+export class Initiative {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #role: Role
+  readonly #standing: Standing
+  readonly #preference: Preference
+  readonly #membership: Membership
+  readonly #founders: Founders
+  readonly #proposer: Proposer
+  readonly #announce: () => void
+  /** The id that a cluster founded by this node gets. */
+  readonly #freshCluster: string
+  readonly #failureTimeoutMs: number
+  /** Since when a view is needed that this node may propose when its turn comes; for this promised epoch. */
+  #patience: { readonly epoch: number, readonly from: number } | null = null
+  #notBefore = 0
+  #failures = 0
+  /** How many views in a row have changed nothing. */
+  #idle = 0
+  /** No other view is proposed before that, unless it is sure to change something. */
+  #idleUntil = 0
+  /** Since when the coordinator of a lease-free view lacks a session with a live member; null if it does not. */
+  #strandedSince: number | null = null
+  /** Since when the coordinator's process is not there; null if it is. */
+  #vacantSince: number | null = null
+  /** Since when a view is needed that has not come about; null if none is. */
+  #neededSince: number | null = null
+  readonly #probation = new Probation()
+  /** Why no view is proposed, for people. */
+  waitingFor = ''
+
+  /** `announce`: tells the others that the status of this node has changed. */
+  constructor (
+    host: Host,
+    { ownViews, peers, role, standing, preference }: InitiativeParts,
+    membership: Membership,
+    founders: Founders,
+    proposer: Proposer,
+    { freshCluster, failureTimeoutMs }: InitiativeConfig,
+    announce: () => void
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#role = role
+    this.#standing = standing
+    this.#preference = preference
+    this.#membership = membership
+    this.#founders = founders
+    this.#proposer = proposer
+    this.#freshCluster = freshCluster
+    this.#failureTimeoutMs = failureTimeoutMs
+    this.#announce = announce
+  }
+
+  /** A proposal has led to nothing. Trying again at once would be a busy loop. */
+  onFailed (why: string | null): void {
+    if (why !== null) this.waitingFor = why
+    this.#probation.onFailed(why !== null)
+    this.#failures++
+    this.#notBefore = this.#host.awake + this.#backOff(this.#failures)
+  }
+
+  /** A member that stops in order makes no other wait: it may come back at once, any number of times. */
+  forgive (peer: MemberId): void {
+    this.#probation.forgive(peer)
+  }
+
+  /** A proposal has waited for this node in vain. */
+  onLeft (peer: MemberId): void {
+    const { knownView } = this.#ownViews
+    if (knownView !== null && !isLive(knownView, peer)) this.#probation.onLeft(peer, this.#host.awake)
+  }
+
+  /** This node has learned of a newer view. */
+  onLearned (before: View | null, view: View): void {
+    const { awake } = this.#host
+    this.#failures = 0
+    this.#notBefore = 0
+    this.#patience = null
+    this.#idle = before !== null && sameRoles(before, view) ? this.#idle + 1 : 0
+    this.#idleUntil = this.#idle > 0 ? awake + this.#backOff(this.#idle) : 0
+    this.#strandedSince = this.#vacantSince = this.#neededSince = null
+    this.#probation.onLearned(before, view, awake)
+  }
+
+  /**
+   * Proposes a view if one is needed and it is this node's turn. Called after everything that may change that, and with
+   * each tick.
+   */
+  evaluate (): void {
+    this.waitingFor = ''
+    // It is about to lead.
+    if (!this.#standing.fit || this.#role.opening) return
+    const { knownView, recovering } = this.#ownViews
+    if (knownView === null) this.#evaluateFounding()
+    else if (recovering.length > 0) this.#evaluateRecovery(recovering)
+    else if (knownView.members.includes(this.#host.self)) this.#evaluateView(knownView)
+    else this.waitingFor = 'joining the cluster'
+  }
+
+  #evaluateFounding (): void {
+    const { self, awake } = this.#host
+    if (this.#founders.look()) return this.#announce()
+    const { statement } = this.#founders
+    if (statement === null) {
+      this.waitingFor = 'waiting for a member of the cluster'
+      return
+    }
+    const decision = this.#founders.decide(statement)
+    if (!decision.found) this.#proposer.giveUp()
+    if (this.#proposer.proposal === null && !(decision.found && decision.members[0] === self)) this.#founders.giveUp()
+    if (!decision.found) {
+      this.waitingFor = decision.why
+      if ('conflict' in decision) this.#host.emit({ type: 'conflict', of: decision.conflict, why: decision.why })
+      return
+    }
+    const { members } = decision
+    if (members.some(id => id !== self && this.#peers.status(id) === null)) {
+      this.waitingFor = 'waiting for members to connect'
+      return
+    }
+    if (members[0] !== self || awake < this.#notBefore) return
+    const founding = { ...decision, cluster: this.#freshCluster }
+    this.#proposer.propose(
+      { without: [], members, cluster: this.#freshCluster, founding, change: null, recovery: false },
+      members
+    )
+  }
+
+  /** On the word of a person, given on each of them, these go on without all others. */
+  #evaluateRecovery (members: readonly MemberId[]): void {
+    const { self, awake } = this.#host
+    const isReady = (id: MemberId): boolean =>
+      id === self || sameMembers(this.#peers.status(id)?.recovering ?? [], members)
+    if (!members.every(isReady)) {
+      this.waitingFor = 'waiting until recover() is called on the other survivors, with the same members'
+      return
+    }
+    if (members[0] !== self || awake < this.#notBefore) return
+    this.#proposer.propose(
+      { without: [], members, cluster: this.#ownViews.recoveryCluster, founding: null, change: null, recovery: true },
+      members
+    )
+  }
+
+  #evaluateView (knownView: View): void {
+    const { self, awake } = this.#host
+    // Count the view that this node has accepted itself.
+    const own = this.#ownViews.newestAccepted
+    if (own !== null && own.epoch > Math.max(knownView.epoch, this.#proposer.accepted?.epoch ?? 0)) {
+      this.#proposer.accepted = own
+    }
+    // A node that joins may have promised an epoch that led to nothing: then it needs a view beyond that.
+    const promised = this.#proposer.promisedBy([...knownView.members, ...this.#peers.newHolders(knownView)])
+    if (!this.#isNeeded(knownView, promised)) {
+      this.#patience = this.#neededSince = null
+      if (knownView.live.some(({ id }) => id !== self && !this.#peers.isUp(id))) {
+        this.waitingFor = 'waiting for members to connect'
+      } else if (this.#role.stalled.length > 0) this.waitingFor = 'waiting for members that keep up'
+      return
+    }
+
+    const { stalled, lost } = this.#role
+    const change = this.#change(knownView, promised)
+    const forced = change?.forced ?? []
+    const reachable = this.#voters(knownView).filter(id => this.#isReachable(id) && !forced.includes(id))
+    const isGone = (id: MemberId): boolean =>
+      id !== self && (this.#peers.isGone(id, awake) ||
+        stalled.includes(id) ||
+        forced.includes(id) ||
+        (id === knownView.coordinator && (this.#role.accused || this.#isVacant(knownView))))
+    this.#neededSince ??= awake
+    // A missing member gets its time to come back: once, however often it comes and goes.
+    const missing = (this.#role.leads || awake - this.#neededSince < this.#failureTimeoutMs) &&
+      knownView.live.some(({ id }) => !reachable.includes(id) && !isGone(id))
+    const all = isEverybody(knownView, reachable, forced)
+    if (missing || !this.#isEnough(knownView, promised, reachable, forced)) {
+      this.waitingFor = 'waiting for members to connect'
+      this.#proposer.giveUp()
+      return
+    }
+    // If a member has lost its log, its promise will say so.
+    if (
+      !all &&
+      !reachable.some(id =>
+        isSurvivor({ installed: this.installedBy(id), intact: true, complete: true }, since(knownView, id))
+      )
+    ) {
+      this.waitingFor = 'waiting for a member that is sure to hold everything'
+      return
+    }
+    if (!all && !isLive(knownView, self)) return
+
+    if (!this.#isPatient(promised, knownView, reachable, change)) return
+    const slow = change === null ? this.#slow(knownView) : []
+    const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
+    const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
+    // A member that is not to be live can still promise; ask it only where its promise is needed.
+    const others = reachable.filter(id => !without.includes(id) && !this.#probation.isUnsteady(id))
+    const asked = knownView.leaseFree || !this.#isQuorum(knownView, others) ? reachable : others
+    const added = change?.add.map(({ id }) => id) ?? []
+    const members = (this.#proposer.accepted ?? knownView).members.filter(id => change?.remove.includes(id) !== true)
+    this.#proposer.propose({
+      without: without.filter(id => members.includes(id)),
+      members: [...new Set([...members, ...added])].sort(),
+      cluster: knownView.cluster,
+      founding: null,
+      change,
+      recovery: false
+    }, [...new Set([...asked, ...added])].sort())
+  }
+
+  /** Whether the promises of these can lead to a view, as far as is known. */
+  #isEnough (knownView: View, promised: number, reachable: readonly MemberId[], forced: readonly MemberId[]): boolean {
+    if (!knownView.leaseFree) return this.#isQuorum(knownView, reachable)
+    // Without a newer promise, the members answer reads: do not stop them for a view that no majority can agree on.
+    if (
+      isEverybody(knownView, reachable, forced) &&
+      (promised > knownView.epoch || isQuorum(reachable, knownView, true))
+    ) {
+      return true
+    }
+    // A view that was accepted after that had the promises of all.
+    const accepted = this.#proposer.accepted
+    return (
+      accepted !== null &&
+      (accepted.leaseFree ? isEverybody(accepted, reachable, forced) : this.#isQuorum(knownView, reachable))
+    )
+  }
+
+  /** Whose promises may be needed: the members, and those of a newer view that may have been chosen. */
+  #voters (knownView: View): readonly MemberId[] {
+    if (this.#proposer.accepted === null) return knownView.members
+    return [
+      ...new Set([...knownView.members, ...this.#proposer.accepted.members, ...this.#proposer.accepted.before])
+    ].sort()
+  }
+
+  #isQuorum (knownView: View, ids: readonly MemberId[]): boolean {
+    return (
+      isQuorum(ids, knownView, true) &&
+      (this.#proposer.accepted === null || isQuorum(ids, this.#proposer.accepted, false))
+    )
+  }
+
+  /** How the members are to change now; null if not. */
+  #change (knownView: View, promised: number): Change | null {
+    // Keep the change that is being proposed; unless a member that was believed to be down is back, and may be reading.
+    const { proposal } = this.#proposer
+    const isBack = proposal?.view === null && proposal.change?.forced.some(id => this.#peers.isUp(id)) === true
+    if (proposal?.epoch === promised && proposal.change?.of === knownView.epoch && !isBack) return proposal.change
+    // A lease-free view that may have been chosen excludes no member; but a person can say which ones are gone for
+    // good.
+    const without =
+      this.#proposer.accepted?.leaseFree === true ? this.#membership.without(this.#proposer.accepted) : null
+    if (without !== null) return without
+    const isLeft =
+      promised > knownView.epoch ||
+      (knownView.coordinator !== this.#host.self &&
+        !this.#peers.isUp(knownView.coordinator, knownView.coordinatorStart))
+    if (isLeft && !knownView.leaseFree) return null
+    // Its replacement may get a copy only when the others go on without it.
+    const change = this.#membership.change(knownView, isLeft, id => this.#isReachable(id))
+    return change ?? (isLeft && isLive(knownView, this.#host.self) ? this.#membership.without(knownView) : null)
+  }
+
+  #isReachable (id: MemberId): boolean {
+    const { self, awake } = this.#host
+    const { knownView } = this.#ownViews
+    if (id === self) return true
+    // A lease-free view excludes no member: ask silent ones, too.
+    if (knownView?.leaseFree === true) return this.#peers.status(id)?.fit === true
+    return this.#peers.isReachable(id, awake) && !(id === knownView?.coordinator && this.#role.accused)
+  }
+
+  /** The epoch of the newest view that a member has installed, as it says. */
+  installedBy (id: MemberId): number {
+    return id === this.#host.self ? this.#ownViews.testimony.installed : this.#peers.status(id)?.installed ?? 0
+  }
+
+  #isNeeded (knownView: View, promised: number): boolean {
+    const { self, start, awake } = this.#host
+    const { leads } = this.#role
+    const { epoch, coordinator, coordinatorStart } = knownView
+    if (promised > epoch) return true
+    if (coordinator === self) {
+      if (coordinatorStart !== start) return true
+      return leads && this.#wantsChange(knownView)
+    }
+    if (this.#peers.isUp(coordinator) && !this.#peers.isUp(coordinator, coordinatorStart)) return true
+    // A lease-free view waits for its coordinator; unless a person says that it is gone for good, or it is stranded.
+    if (knownView.leaseFree) {
+      return this.#change(knownView, promised)?.forced.includes(coordinator) === true || this.#isStranded(knownView)
+    }
+    return this.#peers.isGone(knownView.coordinator, awake) || this.#role.accused || this.#isVacant(knownView)
+  }
+
+  /** Nobody has led for so long that a silent member would be excluded, whoever of that node has come and gone. */
+  #isVacant ({ coordinator, coordinatorStart }: View): boolean {
+    const { self, start, awake } = this.#host
+    const isThere = coordinator === self ? coordinatorStart === start : this.#peers.isUp(coordinator, coordinatorStart)
+    if (isThere) this.#vacantSince = null
+    else this.#vacantSince ??= awake
+    return this.#vacantSince !== null && awake - this.#vacantSince >= this.#failureTimeoutMs
+  }
+
+  /**
+   * Whether the coordinator has lacked a session with a live member for so long that another one would be excluded for
+   * it, and this node reaches all.
+   */
+  #isStranded ({ coordinator, live, members }: View): boolean {
+    const { self, awake } = this.#host
+    const isStranded = members.every(id => this.#isReachable(id)) &&
+      live.some(({ id }) => id !== coordinator && !this.#peers.areConnected(coordinator, id, self))
+    if (!isStranded) this.#strandedSince = null
+    else this.#strandedSince ??= awake
+    return (
+      this.#strandedSince !== null && awake - this.#strandedSince >= this.#failureTimeoutMs && awake >= this.#idleUntil
+    )
+  }
+
+  /** Whether this node, which coordinates the view, wants another one. */
+  #wantsChange (knownView: View): boolean {
+    const { members, leaseFree, live } = knownView
+    const { self, awake } = this.#host
+    const { member: preferred } = this.#preference
+    if (this.#change(knownView, knownView.epoch) !== null || this.#canRise(knownView)) return true
+    const data = holders(knownView)
+    const wishOf = (id: MemberId): number =>
+      id === self ? this.#ownViews.statedMinConsensus : this.#peers.status(id)?.minConsensus ?? 0
+    const strict = knownView.witnesses.length === 0 && data.every(id => wishOf(id) >= data.length - 1)
+    const wantsMove =
+      preferred !== null &&
+      preferred !== self &&
+      this.#role.stable &&
+      isLive(knownView, preferred) &&
+      live.every(
+        ({ id }) => this.#isReachable(id) && (id === preferred || this.#peers.areConnected(id, preferred, self))
+      )
+    if (leaseFree) {
+      return (!strict || wantsMove || this.#role.lost.length > 0) && members.every(id => this.#isReachable(id))
+    }
+    const unfit = [...this.#slow(knownView), ...this.#role.lost]
+    if (live.some(({ id }) => id !== self && (this.#peers.isGone(id, awake) || unfit.includes(id)))) return true
+    if (live.length < data.length) return wantsMove || members.some(id => this.#isAdmissible(knownView, id))
+    return wantsMove || (strict && members.every(id => this.#isReachable(id)))
+  }
+
+  /** Members that keep the cluster below this node's level: they do not know that level, or are away. */
+  get holdingBack (): MemberId[] {
+    const { knownView } = this.#ownViews
+    const { level } = this.#proposer.termsOf(this.#host.self)
+    return knownView === null || knownView.level >= level
+      ? []
+      : knownView.members.filter(id => this.#proposer.termsOf(id).level < level)
+  }
+
+  /** All members know more than the view lets them use. */
+  #canRise (knownView: View): boolean {
+    if (!knownView.members.every(id => this.#isReachable(id))) return false
+    const areConnected = (a: MemberId, b: MemberId): boolean => this.#peers.areConnected(a, b, this.#host.self)
+    if (isAnyLeaving(knownView, knownView.members, areConnected)) return false
+    const { level, schema } = risen(knownView, knownView.members.map(id => this.#proposer.termsOf(id)))
+    return level > knownView.level || schema > knownView.schema
+  }
+
+  /**
+   * The live members that do not keep up, if a majority does: without one, the cluster is as slow as they are. A member
+   * that is about to be live does not count yet: two that take turns would each begin anew with a large write.
+   */
+  #slow (knownView: View): readonly MemberId[] {
+    const { stalled } = this.#role
+    const quick = knownView.members.filter(id => this.#isReachable(id) && !stalled.includes(id) &&
+      (isLive(knownView, id) || this.#peers.status(id)?.caughtUp !== true))
+    return quick.length >= majority(knownView.members) ? stalled : []
+  }
+
+  #isAdmissible (knownView: View, id: MemberId): boolean {
+    const status = this.#peers.status(id)
+    return !isLive(knownView, id) && status?.caughtUp === true && this.#isReachable(id) &&
+      (this.#role.stalled.length > 0 || this.#probation.isOver(id, this.#host.awake)) &&
+      // Before it was started, it may have granted leases to one that is away: all writes would wait for their end.
+      (this.#peers.upFor(id, this.#host.awake) > longer(LEASE_LEFT_MAX_MS) ||
+        knownView.members.every(id => this.#isReachable(id))) &&
+      knownView.live.every(member => member.id === this.#host.self || status.connected.includes(member.id))
+  }
+
+  /** Gives the members before this one time to propose, and more with each failed attempt. */
+  #isPatient (
+    promised: number,
+    knownView: View,
+    reachable: readonly MemberId[],
+    change: Change | null
+  ): boolean {
+    const { awake, self } = this.#host
+    const { vow } = this.#ownViews
+    if (awake < this.#notBefore) return false
+    // The coordinator knows best what is needed; unless another was faster.
+    if (this.#role.leads && promised === knownView.epoch) {
+      return awake >= this.#idleUntil ||
+        (change !== null && change.add.length + change.remove.length > 0) ||
+        knownView.live.some(({ id }) => id !== self && this.#peers.isGone(id, awake))
+    }
+    if (this.#patience?.epoch !== promised) this.#patience = { epoch: promised, from: awake }
+    const attempts = promised - knownView.epoch
+    const turns = reachable.indexOf(self) + (attempts > 0 && !(vow.epoch === promised && vow.to === self) ? 1 : 0)
+    // Nodes that reach other members may count as many turns.
+    const own = knownView.members.indexOf(self) / knownView.members.length
+    return turns === 0 || awake >= this.#patience.from + (turns + own) * this.#backOff(attempts)
+  }
+
+  #backOff (attempts: number): number {
+    return STAGGER_MS * 2 ** Math.min(attempts, DOUBLINGS_MAX)
+  }
+}

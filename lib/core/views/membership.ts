@@ -1,0 +1,268 @@
+import { ALL_OTHERS, MEMBERS_MAX } from '../model/constants.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Denial, Joining, Removal } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Role } from './role.ts'
+import type { Change } from './succession.ts'
+import type { View } from '../model/view.ts'
+import { holders, isLive, majority, nameOf, since } from '../model/view.ts'
+
+/**
+ * How the members of a cluster are to change, from what the nodes that are connected ask for: to join, to leave, to
+ * remove one. The coordinator decides; only where it is the one that is gone for good, and nobody can be excluded, any
+ * member does. See `spec/protocol.md`, "Changing members".
+ */
+export class Membership {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #role: Role
+  /** A member to be replaced has this long to be missed. */
+  readonly #patienceMs: number
+  /** Since when each node asks. */
+  readonly #since = new Map<MemberId, number>()
+  /** What was denied to each node since it asked: each is sent once. */
+  readonly #denied = new Map<MemberId, Set<string>>()
+
+  constructor (
+    host: Host, { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role }, failureTimeoutMs: number
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#role = role
+    this.#patienceMs = 2 * failureTimeoutMs
+  }
+
+  onUp (peer: MemberId): void {
+    this.#since.set(peer, this.#host.awake)
+    this.#denied.delete(peer)
+  }
+
+  forget (peer: MemberId): void {
+    this.#since.delete(peer)
+    this.#denied.delete(peer)
+  }
+
+  /** It may ask for something else now. */
+  onStatus (peer: MemberId): void {
+    this.#denied.delete(peer)
+  }
+
+  /** Null if nothing is asked for that is possible now. `isLeft`: the view is not led any more. */
+  change (knownView: View, isLeft: boolean, isReachable: (id: MemberId) => boolean): Change | null {
+    const { self } = this.#host
+    const { leads, stable } = this.#role
+    if (leads ? !stable : !(knownView.leaseFree && isLive(knownView, self))) return null
+    const removals = this.#removals(knownView, isReachable)
+    // Without a coordinator, the only change is to remove members that keep the others from having one, and to replace
+    // them.
+    if (!leads) for (const id of removals.keys()) if (isReachable(id)) removals.delete(id)
+    const add = this.#later(knownView, removals, this.#additions(knownView, removals, isReachable), isReachable)
+    if (removals.size === 0 && add.length === 0) return null
+    // A connected member is not down, whatever a person says: it may read, so wait for its promise.
+    const forced = [...removals]
+      .filter(([id, force]) => force && isLive(knownView, id) && !this.#isUp(id))
+      .map(([id]) => id)
+    if (!leads && (forced.length === 0 || !(isLeft || knownView.coordinator === self))) return null
+    // Every live member has to promise; one that does not answer is excluded first.
+    if (!knownView.live.every(({ id }) => isReachable(id) || forced.includes(id))) return null
+    return { of: knownView.epoch, add, remove: [...removals.keys()].sort(), forced }
+  }
+
+  /** The same members, without live ones that are away and, as a person says, gone for good; null if there are none. */
+  without (view: View): Change | null {
+    const others = this.#peers.statuses.filter(([peer]) => view.members.includes(peer)).map(([, status]) => status)
+    const removals = [this.#ownViews, ...others].flatMap(({ removing }) => removing)
+    const said = removals.filter(({ force }) => force).map(({ id }) => id)
+    const replaced = this.#peers.joiners(view).map(([, { joining }]) => memberOf(view, joining.replaces))
+    const forced = view.live
+      .map(({ id }) => id)
+      .filter(id => !this.#isUp(id) && (said.includes(id) || replaced.includes(id)))
+    return forced.length === 0 ? null : { of: 0, add: [], remove: [], forced }
+  }
+
+  /** The members to remove, and whether a person says that they are down. */
+  #removals (knownView: View, isReachable: (id: MemberId) => boolean): Map<MemberId, boolean> {
+    const removals = new Map<MemberId, boolean>()
+    const asked: Array<[MemberId, readonly Removal[]]> = [[this.#host.self, this.#ownViews.removing]]
+    for (const [peer, status] of this.#peers.statuses) {
+      if (knownView.members.includes(peer)) asked.push([peer, status.removing])
+    }
+
+    for (const [asker, wishes] of asked) {
+      for (const { id, force } of wishes) {
+        if (!knownView.members.includes(id) || removals.get(id) === true || this.#wasDenied(asker, id)) continue
+        const why = this.#whyNot(knownView, [...removals.keys(), id], id, force)
+        if (why !== null) this.#deny(asker, id, why)
+        else if (
+          this.#mayGo(knownView, id, isReachable) &&
+          this.#canSpare(knownView, [...removals.keys(), id], force || !isLive(knownView, id), isReachable)
+        ) { removals.set(id, force) }
+      }
+    }
+    return removals
+  }
+
+  /** A live member that does not answer is excluded first; except from a lease-free view, which excludes none. */
+  #mayGo (knownView: View, id: MemberId, isReachable: (id: MemberId) => boolean): boolean {
+    return !isLive(knownView, id) || isReachable(id) || knownView.leaseFree
+  }
+
+  /**
+   * Without these, there is a majority at this moment, and a member that has everything; and, unless with `fewer`, as
+   * many live ones as are asked for.
+   */
+  #canSpare (
+    knownView: View,
+    gone: readonly MemberId[],
+    fewer: boolean,
+    isReachable: (id: MemberId) => boolean
+  ): boolean {
+    const { self } = this.#host
+    const left = knownView.members.filter(id => !gone.includes(id))
+    const live = knownView.live.map(({ id }) => id).filter(id => left.includes(id))
+    const sure = this.#sure(knownView, gone)
+    // One more disk can be lost at any time, as before; unless there is only one.
+    const enough = fewer ? 1 : Math.min(2, live.length)
+    // If the coordinator goes, its followers have to be connected with one another: else the next view leaves some
+    // behind.
+    const isTogether =
+      !gone.includes(self) || live.every((a, i) => live.slice(i + 1).every(b => this.#peers.areConnected(a, b, self)))
+    const others = left.filter(id => !knownView.witnesses.includes(id)).length - 1
+    return (
+      left.filter(isReachable).length >= majority(left) &&
+      sure >= enough &&
+      (fewer || (isTogether && !this.#asksForMore(live, live.length, others)))
+    )
+  }
+
+  /** How many of the live members but these are sure to hold everything. */
+  #sure (knownView: View, gone: readonly MemberId[]): number {
+    const { self } = this.#host
+    const { testimony } = this.#ownViews
+    const installed = (id: MemberId): number =>
+      id === self ? testimony.installed : (this.#peers.status(id)?.installed ?? 0)
+    return knownView.live.filter(({ id }) => {
+      return !gone.includes(id) && installed(id) >= (since(knownView, id) ?? Infinity)
+    }).length
+  }
+
+  /**
+   * Where a single member would be left that is sure to hold everything, those that go wait until those that come are
+   * sure as well. Meanwhile, no node joins under the name of one that stays, or beyond the bound.
+   */
+  #later (
+    knownView: View,
+    removals: Map<MemberId, boolean>,
+    add: Change['add'],
+    isReachable: (id: MemberId) => boolean
+  ): Change['add'] {
+    const going = [...removals.keys()].filter(id => isLive(knownView, id) && isReachable(id))
+    if (this.#sure(knownView, [...removals.keys()]) > 1) return add
+    const coming = add.filter(({ name }) => name === '' || !going.some(id => nameOf(knownView, id) === name))
+    if (!coming.some(({ witness }) => !witness) || knownView.members.length + coming.length > MEMBERS_MAX) return add
+    for (const id of going) removals.delete(id)
+    return coming
+  }
+
+  /** One of these asks for more holders than there are. `others`: how many `ALL_OTHERS` stands for. */
+  #asksForMore (members: readonly MemberId[], count: number, others: number): boolean {
+    return members.some(member => {
+      const m =
+        member === this.#host.self ? this.#ownViews.statedMinConsensus : (this.#peers.status(member)?.minConsensus ?? 0)
+      return (m === ALL_OTHERS ? others : m) > count - 1
+    })
+  }
+
+  /** Why `id` cannot be removed together with the others of `gone`. */
+  #whyNot (knownView: View, gone: readonly MemberId[], id: MemberId, force: boolean): Denial | null {
+    if (!knownView.live.some(member => !gone.includes(member.id))) return 'last'
+    if (force) return null
+    if (knownView.leaseFree && !this.#isUp(id)) return 'down'
+    const left = holders(knownView).filter(member => !gone.includes(member))
+    const isHolder = !knownView.witnesses.includes(id)
+    return isHolder && this.#asksForMore(left, left.length, left.length - 1) ? 'consensus' : null
+  }
+
+  /** The nodes that join. Adds the members that they replace to the removals. */
+  #additions (
+    knownView: View,
+    removals: Map<MemberId, boolean>,
+    isReachable: (id: MemberId) => boolean
+  ): Array<Change['add'][number]> {
+    const add: Array<Change['add'][number]> = []
+    const replacedHere = new Set<MemberId>()
+    // A joiner need not reach members that go at the same time.
+    const joiners = this.#peers.joiners(knownView)
+    const replacedNow = joiners.map(([, { joining }]) => memberOf(knownView, joining.replaces))
+    const leaving = [...removals.keys(), ...replacedNow.filter(id => id !== '' && !this.#peers.isUp(id))]
+    for (const [id, { joining, caughtUp, connected, view }] of joiners) {
+      if (knownView.members.includes(id) || !isReachable(id) || !(this.#role.leads || joining.replaces !== '')) continue
+      const replaced = joining.replaces === '' ? null : memberOf(knownView, joining.replaces)
+      const why = this.#whyNotJoin(knownView, id, joining, replaced, [...removals.keys()], add)
+      if (why !== null) {
+        this.#deny(id, id, why)
+        continue
+      }
+      // What it had before this view may not count any more.
+      const follows = caughtUp && view?.epoch === knownView.epoch &&
+        knownView.live.every(({ id }) => id === this.#host.self || leaving.includes(id) || connected.includes(id))
+      if (!joining.witness && !follows) continue
+      if (replaced !== null) {
+        // If two would replace the same member, only the first can.
+        if (this.#isUp(replaced) || replacedHere.has(replaced)) continue
+        if (!this.#mayGo(knownView, replaced, isReachable)) continue
+        replacedHere.add(replaced)
+        removals.set(replaced, true)
+      }
+      add.push({ id, name: joining.name, witness: joining.witness })
+    }
+    return add
+  }
+
+  #whyNotJoin (
+    knownView: View,
+    id: MemberId,
+    joining: Joining,
+    replaced: MemberId | '' | null,
+    removed: readonly MemberId[],
+    add: ReadonlyArray<Change['add'][number]>
+  ): Denial | null {
+    if (replaced === '') return 'unknown'
+    if (replaced !== null && this.#isUp(replaced) && this.#host.awake - (this.#since.get(id) ?? 0) > this.#patienceMs) {
+      return 'alive'
+    }
+    const isTaken = (name: string): boolean => name !== '' && name === joining.name
+    const stay = knownView.members.filter(member => member !== replaced && !removed.includes(member))
+    if (stay.some(member => isTaken(nameOf(knownView, member))) || add.some(({ name }) => isTaken(name))) return 'name'
+    return stay.length + add.length >= MEMBERS_MAX ? 'full' : null
+  }
+
+  /** It is there, for all that is known: this node itself in any case. */
+  #isUp (id: MemberId): boolean {
+    return id === this.#host.self || this.#peers.isUp(id)
+  }
+
+  /** And it has not said since that it still wants that. */
+  #wasDenied (asker: MemberId, id: MemberId): boolean {
+    return [...this.#denied.get(asker) ?? []].some(denial => denial.startsWith(`${id} `))
+  }
+
+  #deny (to: MemberId, id: MemberId, why: Denial): void {
+    if (!this.#role.leads) return
+    const denied = this.#denied.get(to) ?? new Set()
+    this.#denied.set(to, denied)
+    if (denied.has(`${id} ${why}`)) return
+    denied.add(`${id} ${why}`)
+    this.#host.send(to, { type: 'deny', id, why })
+  }
+}
+
+/** By its id, else by its name; empty if there is none. */
+function memberOf (view: View, name: string): MemberId | '' {
+  if (name === '' || view.members.includes(name)) return name
+  return view.members.find(member => nameOf(view, member) === name) ?? ''
+}

@@ -1,0 +1,235 @@
+import type { CoreConfig } from '../model/config.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Heartbeats } from '../members/heartbeats.ts'
+import type { Host } from '../model/host.ts'
+import type { PromiseMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Preference } from '../members/preference.ts'
+import type { Change, FoundingView } from './succession.ts'
+import { succeed } from './succession.ts'
+import type { View } from '../model/view.ts'
+import { isQuorum, sameMembers } from '../model/view.ts'
+
+/** A proposal that has led to nothing after so long, or twice the failure time-out, is made again. */
+const PROPOSAL_MS = 3000
+
+type ProposerParts = Readonly<{ ownViews: OwnViews, peers: Peers, heartbeats: Heartbeats, preference: Preference }>
+export type ProposerConfig = Pick<CoreConfig, 'level' | 'schema' | 'failureTimeoutMs'>
+
+/** The view that is wanted. */
+export interface Plan {
+  readonly cluster: string
+  /** Of the planned view. A view that turns out to have been accepted before goes first. */
+  readonly members: readonly MemberId[]
+  readonly founding: FoundingView | null
+  readonly change: Change | null
+  readonly recovery: boolean
+  readonly without: readonly MemberId[]
+}
+
+interface Proposal extends Plan {
+  readonly epoch: number
+  /** The nodes that are asked, this one included, with the start of each. */
+  readonly starts: ReadonlyMap<MemberId, number>
+  readonly promises: Map<MemberId, PromiseMessage>
+  readonly accepted: Set<MemberId>
+  /** Set when all that were asked have promised. */
+  view: View | null
+  /** Those that are asked to accept it once enough others have. */
+  last: readonly MemberId[]
+  waitMs: number
+  chosen: boolean
+  /** When it was made. */
+  readonly at: number
+}
+
+/**
+ * **Has to be right.** Has a view accepted: single-decree Paxos with the epoch as its ballot, among the members. It
+ * needs the promises of a majority, goes on from the newest view that any of them has accepted, and has its own
+ * accepted by a majority. Each epoch has one proposer, for a promise is given once per epoch. See `spec/protocol.md`,
+ * "Views".
+ */
+export class Proposer {
+  readonly #host: Host
+  readonly #ownViews: OwnViews
+  readonly #peers: Peers
+  readonly #heartbeats: Heartbeats
+  readonly #preference: Preference
+  readonly #config: ProposerConfig
+  readonly #patienceMs: number
+  readonly #onFailed: (why: string | null) => void
+  #proposal: Proposal | null = null
+  #lastEpoch = 0
+  /** A view that was accepted by this node, or by others, as promises have told, and is newer than the one known. */
+  accepted: View | null = null
+
+  /** `onFailed`: a proposal has led to nothing; null: a member has refused. */
+  constructor (
+    host: Host,
+    { ownViews, peers, heartbeats, preference }: ProposerParts,
+    config: ProposerConfig,
+    onFailed: (why: string | null) => void
+  ) {
+    this.#host = host
+    this.#ownViews = ownViews
+    this.#peers = peers
+    this.#heartbeats = heartbeats
+    this.#preference = preference
+    this.#config = config
+    this.#patienceMs = Math.max(PROPOSAL_MS, 2 * config.failureTimeoutMs)
+    this.#onFailed = onFailed
+  }
+
+  /** What is proposed at the moment. */
+  get proposal (): Pick<Proposal, 'epoch' | 'change' | 'view'> | null { return this.#proposal }
+
+  /** The highest epoch promised by this node, or any of these. */
+  promisedBy (members: readonly MemberId[]): number {
+    return Math.max(this.#ownViews.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
+  }
+
+  /** What a node knows: the newest level, and the newest version of the application's data. */
+  termsOf (id: MemberId): { level: number, schema: number } {
+    const { level, schema } = this.#config
+    return id === this.#host.self
+      ? { level, schema: schema.newest }
+      : { level: this.#peers.level(id), schema: this.#peers.schema(id).newest }
+  }
+
+  /** Asks these for their promises, unless that is under way. */
+  propose (plan: Plan, asked: readonly MemberId[]): void {
+    const { self, start, awake } = this.#host
+    const starts = new Map(asked.map(id => [id, id === self ? start : this.#peers.start(id) as number]))
+    // An epoch is proposed once: a promise of it may have been given that this node never heard of.
+    const promised = Math.max(this.promisedBy(asked), this.#lastEpoch)
+    const proposal = this.#proposal
+    const underWay = proposal !== null && proposal.epoch >= promised && awake - proposal.at < this.#patienceMs &&
+      sameMembers(proposal.members, plan.members) && sameMembers([...proposal.starts.keys()], asked) &&
+      asked.every(id => proposal.starts.get(id) === starts.get(id))
+    if (underWay) return
+
+    const epoch = promised + 1
+    this.#lastEpoch = epoch
+    const made: Proposal = {
+      ...plan,
+      epoch,
+      starts,
+      promises: new Map(),
+      accepted: new Set(),
+      view: null,
+      last: [],
+      waitMs: 0,
+      chosen: false,
+      at: awake
+    }
+    this.#proposal = made
+    const others = asked.filter(id => id !== self)
+    for (const id of others.length > 0 ? others : asked) this.#ask(id, made)
+  }
+
+  giveUp (): void { this.#proposal = null }
+
+  /** Returns whether a proposal has waited for this one in vain. */
+  onDown (peer: MemberId): boolean {
+    const proposal = this.#proposal
+    if (proposal === null || proposal.chosen || !proposal.starts.has(peer)) return false
+    this.#proposal = null
+    return true
+  }
+
+  onLearned ({ epoch }: View): void {
+    if (this.#proposal !== null && this.#proposal.epoch <= epoch) this.#proposal = null
+    if ((this.accepted?.epoch ?? 0) <= epoch) this.accepted = null
+  }
+
+  onRefuse (from: MemberId, epoch: number): void {
+    if (this.#gathering(from, epoch) === null) return
+    this.#proposal = null
+    this.#onFailed(null)
+  }
+
+  onPromise (from: MemberId, message: PromiseMessage): void {
+    const proposal = this.#gathering(from, message.epoch)
+    if (proposal === null) return
+    // A member that has forgotten what it had applied runs on an old copy of its disk.
+    const intact = message.intact && message.end.position >= this.#heartbeats.appliedBy([from])
+    proposal.promises.set(from, { ...message, intact })
+    const missing = proposal.starts.size - proposal.promises.size
+    // Its own promise comes last: as a founder, it binds itself only to nodes that are bound to it.
+    if (missing === 1 && !proposal.promises.has(this.#host.self)) this.#ask(this.#host.self, proposal)
+    if (missing > 0) return
+
+    const succession = succeed({
+      epoch: proposal.epoch,
+      founding: proposal.founding,
+      change: proposal.change,
+      recovery: proposal.recovery ? proposal : null,
+      preferred: this.#preference.member,
+      without: proposal.without,
+      promises: proposal.promises,
+      starts: proposal.starts,
+      areConnected: (a, b) => this.#peers.areConnected(a, b, this.#host.self),
+      termsOf: id => this.termsOf(id)
+    })
+    const { view } = succession
+    if (view === null) {
+      // Next time, its members are asked as well.
+      const { previous } = succession
+      if ((previous?.epoch ?? 0) > (this.#ownViews.knownView?.epoch ?? 0)) this.accepted = previous
+      this.#proposal = null
+      this.#onFailed(succession.why)
+      return
+    }
+    proposal.view = view
+    proposal.waitMs = succession.waitMs
+    // Where members need those that they take in for a majority, they accept that when these have: if these die before,
+    // the members go on without them, and else they would wait for them for good.
+    const old = [...proposal.starts.keys()].filter(id => view.before.includes(id))
+    if (!isQuorum(old, view, false)) proposal.last = old
+    for (const id of proposal.starts.keys()) {
+      if (!proposal.last.includes(id)) this.#host.send(id, { type: 'accept', view })
+    }
+  }
+
+  onAccepted (from: MemberId, epoch: number): void {
+    const proposal = this.#proposal
+    if (
+      proposal === null ||
+      proposal.epoch !== epoch ||
+      proposal.view === null ||
+      proposal.chosen ||
+      !proposal.starts.has(from)
+    ) return
+    proposal.accepted.add(from)
+    const { view, waitMs } = proposal
+    const { last } = proposal
+    if (last.length > 0 && isQuorum([...new Set([...last, ...proposal.accepted])], view, false)) {
+      proposal.last = []
+      for (const id of last) this.#host.send(id, { type: 'accept', view })
+    }
+    if (!isQuorum([...proposal.accepted], view, false)) return
+    proposal.chosen = true
+    this.#host.send(view.coordinator, { type: 'lead', view, waitMs })
+  }
+
+  /** The proposal of this epoch, if it waits for the promise of this node. */
+  #gathering (from: MemberId, epoch: number): Proposal | null {
+    const proposal = this.#proposal
+    return proposal !== null && proposal.epoch === epoch && proposal.view === null && proposal.starts.has(from)
+      ? proposal
+      : null
+  }
+
+  #ask (to: MemberId, { epoch, cluster, members, without, recovery }: Proposal): void {
+    this.#host.send(to, {
+      type: 'propose',
+      epoch,
+      known: this.#ownViews.knownView?.epoch ?? 0,
+      cluster,
+      members,
+      without,
+      recover: recovery
+    })
+  }
+}

@@ -1,0 +1,239 @@
+import { assert } from '../../base/errors.ts'
+import type { CoreConfig } from '../model/config.ts'
+import { Coordinator } from '../commit/coordinator.ts'
+import type { Copying } from '../catch-up/copying.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Heartbeats } from '../members/heartbeats.ts'
+import type { Host } from '../model/host.ts'
+import type { IntakeParts } from '../commit/intake.ts'
+import { longer } from '../members/leases.ts'
+import { lineName } from '../model/lineage.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Owners } from '../commit/owners.ts'
+import type { Pace } from '../members/pace.ts'
+import { Participant } from '../commit/participant.ts'
+import type { Preference } from '../members/preference.ts'
+import type { Submissions } from '../client/submissions.ts'
+import type { View, Vow } from '../model/view.ts'
+import { isLive } from '../model/view.ts'
+
+type RoleParts = IntakeParts & Readonly<{
+  ownViews: OwnViews
+  copying: Copying
+  submissions: Submissions
+  heartbeats: Heartbeats
+  preference: Preference
+  pace: Pace
+}>
+
+/** Tells other nodes and parts of changes. */
+interface Speaker {
+  announce (): void
+  onLearned (before: View | null, view: View): void
+}
+
+/**
+ * **Has to be right.** How this node goes from view to view, and what it does in each: it coordinates, or follows the
+ * coordinator, or neither. It opens a view once, after that is durable, and does nothing in it any more once it has
+ * promised a later one. See `spec/protocol.md`, "Views".
+ */
+export class Role {
+  readonly #host: Host
+  readonly #parts: RoleParts
+  readonly #config: CoreConfig
+  readonly #speaker: Speaker
+  #coordinator: Coordinator | null = null
+  /** The owners of keys as this process has heard of them in the last view that it has led. */
+  #heard: { readonly epoch: number, readonly owners: Owners } | null = null
+  #participant: Participant | null = null
+  /** The last view that this node was told to open. */
+  #opening = 0
+  /** The epoch whose coordinator has stalled; 0 if none. */
+  #accusedIn = 0
+
+  constructor (host: Host, parts: RoleParts, config: CoreConfig, speaker: Speaker) {
+    this.#host = host
+    this.#parts = parts
+    this.#config = config
+    this.#speaker = speaker
+  }
+
+  get coordinator (): Coordinator | null { return this.#coordinator }
+
+  get participant (): Participant | null { return this.#participant }
+
+  get none (): boolean { return this.#coordinator === null && this.#participant === null }
+
+  get leads (): boolean { return this.#coordinator !== null }
+
+  /** Live members that can never follow this node, which leads. */
+  get lost (): readonly MemberId[] { return this.#coordinator?.lost ?? [] }
+
+  /** Live members that do not keep up; of the coordinator's knowledge. */
+  get stalled (): readonly MemberId[] { return this.#coordinator?.stalled(this.#parts.pace.stallMs) ?? [] }
+
+  /** In a view with its coordinator, and with enough live members connected. */
+  get isInView (): boolean {
+    const { ownViews, peers } = this.#parts
+    const view = this.#coordinator?.view ?? (this.#participant?.installed === true ? ownViews.installedView : null)
+    if (view === null) return false
+    const live = view.live.filter(({ id }) => peers.isUp(id)).length
+    return Math.min(live, this.#coordinator?.following ?? live) >= ownViews.minConsensus
+  }
+
+  get opening (): boolean {
+    const { knownView, vow } = this.#parts.ownViews
+    return this.#opening > (knownView?.epoch ?? 0) && this.#opening === vow.epoch
+  }
+
+  get accused (): boolean { return this.#accusedIn > 0 && this.#parts.ownViews.knownView?.epoch === this.#accusedIn }
+
+  /**
+   * This node leads, all live members follow as far as they can be expected to, and no lease of an earlier view can be
+   * left.
+   */
+  get stable (): boolean {
+    const coordinator = this.#coordinator
+    return (
+      coordinator !== null &&
+      (coordinator.allFollow || coordinator.view.leaseFree) &&
+      coordinator.waited &&
+      (coordinator.view.seeder === null || this.#parts.application.seeded)
+    )
+  }
+
+  /** Nothing is done in lower epochs any more. `then` runs when that is durable. */
+  promise (vow: Vow, then: () => void): void {
+    const { ownViews, standing } = this.#parts
+    assert(vow.epoch > ownViews.vow.epoch, 'promises rise')
+    ownViews.promisedWhole = true
+    ownViews.vow = vow
+    this.leave()
+    this.#host.persist({ vow }, () => {
+      ownViews.promisedWhole = standing.testimony.complete
+      then()
+    })
+  }
+
+  accept (view: View, then: () => void): void {
+    this.#parts.ownViews.acceptedView = view
+    this.#host.persist({ accepted: view }, then)
+  }
+
+  /** A view was chosen. */
+  learn (view: View): void {
+    const { ownViews, preference } = this.#parts
+    const before = ownViews.knownView
+    if (!ownViews.learn(view)) return
+    this.#speaker.onLearned(before, view)
+    preference.onView(before, view, this.#host.now)
+    const { vow } = ownViews
+    if (view.epoch > vow.epoch) {
+      this.promise({ epoch: view.epoch, to: '', members: view.members, cluster: view.cluster }, () => {})
+    } else if (vow.cluster !== view.cluster) {
+      // Its vow was to other founders: after a restart, it must not pass for a promise to join.
+      const to = view.members.includes(this.#host.self) ? vow.to : ''
+      this.#host.persist({ vow: (ownViews.vow = { ...vow, to, cluster: view.cluster }) })
+    }
+    if (ownViews.removed) this.leave()
+    // It has nothing to install; but it has to know after a restart that it is a member.
+    else if (this.#config.witness && view.members.includes(this.#host.self)) {
+      this.#host.persist({ view }, () => {
+        ownViews.installedView = view
+        this.#speaker.announce()
+      })
+    }
+    this.#speaker.announce()
+  }
+
+  /** This process is to coordinate, and commits nothing before `waitMs` have passed. */
+  open (view: View, waitMs: number): void {
+    // A node with half a copy cannot lead: the others will propose again.
+    if (!this.#parts.copying.complete || this.#opening >= view.epoch) return
+    const waitUntil = this.#host.now + longer(waitMs)
+    this.#opening = view.epoch
+    // Nobody else can have led since: so it goes on counting for how long owners have been silent. Else no dead one
+    // would ever be missed while the live members keep changing.
+    const owners = this.#heard?.epoch === view.epoch - 1 ? this.#heard.owners : null
+    // Tell no node of it before: if all that knew of a first view forgot it, the cluster could not go on from there.
+    this.#host.persist({ view }, () => {
+      this.learn(view)
+      this.#enter(view)
+      const { ownViews, log, application, peers, submissions } = this.#parts
+      if (ownViews.vow.epoch !== view.epoch) return
+      const atEnd = application.atEnd(log.tail)
+      const line = lineName(this.#config.freshCluster, view.epoch)
+      const coordinator = new Coordinator(
+        this.#host,
+        this.#parts,
+        view,
+        { ...atEnd, seeded: atEnd.seeded || view.seeder === null },
+        waitUntil,
+        this.#config,
+        line,
+        owners
+      )
+      this.#coordinator = coordinator
+      this.#heard = { epoch: view.epoch, owners: coordinator.intake.owners }
+      this.#speaker.announce()
+      for (const peer of peers.connected) coordinator.onUp(peer)
+      submissions.connect(this.#host.self, view.epoch)
+    })
+  }
+
+  /** The coordinator of a view that this node has learned says that it has opened it. */
+  follow (view: View): void {
+    const { self } = this.#host
+    const { ownViews, copying, pace } = this.#parts
+    const { knownView, vow } = ownViews
+    // Without a promise of this very epoch, this node is not live in it.
+    if (knownView?.epoch !== view.epoch || vow.epoch !== view.epoch || !isLive(view, self) || !copying.complete) return
+    const onInstalled = (participant: Participant): void => { this.#onInstalled(participant) }
+    const isInstalled = ownViews.installedView?.epoch === view.epoch
+    const { tailBytesMax } = this.#config
+    this.#participant = new Participant(this.#host, this.#parts, view, isInstalled, tailBytesMax, onInstalled)
+    // The coordinator's time to make progress begins here.
+    pace.onProgress()
+  }
+
+  /** A later epoch is promised, or this node stops. */
+  leave (): void {
+    this.#coordinator?.depose()
+    this.#coordinator = null
+    this.#participant = null
+    this.#parts.submissions.disconnect()
+  }
+
+  onDown (peer: MemberId): void {
+    this.#coordinator?.onDown(peer)
+    if (this.#participant?.view.coordinator !== peer) return
+    this.#participant = null
+    this.#parts.submissions.disconnect()
+  }
+
+  /** `receiving`: peers from which a part of a message has come. */
+  onTick (receiving: readonly MemberId[]): void {
+    this.#coordinator?.onTick(receiving)
+    const view = this.#participant?.view
+    if (view !== undefined && receiving.includes(view.coordinator)) this.#parts.pace.onProgress()
+    if (view?.leaseFree === false && this.#parts.pace.isStuck) this.#accusedIn = view.epoch
+  }
+
+  #onInstalled (participant: Participant): void {
+    const { view } = participant
+    const { ownViews, submissions } = this.#parts
+    if ((ownViews.installedView?.epoch ?? 0) < view.epoch) {
+      this.#enter(view)
+      this.#speaker.announce()
+    }
+    // The step may have become durable after the session was lost, or after a later promise.
+    if (this.#participant === participant) submissions.connect(view.coordinator, view.epoch)
+  }
+
+  #enter (view: View): void {
+    const { ownViews, pace, heartbeats } = this.#parts
+    ownViews.installedView = view
+    pace.onProgress()
+    heartbeats.onEntered()
+  }
+}

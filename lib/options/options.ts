@@ -1,0 +1,194 @@
+import type { Duplex } from 'node:stream'
+import type { Schema } from '../core/model/level.ts'
+import type { Address, PeerName } from '../net/network.ts'
+
+/** Dials a peer: like `net.connect(port, host)`. May return a promise. The stream need not emit `connect`. */
+export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>
+
+/** The methods that pino, winston and the console share. */
+export interface Logger {
+  debug (text: string): void
+  info (text: string): void
+  warn (text: string): void
+  error (text: string): void
+}
+
+export interface ReplicatorOptions {
+  /** Where other nodes can dial this one. Default: learned from the nodes that dial it. */
+  host?: string | undefined
+  port?: number | undefined
+  /**
+   * The other nodes, or at least one of them: `{ host, port }`; `{ dns, port }`: every address of that name; `{ srv }`:
+   * every target of the SRV records of that name. Names are looked up again and again. Default: none.
+   */
+  peers?: ReadonlyArray<Address | PeerName> | undefined
+  /**
+   * How many live peers must hold a write that is called here, beside this node. It is ready while that many are live
+   * and a majority of the members takes part. Each node may have its own. Default: the number of configured peers until
+   * a cluster has formed, then all other members that hold the data. A cluster is founded by more than that many nodes.
+   */
+  minConsensus?: number | undefined
+  /**
+   * `'strong'`: all guarantees of docs/guarantees.md, also with `minConsensus: 0`, which needs this option: without it,
+   * 0 will mean eventual consistency one day. The only value of this version. Default: strong, if `minConsensus` is not
+   * 0.
+   */
+  consistency?: 'strong' | undefined
+  /** After this many failed attempts in a row to reach a peer, `fail` is emitted; dialling goes on. Default 16. */
+  failAfter?: number | undefined
+  /** Replaces plain TCP on the dialling side. */
+  transport?: Transport | undefined
+  /**
+   * At least 16 random bytes (a string counts in UTF-8) that all nodes of the cluster share. A node refuses peers that
+   * do not prove that they have them. Default: none: any peer that can connect can join.
+   */
+  secret?: string | Uint8Array | undefined
+  /**
+   * `'disk'` (default): a write is on stable storage on every live member when its promise resolves. `'memory'`: it is
+   * with the operating system of every live member; that survives killed processes, but not a power cut.
+   */
+  durability?: 'disk' | 'memory' | undefined
+  /**
+   * `'consistent'` (default): reads wait until they are certain to see every write that was acknowledged before.
+   * `'local'`: reads answer at once from what is applied here.
+   */
+  reads?: 'consistent' | 'local' | undefined
+  /** After this many milliseconds a write rejects. Default 10,000. */
+  writeTimeoutMs?: number | undefined
+  /** After this many milliseconds a read that waits rejects. Default 10,000. */
+  readTimeoutMs?: number | undefined
+  /**
+   * A peer that is silent for this long, in milliseconds, is disconnected, and the cluster goes on without it. Default
+   * 5,000.
+   */
+  failureTimeoutMs?: number | undefined
+  /** How many writes may wait, queued or undecided. Default 100,000. */
+  queueMax?: number | undefined
+  /** How many bytes of writes may wait. Default 64 MiB. */
+  queueBytesMax?: number | undefined
+  /** The largest write, a batch as a whole, in bytes. Default 16 MiB. */
+  writeBytesMax?: number | undefined
+  /** The largest key, in bytes. Default 64 KiB. */
+  keyBytesMax?: number | undefined
+  /** The largest value, in bytes. Default: as large as a write. */
+  valueBytesMax?: number | undefined
+  /**
+   * How many bytes of the log this node keeps for members that are away, from 64 KiB. A member that lacks more gets a
+   * copy of the data when it returns. Default 256 MiB.
+   */
+  logBytesMax?: number | undefined
+  /**
+   * `'files'` (default): where the database is a directory (it has a `location`, like those of classic-level) and
+   * `durability` is `'disk'`, the log is in files in it, which is faster. `'store'`: it is in the database itself. The
+   * node moves it when that changes.
+   */
+  log?: 'files' | 'store' | undefined
+  /** How many observers may be connected to this node, from 0 to 10,000. Default 100. */
+  observersMax?: number | undefined
+  /** How many events are kept in memory for `trace()`, from 0 to 65,536. Default 512. */
+  traceMax?: number | undefined
+  /**
+   * A name for people, at most 64 characters, which no other member has. A member keeps the one with which it joined.
+   * Default: none.
+   */
+  name?: string | undefined
+  /**
+   * `'member'` (default): holds a full copy of the data. `'witness'`: votes on who takes part, and holds no data: with
+   * two members and a witness, any one of the three may fail. Its database is for a few records of its own, and can be
+   * neither read nor written. `'observer'`: not a member, however many there are: follows the cluster with a copy of
+   * the data, answers reads from it, and forwards writes.
+   */
+  role?: 'member' | 'witness' | 'observer' | undefined
+  /**
+   * For an observer that holds only one sublevel: its name, or the names along the way to it. Reads of anything else
+   * find nothing, and writes are refused. For sublevels with the default separator. Default: all data.
+   */
+  sublevel?: string | readonly string[] | undefined
+  /**
+   * The id of the cluster that this node joins, as `stats().cluster` tells it. It founds no cluster, and joins no
+   * other. Default: any.
+   */
+  cluster?: string | undefined
+  /**
+   * How many nodes found a cluster together, at least. If a peer is given by `dns` or `srv`, a node needs this option
+   * to found a cluster: start just as many nodes. If all peers are given by their addresses, and `minConsensus` is set:
+   * so many begin without the missing ones, if they are more than half of all and hold no data. Default: as many as
+   * have each other among their peers.
+   */
+  founders?: number | undefined
+  /** If this node joins a cluster: true deletes the data that it brings along. Default false: it refuses to join. */
+  overwrite?: boolean | undefined
+  /**
+   * If this node joins a cluster: the name or id of a member that is gone for good, and that it replaces. Never name a
+   * live member: the cluster cannot always detect that, and the live member may then answer stale reads.
+   */
+  replaces?: string | undefined
+  /**
+   * `'auto'` (default): while this node coordinates, it hands over to the member where most writes come from.
+   * `'fixed'`: it does not.
+   */
+  coordinator?: 'auto' | 'fixed' | undefined
+  /**
+   * The newest level of the protocol that this node may use: the cluster uses the newest that all members may use, and
+   * never goes back. While you try a new version of this package, keep the level that `stats().level` gives. Default:
+   * the newest.
+   */
+  level?: number | undefined
+  /**
+   * The versions of your data that this program can read and write: the cluster uses the newest that all members can. A
+   * number means that version and all before. Default: 1.
+   */
+  schema?: number | { newest: number, oldest: number } | undefined
+  /**
+   * Gets the events of this node, as lines of text, and the errors that have no listener. Default: none; then the
+   * errors go to the console, which is standard error.
+   */
+  logger?: Logger | undefined
+}
+
+export interface Settings {
+  readonly address: Address | null
+  /** Those that were given by their addresses. */
+  readonly peers: readonly Address[]
+  /** Those that were given by name. This node does not wait for them as founders. */
+  readonly discovery: readonly PeerName[]
+  /** False: this node only joins an existing cluster. */
+  readonly mayFound: boolean
+  /** Null: as many as there are peers. */
+  readonly minConsensus: number | null
+  /** Null: not given. It is strong all the same. */
+  readonly consistency: 'strong' | null
+  readonly failAfter: number
+  readonly transport: Transport | null
+  /** Null: any peer may connect. */
+  readonly secret: Uint8Array | null
+  readonly durability: 'disk' | 'memory'
+  readonly reads: 'consistent' | 'local'
+  readonly writeTimeoutMs: number
+  readonly readTimeoutMs: number
+  readonly failureTimeoutMs: number
+  readonly queueMax: number
+  readonly queueBytesMax: number
+  readonly writeBytesMax: number
+  readonly keyBytesMax: number
+  readonly valueBytesMax: number
+  readonly logBytesMax: number
+  readonly log: 'files' | 'store'
+  readonly observersMax: number
+  readonly traceMax: number
+  readonly name: string
+  readonly role: 'member' | 'witness' | 'observer'
+  /** The prefix of the keys that an observer holds; null: all. */
+  readonly part: Uint8Array | null
+  /** Empty: any. */
+  readonly cluster: string
+  /** 0: not given. */
+  readonly founders: number
+  readonly overwrite: boolean
+  /** Empty: no member. */
+  readonly replaces: string
+  readonly coordinator: 'auto' | 'fixed'
+  readonly level: number
+  readonly schema: Schema
+  readonly logger: Logger | null
+}

@@ -1,0 +1,232 @@
+import type { Schema } from '../core/model/level.ts'
+import { NEWEST_LEVEL } from '../core/model/level.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { fixedLimits, optionLimits } from '../limits.ts'
+import { integer, oneOf } from './option-values.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import type { Logger, ReplicatorOptions, Settings } from './options.ts'
+import type { Warn } from './read-peers.ts'
+import { readAddress, readPeers } from './read-peers.ts'
+
+/** As many as an id: fewer can be found by trying. */
+const SECRET_BYTES_MIN = 16
+
+const known = new Set<string>([
+  'host',
+  'port',
+  'peers',
+  'minConsensus',
+  'consistency',
+  'failAfter',
+  'transport',
+  'durability',
+  'reads',
+  'writeTimeoutMs',
+  'readTimeoutMs',
+  'failureTimeoutMs',
+  'queueMax',
+  'queueBytesMax',
+  'writeBytesMax',
+  'keyBytesMax',
+  'valueBytesMax',
+  'logBytesMax',
+  'log',
+  'observersMax',
+  'traceMax',
+  'name',
+  'role',
+  'sublevel',
+  'cluster',
+  'founders',
+  'overwrite',
+  'replaces',
+  'coordinator',
+  'secret',
+  'level',
+  'schema',
+  'logger'
+] satisfies Array<keyof ReplicatorOptions>)
+
+/** An observer takes none of them. */
+export const memberOptions = ['minConsensus', 'founders', 'replaces', 'observersMax'] as const
+
+/**
+ * Checks options and fills in defaults. Throws a TypeError on a wrong one, a ReplicatorError on one that is not
+ * supported yet.
+ */
+export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () => {}): Settings {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    throw new TypeError("The second argument 'opts' must be an object")
+  }
+  assertOptions(options, known)
+
+  const {
+    host,
+    port,
+    transport,
+    durability = 'disk',
+    reads = 'consistent',
+    log = 'files',
+    name = '',
+    role = 'member',
+    cluster = '',
+    overwrite = false,
+    replaces = '',
+    coordinator = 'auto'
+  } = options
+  if (host !== undefined && port === undefined) throw new TypeError("The option 'host' needs the option 'port'")
+  const isTcp = transport === undefined
+  const own = port === undefined ? null : readAddress({ host: host ?? 'localhost', port }, '', isTcp, warn)
+  const { peers, discovery } = readPeers(options.peers === undefined ? [] : options.peers, own, isTcp, warn)
+  const minConsensus =
+    options.minConsensus === undefined
+      ? null
+      : integer('minConsensus', options.minConsensus, 0, fixedLimits.members.value - 1)
+  const consistency = readConsistency(options.consistency)
+
+  // Later versions shall be able to give it another meaning.
+  if (minConsensus === 0 && peers.length + discovery.length > 0 && consistency === null) {
+    throw eventualError()
+  }
+  if (transport !== undefined && typeof transport !== 'function') {
+    throw new TypeError("The option 'transport' must be a function")
+  }
+  oneOf('durability', durability, ['disk', 'memory'])
+  oneOf('reads', reads, ['consistent', 'local'])
+  oneOf('log', log, ['files', 'store'])
+  if (typeof name !== 'string' || name.length > fixedLimits.nameChars.value) {
+    throw new TypeError(`The option 'name' must be a string of at most ${fixedLimits.nameChars.value} characters`)
+  }
+  oneOf('role', role, ['member', 'witness', 'observer'])
+  for (const option of role === 'observer' ? memberOptions : []) {
+    if (options[option] !== undefined) {
+      throw new TypeError(`The option '${option}' is for members, and an observer is none`)
+    }
+  }
+  oneOf('coordinator', coordinator, ['auto', 'fixed'])
+  if (typeof cluster !== 'string' || !/^([0-9a-f]{32})?$/.test(cluster)) {
+    throw new TypeError("The option 'cluster' must be 32 hex digits, as stats().cluster gives them")
+  }
+  if (typeof overwrite !== 'boolean') throw new TypeError("The option 'overwrite' must be a boolean")
+  if (typeof replaces !== 'string' || replaces.length > fixedLimits.nameChars.value) {
+    throw new TypeError("The option 'replaces' must be the name or id of a member")
+  }
+
+  const part = readSublevel(options.sublevel)
+  if (part !== null && role !== 'observer') {
+    throw new TypeError("The option 'sublevel' is for observers: a member holds all data")
+  }
+
+  const number = (name: keyof typeof optionLimits): number => {
+    const { value, min, max } = optionLimits[name]
+    const given = options[name]
+    return integer(name, given === undefined ? value : given, min, max)
+  }
+
+  const founders =
+    options.founders === undefined ? 0 : integer('founders', options.founders, 1, fixedLimits.members.value)
+  // Nodes that are no members may send only small frames.
+  const writeBytesMax = Math.min(
+    number('writeBytesMax'),
+    role === 'observer' ? fixedLimits.observerWriteBytes.value : Infinity
+  )
+
+  return {
+    address: own,
+    peers,
+    discovery,
+    // A name does not tell how many nodes are behind it, and the founders of a cluster must know.
+    mayFound: role !== 'observer' && cluster === '' && (discovery.length === 0 || founders > 0),
+    minConsensus: role === 'observer' ? 0 : minConsensus,
+    consistency,
+    failAfter: options.failAfter === Infinity ? Infinity : number('failAfter'),
+    transport: transport ?? null,
+    secret: readSecret(options.secret),
+    durability,
+    reads,
+    writeTimeoutMs: number('writeTimeoutMs'),
+    readTimeoutMs: number('readTimeoutMs'),
+    failureTimeoutMs: number('failureTimeoutMs'),
+    queueMax: number('queueMax'),
+    queueBytesMax: number('queueBytesMax'),
+    writeBytesMax,
+    keyBytesMax: number('keyBytesMax'),
+    valueBytesMax: options.valueBytesMax === undefined ? writeBytesMax : number('valueBytesMax'),
+    logBytesMax: number('logBytesMax'),
+    log,
+    observersMax: number('observersMax'),
+    traceMax: number('traceMax'),
+    name,
+    role,
+    part,
+    cluster,
+    founders,
+    overwrite,
+    replaces,
+    coordinator,
+    level: integer('level', options.level === undefined ? NEWEST_LEVEL : options.level, 1, NEWEST_LEVEL),
+    schema: readSchema(options.schema),
+    logger: readLogger(options.logger)
+  }
+}
+
+/** The error for `minConsensus: 0` with peers, unless `consistency` is `'strong'`. */
+export function eventualError (): ReplicatorError {
+  return new ReplicatorError(
+    codes.notSupported,
+    'minConsensus 0 with peers will mean eventual consistency, which this version does not have. ' +
+      "Say consistency: 'strong' " +
+      'for a cluster in which a node takes writes that no peer holds yet, ' +
+      'as long as a majority of the members takes part; or set minConsensus to 1 or more.'
+  )
+}
+
+function readLogger (logger: ReplicatorOptions['logger']): Logger | null {
+  if (logger === undefined) return null
+  const isLogger = typeof logger === 'object' && logger !== null &&
+    (['debug', 'info', 'warn', 'error'] as const).every(level => typeof logger[level] === 'function')
+  if (!isLogger) {
+    throw new TypeError("The option 'logger' must have the methods debug, info, warn and error, as console has them")
+  }
+  return logger
+}
+
+function readSchema (schema: ReplicatorOptions['schema'] = 1): Schema {
+  const max = Number.MAX_SAFE_INTEGER
+  if (typeof schema !== 'object' || schema === null) return { newest: integer('schema', schema, 1, max), oldest: 1 }
+  const newest = integer('schema.newest', schema.newest, 1, max)
+  return { newest, oldest: integer('schema.oldest', schema.oldest, 1, newest) }
+}
+
+function readSublevel (sublevel: unknown): Uint8Array | null {
+  if (sublevel === undefined) return null
+  const names: unknown[] = Array.isArray(sublevel) ? sublevel : [sublevel]
+  if (names.length === 0 || !names.every(name => typeof name === 'string' && /^["-~]+$/.test(name))) {
+    throw new TypeError(
+      "The option 'sublevel' must be the name of a sublevel, or an array of names, " +
+        "of the characters from '\"' to '~'"
+    )
+  }
+  return new TextEncoder().encode(names.map(name => `!${String(name)}!`).join(''))
+}
+
+function readSecret (secret: unknown): Uint8Array | null {
+  if (secret === undefined) return null
+  const bytes = typeof secret === 'string' ? new TextEncoder().encode(secret) : secret
+  if (!(bytes instanceof Uint8Array) || bytes.length < SECRET_BYTES_MIN) {
+    throw new TypeError(`The option 'secret' must be a string or a Uint8Array of at least ${SECRET_BYTES_MIN} bytes`)
+  }
+  return Uint8Array.from(bytes)
+}
+
+function readConsistency (consistency: unknown): 'strong' | null {
+  if (consistency === undefined) return null
+  if (consistency === 'eventual') {
+    throw new ReplicatorError(
+      codes.notSupported,
+      "The option 'consistency' must be 'strong': this version has no eventual consistency"
+    )
+  }
+  if (consistency !== 'strong') throw new TypeError("The option 'consistency' must be one of: strong")
+  return consistency
+}

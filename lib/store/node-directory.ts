@@ -1,0 +1,111 @@
+import fs from 'node:fs'
+import path from 'node:path'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { Directory, Files } from './files.ts'
+import { neglectError } from './store-error.ts'
+import { makeDirectory, nodeFiles, removeIfEmpty, unless, untilFree } from './system-files.ts'
+import { toHex } from '../wire/hex.ts'
+
+const NAME = /^[0-9a-f]{16}\.run$/
+
+/** As long as a node runs, it has a file of its own in this directory, and holds it open. */
+interface Held {
+  readonly name: string
+  readonly handle: fs.promises.FileHandle
+}
+
+/**
+ * Makes sure that one node at a time runs on a database. LevelDB keeps out other processes, but neither threads that
+ * share a database, nor callers that write its path differently. See `spec/storage.md`, "One node at a time".
+ */
+export class NodeDirectory implements Directory {
+  readonly #directory: string
+  readonly #onError: (error: Error) => void
+  #held: Held | null = null
+
+  /** `onError`: gets failures that do no harm. */
+  constructor (directory: string, onError: (error: Error) => void) {
+    this.#directory = path.resolve(directory)
+    this.#onError = onError
+  }
+
+  async take (): Promise<void> {
+    if (this.#held !== null) return
+    await makeDirectory(this.#directory)
+    const name = `${toHex(crypto.getRandomValues(new Uint8Array(8)))}.run`
+    const handle = await untilFree(() => fs.promises.open(this.#at(name), 'wx'))
+    this.#held = { name, handle }
+    try {
+      // The length tells others the descriptor. Each node looks for others after that: so of two, one sees the other.
+      await handle.truncate(handle.fd)
+      for (const other of await this.#others()) {
+        if (await isHeld(this.#at(other))) throw takenError(path.dirname(this.#directory))
+      }
+    } catch (error) {
+      await this.release()
+      throw error
+    }
+  }
+
+  async files (): Promise<Files> {
+    await this.take()
+    // No other process has it: they have died.
+    for (const other of await this.#others()) await this.#remove(other)
+    // One that was open for a moment may have taken this node for dead.
+    if (this.#held !== null) await fs.promises.access(this.#at(this.#held.name))
+    return await nodeFiles(this.#directory)
+  }
+
+  /**
+   * On macOS, LevelDB's sync ends in the cache of the drive. That of Node.js has the drive write down all that is
+   * there, for whatever file it is called; if this one has not changed, the system might not ask the drive.
+   */
+  settle (): Promise<void> | null {
+    const held = this.#held
+    if (process.platform !== 'darwin' || held === null) return null
+    return held.handle.write(new Uint8Array(1), 0, 1, 0).then(() => held.handle.sync())
+  }
+
+  async release (): Promise<void> {
+    const held = this.#held
+    if (held === null) return
+    this.#held = null
+    try {
+      await held.handle.close()
+      await this.#remove(held.name)
+      await removeIfEmpty(this.#directory)
+    } catch (error) {
+      this.#onError(neglectError('That this node has ended could not be noted', error))
+    }
+  }
+
+  async #others (): Promise<string[]> {
+    return (await fs.promises.readdir(this.#directory)).filter(name => NAME.test(name) && name !== this.#held?.name)
+  }
+
+  async #remove (name: string): Promise<void> {
+    await unless(['ENOENT'], untilFree(() => fs.promises.unlink(this.#at(name))))
+  }
+
+  #at (name: string): string {
+    return path.join(this.#directory, name)
+  }
+}
+
+function takenError (location: string): ReplicatorError {
+  const message = `Another replicator of this process has the database in ${location}: use that one, or close it first`
+  return new ReplicatorError(codes.alreadyWrapped, message)
+}
+
+/** Whether a thread of this process has it open. When a thread or a process ends, the system closes what it had. */
+async function isHeld (file: string): Promise<boolean> {
+  const found = await unless(['ENOENT'], fs.promises.stat(file, { bigint: true }))
+  if (found === undefined) return false
+  try {
+    const { dev, ino } = fs.fstatSync(Number(found.size), { bigint: true })
+    return dev === found.dev && ino === found.ino
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EBADF') return false
+    throw error
+  }
+}
