@@ -22,16 +22,17 @@ export const status = command({
       coordinator ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
       behind === 0 ? '-' : decimal(behind),
       ...(self === null
-        ? ['-', '-', '-', '-']
+        ? ['-', '-', '-', '-', '-']
         : [
             decimal(self.waitingWrites),
             self.p99Ms === 0 ? '-' : duration(self.p99Ms),
             self.diskSize === 0 ? '-' : size(self.diskFree),
-            size(self.logBytes)
+            size(self.logBytes),
+            self.version
           ])
     ])
     const table = formatTable(
-      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log'],
+      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version'],
       rows,
       output.columns
     )
