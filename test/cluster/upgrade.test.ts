@@ -1,7 +1,9 @@
-/** Clusters of the released version and this one: upgraded one node after the other, while all of them write. */
+/** Clusters of a released version and this one: upgraded one node after the other, while all of them write. */
 import test from 'tape'
 import type { Test } from 'tape'
 import type { SyncProgress } from '../../index.ts'
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { version as thisVersion } from '../../lib/base/version.ts'
 import { Random } from '../support/check/random.ts'
 import { assertEqualDigests, audit } from '../support/cluster/audit.ts'
 import type { Cluster } from '../support/cluster/cluster.ts'
@@ -9,16 +11,16 @@ import { createCluster } from '../support/cluster/cluster.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { releasedEntry } from '../support/released.ts'
+import { releases } from '../support/releases.ts'
 
 const timeout = 240_000
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
 const patience = { writeTimeoutMs: 30_000, readTimeoutMs: 30_000 }
 const replicator = { minConsensus: 1, failureTimeoutMs: 1000, ...patience }
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4']
-const old = { entry: releasedEntry() }
 
 /** Three nodes of the release, with clients on each. */
-async function released (t: Test, options: Record<string, unknown> = {}): Promise<{ cluster: Cluster, load: Load }> {
+async function released (t: Test, old: { entry: string }, options: Record<string, unknown> = {}): Promise<{ cluster: Cluster, load: Load }> {
   t.comment(`TEST_SEED=${seed}`)
   const cluster = await createCluster(t, { replicator: { ...replicator, ...options } })
   await Promise.all(cluster.nodes.map((node) => node.start(old)))
@@ -35,121 +37,137 @@ function assertOthersWentOn (t: Test, load: Load): void {
   t.deepEqual(load.failures.filter((failure) => !ofNodesThatGo.test(failure)), [], 'no node that stays refuses anything')
 }
 
-for (const order of ['followers', 'coordinator']) {
-  test(`upgrade: the ${order} first, with kills in the middle`, { timeout }, async (t) => {
-    const { cluster, load } = await released(t)
-    const leader = await cluster.coordinatorOf(cluster.nodes[0] as ClusterNode)
-    const others = cluster.nodes.filter((node) => node !== leader)
-    const [first, second, third] = (order === 'followers' ? [...others, leader] : [leader, ...others]) as [ClusterNode, ClusterNode, ClusterNode]
+for (const release of releases) {
+  const old = { entry: releasedEntry(release) }
+  /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
+  const rises = release.level < NEWEST_LEVEL
 
-    /** While it is away, the others go on. What they have written, it gets from their logs. */
-    const restart = async (node: ClusterNode, how: 'close' | 'kill', version: { entry?: string } = {}): Promise<void> => {
-      await node[how]()
-      await load.operations(30)
-      await node.start(version)
-      await cluster.whenLive([node.name], node === third ? first : third)
-      await load.operations(30)
+  for (const order of ['followers', 'coordinator']) {
+    test(`upgrade from ${release.name}: the ${order} first, with kills in the middle`, { timeout }, async (t) => {
+      const { cluster, load } = await released(t, old)
+      const leader = await cluster.coordinatorOf(cluster.nodes[0] as ClusterNode)
+      const others = cluster.nodes.filter((node) => node !== leader)
+      const [first, second, third] = (order === 'followers' ? [...others, leader] : [leader, ...others]) as [ClusterNode, ClusterNode, ClusterNode]
+
+      /** While it is away, the others go on. What they have written, it gets from their logs. */
+      const restart = async (node: ClusterNode, how: 'close' | 'kill', version: { entry?: string } = {}): Promise<void> => {
+        await node[how]()
+        await load.operations(30)
+        await node.start(version)
+        await cluster.whenLive([node.name], node === third ? first : third)
+        await load.operations(30)
+      }
+      await restart(first, 'close')
+      await restart(first, 'kill')
+      await restart(second, 'close')
+      await restart(third, 'kill', old)
+      const { level, heldBackBy } = await first.call('stats')
+      t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: rises ? [third.name] : [] }, 'the cluster works as its oldest member does')
+      const versions = await Promise.all([first, second, third].map(async (node) => (await node.call('stats')).version))
+      t.deepEqual(versions, [thisVersion, thisVersion, release.version], 'each node tells its version')
+      await load.stop()
+      await assertEqualDigests(t, cluster)
+      load.start()
+
+      await restart(third, 'close')
+      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+      await load.operations(50)
+      await load.stop()
+      assertOthersWentOn(t, load)
+      await audit(t, cluster, load)
+    })
+  }
+
+  test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout }, async (t) => {
+    const { cluster, load } = await released(t, old)
+    const [first, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
+    for (const node of [first, second]) {
+      await node.close()
+      await node.start()
+      await cluster.whenLive([node.name], third)
     }
-    await restart(first, 'close')
-    await restart(first, 'kill')
-    await restart(second, 'close')
-    await restart(third, 'kill', old)
-    const { level, heldBackBy } = await first.call('stats')
-    t.deepEqual({ level, heldBackBy }, { level: 1, heldBackBy: [third.name] }, 'the cluster works as its oldest member does')
     await load.stop()
-    await assertEqualDigests(t, cluster)
-    load.start()
+    t.deepEqual(await third.leave(), { code: 0, signal: null }, 'it accepts the view without it')
+    await cluster.forget(third)
+    for (const node of [first, second]) {
+      const { members } = await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+      t.equal(members.length, 2)
+    }
+    await first.call('put', 'after', 'it')
+    t.equal(await second.call('get', 'after'), 'it')
+  })
 
-    await restart(third, 'close')
-    for (const node of cluster.nodes) await node.whenStats(({ level }) => level === 2)
-    await load.operations(50)
+  test(`upgrade from ${release.name}: old and new nodes give each other copies, observers follow both, and a member goes back`, { timeout }, async (t) => {
+    const { cluster, load } = await released(t, old, { logBytesMax: 65_536 })
+    const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
+    const restart = async (node: ClusterNode, version: { entry?: string } = {}): Promise<void> => {
+      await node.close()
+      await node.start(version)
+      await cluster.whenLive([node.name], node === a ? c : a)
+    }
+    /** It misses more than the logs of the others keep. */
+    const copy = async (node: ClusterNode, first: number, version: { entry?: string } = {}): Promise<void> => {
+      const phases = new Set<string>()
+      node.on('replicator:sync', ({ phase }: SyncProgress) => { phases.add(phase) })
+      await node.kill()
+      await a.call('fill', { first, count: 300, bytes: 4096 })
+      await node.start(version)
+      await cluster.whenLive([node.name], a)
+      t.ok(phases.has('copy'), `${node.name} gets a copy`)
+    }
+    const observe = async (name: string, version: { entry?: string } = {}): Promise<ClusterNode> => {
+      const observer = await cluster.add({ name, knows: [c], replicator: { ...patience, role: 'observer' } })
+      await observer.start(version)
+      await observer.call('ready')
+      await observer.call('sync')
+      return observer
+    }
+    const writeOn = async (observer: ClusterNode, value: string): Promise<void> => {
+      await load.perform(observer, observer.name, { kind: 'put', key: observer.name, value })
+      t.equal(await a.call('get', observer.name), value, `${observer.name}: ${value}`)
+    }
+
+    const newObserver = await observe('new-observer')
+    await writeOn(newObserver, 'at old members')
+    await copy(c, 0)
+    await restart(a)
+    await copy(b, 300, old)
+    const oldObserver = await observe('old-observer', old)
+    await writeOn(oldObserver, 'at old and new members')
+
+    b.config.replicator.level = release.level
+    await restart(b)
+    t.deepEqual((await a.call('stats')).heldBackBy, rises ? ['b'] : [])
+    await writeOn(oldObserver, 'at new members that hold their level')
+    delete b.config.replicator.level
+    await restart(b, old)
+    await writeOn(newObserver, 'with a member that went back')
+
+    await restart(b)
+    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+    if (rises) {
+      await oldObserver.whenNotReady()
+      // Before that, it may have found nobody.
+      while (!String((await oldObserver.call('stats')).lastError).includes('LEVEL_PROTOCOL_VERSION'));
+      t.pass('an observer that is too old is told so')
+    } else {
+      await writeOn(oldObserver, 'at new members')
+    }
+    await cluster.forget(oldObserver)
+    await writeOn(newObserver, 'at new members')
     await load.stop()
     assertOthersWentOn(t, load)
-    await audit(t, cluster, load)
+
+    if (rises) {
+      await b.close()
+      await b.start(old)
+      await b.call('ready').then(() => { t.fail('there is no way back') }, ({ code }) => { t.equal(code, 'LEVEL_LOG_FORMAT', 'there is no way back') })
+      await b.kill()
+      await b.start()
+      await cluster.whenLive(['b'], a)
+    } else {
+      await restart(b, old)
+    }
+    await audit(t, cluster, load, { bulks: [{ first: 0, count: 600, bytes: 4096 }] })
   })
 }
-
-test('upgrade: the last old node leaves, and the others go on with what is new', { timeout }, async (t) => {
-  const { cluster, load } = await released(t)
-  const [first, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
-  for (const node of [first, second]) {
-    await node.close()
-    await node.start()
-    await cluster.whenLive([node.name], third)
-  }
-  await load.stop()
-  t.deepEqual(await third.leave(), { code: 0, signal: null }, 'it accepts the view without it')
-  await cluster.forget(third)
-  for (const node of [first, second]) {
-    const { members } = await node.whenStats(({ level }) => level === 2)
-    t.equal(members.length, 2)
-  }
-  await first.call('put', 'after', 'it')
-  t.equal(await second.call('get', 'after'), 'it')
-})
-
-test('upgrade: old and new nodes give each other copies, observers follow both, and a level is held', { timeout }, async (t) => {
-  const { cluster, load } = await released(t, { logBytesMax: 65_536 })
-  const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
-  const restart = async (node: ClusterNode, version: { entry?: string } = {}): Promise<void> => {
-    await node.close()
-    await node.start(version)
-    await cluster.whenLive([node.name], node === a ? c : a)
-  }
-  /** It misses more than the logs of the others keep. */
-  const copy = async (node: ClusterNode, first: number, version: { entry?: string } = {}): Promise<void> => {
-    const phases = new Set<string>()
-    node.on('replicator:sync', ({ phase }: SyncProgress) => { phases.add(phase) })
-    await node.kill()
-    await a.call('fill', { first, count: 300, bytes: 4096 })
-    await node.start(version)
-    await cluster.whenLive([node.name], a)
-    t.ok(phases.has('copy'), `${node.name} gets a copy`)
-  }
-  const observe = async (name: string, version: { entry?: string } = {}): Promise<ClusterNode> => {
-    const observer = await cluster.add({ name, knows: [c], replicator: { ...patience, role: 'observer' } })
-    await observer.start(version)
-    await observer.call('ready')
-    await observer.call('sync')
-    return observer
-  }
-  const writeOn = async (observer: ClusterNode, value: string): Promise<void> => {
-    await load.perform(observer, observer.name, { kind: 'put', key: observer.name, value })
-    t.equal(await a.call('get', observer.name), value, `${observer.name}: ${value}`)
-  }
-
-  const newObserver = await observe('new-observer')
-  await writeOn(newObserver, 'at old members')
-  await copy(c, 0)
-  await restart(a)
-  await copy(b, 300, old)
-  const oldObserver = await observe('old-observer', old)
-  await writeOn(oldObserver, 'at old and new members')
-
-  b.config.replicator.level = 1
-  await restart(b)
-  t.deepEqual((await a.call('stats')).heldBackBy, ['b'])
-  await writeOn(oldObserver, 'at new members that hold their level')
-  delete b.config.replicator.level
-  await restart(b, old)
-  await writeOn(newObserver, 'with a member that went back')
-
-  await restart(b)
-  for (const node of [a, b, c]) await node.whenStats(({ level }) => level === 2)
-  await oldObserver.whenNotReady()
-  // Before that, it may have found nobody.
-  while (!String((await oldObserver.call('stats')).lastError).includes('LEVEL_PROTOCOL_VERSION'));
-  t.pass('an observer that is too old is told so')
-  await cluster.forget(oldObserver)
-  await writeOn(newObserver, 'at new members')
-  await load.stop()
-  assertOthersWentOn(t, load)
-
-  await b.close()
-  await b.start(old)
-  await b.call('ready').then(() => { t.fail('there is no way back') }, ({ code }) => { t.equal(code, 'LEVEL_LOG_FORMAT', 'there is no way back') })
-  await b.kill()
-  await b.start()
-  await cluster.whenLive(['b'], a)
-  await audit(t, cluster, load, { bulks: [{ first: 0, count: 600, bytes: 4096 }] })
-})

@@ -1,28 +1,13 @@
-/** Databases that the first release has left, killed in the middle of something. `test/support/make-released.ts` has made them. */
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+/** Databases that the releases have left, killed in the middle of something. `test/support/make-released.ts` has made them. */
 import test from 'tape'
 import type { Test } from 'tape'
-import { Replicator } from '../../index.ts'
-import type { Facts, SceneNode } from '../support/scene.ts'
-import { casts, Scene } from '../support/scene.ts'
+import { acquire } from '../../lib/lock/index.ts'
+import type { ExpiringFacts } from '../support/released-fixtures.ts'
+import { LONG_TTL_MS, unpack, whenGone } from '../support/released-fixtures.ts'
+import { releases } from '../support/releases.ts'
+import type { Scene, SceneNode } from '../support/scene.ts'
 
 const timeout = 120_000
-
-/** A copy of the databases of this scene. */
-function unpack (t: Test, name: keyof typeof casts): Scene {
-  const directory = mkdtempSync(join(tmpdir(), 'quorum-level-'))
-  const archive = `test/fixtures/released/${name}`
-  execFileSync('tar', ['-xzf', `${archive}.tar.gz`, '-C', directory])
-  const scene = new Scene(Replicator, casts[name], directory, JSON.parse(readFileSync(`${archive}.json`, 'utf8')) as Facts)
-  t.teardown(async () => {
-    await scene.closeAll()
-    rmSync(directory, { recursive: true })
-  })
-  return scene
-}
 
 /** All is there that was ever acknowledged, on each of these nodes, and they hold the same. */
 async function assertWhole (t: Test, { facts, nodes }: Scene, names: readonly string[]): Promise<Map<string, string>> {
@@ -44,13 +29,14 @@ async function assertWhole (t: Test, { facts, nodes }: Scene, names: readonly st
 
 /** Resolves when the cluster works as this version does. */
 async function whenRisen (node: SceneNode): Promise<void> {
-  while (node.stats().level < 2) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
+  while (node.stats().level < node.stats().protocol) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
 }
 
-/** Opens them, uses them, writes on, and opens them again. */
-async function reopen (t: Test, scene: Scene, names: readonly string[], use: () => Promise<void>): Promise<void> {
+/** Opens them, uses them, writes on, and opens them again. `settle`: waits until keys have stopped expiring. */
+async function reopen (t: Test, scene: Scene, names: readonly string[], use: () => Promise<void>, settle?: () => Promise<void>): Promise<void> {
   for (const time of ['first', 'second']) {
     await scene.startAll()
+    await settle?.()
     await assertWhole(t, scene, names)
     await use()
     await whenRisen(scene.nodes.get('a') as SceneNode)
@@ -66,33 +52,65 @@ function membersOf (node: SceneNode): string[] {
   return members.map((member) => member === id ? name : peers.find((peer) => peer.id === member)?.name ?? '').sort()
 }
 
-test('released databases: all were killed while writing', { timeout }, async (t) => {
-  const scene = unpack(t, 'writing')
-  await reopen(t, scene, ['a', 'b', 'o'], async () => {
-    const [a, b, p] = ['a', 'b', 'p'].map((name) => scene.nodes.get(name)) as [SceneNode, SceneNode, SceneNode]
-    t.deepEqual([membersOf(a), a.stats().witnesses.length], [['a', 'b', 'w'], 1])
-    t.deepEqual([a.stats().logPlace, b.stats().logPlace], ['files', 'store'])
-    for (const [transaction, outcome] of Object.entries(scene.facts.outcomes)) t.equal(await b.outcome(transaction), outcome, `${transaction} is ${outcome}`)
-    await a.db.put('once', 'first', { idempotencyKey: 'order 1' })
-    t.equal(await b.db.get('once'), 'second', 'a write that is called again has no effect')
-    await b.db.put('once', 'third', { idempotencyKey: 'order 1' }).then(() => { t.fail('the key was used') }, ({ code }) => { t.equal(code, 'LEVEL_KEY_REUSED') })
-    await p.sync()
-    t.deepEqual(await p.db.iterator().all(), [['!lists!milk', '2 bottles']], 'an observer holds its sublevel')
+for (const release of releases) {
+  test(`databases of ${release.name}: all were killed while writing`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'writing')
+    await reopen(t, scene, ['a', 'b', 'o'], async () => {
+      const [a, b, p] = ['a', 'b', 'p'].map((name) => scene.nodes.get(name)) as [SceneNode, SceneNode, SceneNode]
+      t.deepEqual([membersOf(a), a.stats().witnesses.length], [['a', 'b', 'w'], 1])
+      t.deepEqual([a.stats().logPlace, b.stats().logPlace], ['files', 'store'])
+      for (const [transaction, outcome] of Object.entries(scene.facts.outcomes)) t.equal(await b.outcome(transaction), outcome, `${transaction} is ${outcome}`)
+      await a.db.put('once', 'first', { idempotencyKey: 'order 1' })
+      t.equal(await b.db.get('once'), 'second', 'a write that is called again has no effect')
+      await b.db.put('once', 'third', { idempotencyKey: 'order 1' }).then(() => { t.fail('the key was used') }, ({ code }) => { t.equal(code, 'LEVEL_KEY_REUSED') })
+      await p.sync()
+      t.deepEqual(await p.db.iterator().all(), [['!lists!milk', '2 bottles']], 'an observer holds its sublevel')
+    })
   })
-})
 
-test('released databases: a member has half a copy', { timeout }, async (t) => {
-  const scene = unpack(t, 'copying')
-  await reopen(t, scene, ['a', 'b', 'c'], async () => {
-    const c = scene.nodes.get('c') as SceneNode
-    t.deepEqual(membersOf(c), ['a', 'b', 'c'])
-    t.equal(await c.db.get('large-299'), '9'.repeat(10_000))
+  test(`databases of ${release.name}: a member has half a copy`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'copying')
+    await reopen(t, scene, ['a', 'b', 'c'], async () => {
+      const c = scene.nodes.get('c') as SceneNode
+      t.deepEqual(membersOf(c), ['a', 'b', 'c'])
+      t.equal(await c.db.get('large-299'), '9'.repeat(10_000))
+    })
   })
-})
 
-test('released databases: the members are changing', { timeout }, async (t) => {
-  const scene = unpack(t, 'joining')
-  await reopen(t, scene, ['a', 'b', 'c', 'd'], async () => {
-    t.deepEqual(membersOf(scene.nodes.get('a') as SceneNode), ['a', 'b', 'c', 'd'])
+  test(`databases of ${release.name}: the members are changing`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'joining')
+    await reopen(t, scene, ['a', 'b', 'c', 'd'], async () => {
+      t.deepEqual(membersOf(scene.nodes.get('a') as SceneNode), ['a', 'b', 'c', 'd'])
+    })
   })
-})
+
+  test(`databases of ${release.name}: a sublevel is replicated`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'sublevel')
+    await reopen(t, scene, ['a', 'b'], async () => {
+      for (const [name, db] of scene.databases) t.deepEqual(await db.getMany(['local', '!shop!b-0']), [name, 'b-0'], `${name} keeps what is outside of it`)
+    })
+  })
+}
+
+for (const release of releases.filter(({ level }) => level >= 2)) {
+  test(`databases of ${release.name}: TTL and ephemeral keys, locks and transactions`, { timeout }, async (t) => {
+    const { scene, facts } = unpack<ExpiringFacts>(t, release, 'expiring')
+    const names = ['a', 'b', 'c']
+    const settle = async (): Promise<void> => {
+      for (const node of scene.nodes.values()) await whenGone(node, names.flatMap((name) => [`short/${name}`, `ephemeral/${name}`]))
+    }
+    await reopen(t, scene, names, async () => {
+      for (const [name, node] of scene.nodes) {
+        t.deepEqual(await node.db.getMany([`long/${name}`, `kept/${name}`]), [name, name], `${name}: keys that are not due are there`)
+        const left = await node.timeLeft(`long/${name}`) ?? 0
+        t.ok(left > LONG_TTL_MS / 2 && left <= LONG_TTL_MS, 'a TTL goes on')
+        t.equal(await node.timeLeft(`kept/${name}`), null, 'a TTL that was overwritten stays off')
+        const lock = await acquire(node, name)
+        t.ok(lock.token > (facts.tokens[name] as number), 'the lock of the dead process is free, and its fencing token rises')
+        await lock.release()
+        await node.transaction((tx) => { tx.put('stock', 'first') }, { idempotencyKey: 'order 2' })
+        t.equal(await node.db.get('stock'), 'second', 'a transaction that is called again has no effect')
+      }
+    }, settle)
+  })
+}

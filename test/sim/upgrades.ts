@@ -14,7 +14,10 @@ import type { Progress } from './progress.ts'
 import type { SimSettings } from './settings.ts'
 
 type Terms = Pick<View, 'level' | 'schema'>
-/** What runs on a machine, by its options: as the first release does; this version; and this one, with data of another shape. */
+/**
+ * What runs on a machine: always this code, held by its options to level 1 (as 5ec66da), to level 2 (as 9eaaaaf), or with data of
+ * another shape. The released code itself runs in `test/cluster/upgrade.test.ts`.
+ */
 const programs: readonly Terms[] = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: 2, schema: 2 }]
 const newest = programs.length - 1
 

@@ -1,74 +1,31 @@
 /**
- * Makes the databases of `test/fixtures/released` with the first release, each time in a process that is killed in the middle of
- * something, with all its nodes:
+ * Makes the fixtures that `test/fixtures/released` lacks, each with the code of its release:
  *
- *     node --import tsx test/support/make-released.ts [SCENE]
+ *     node --import tsx test/support/make-released.ts
  *
- * They were made once: what is stored stays as it is.
+ * Existing fixtures are never replaced: they are what the release stored.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { format } from 'node:util'
 import { ClassicLevel } from 'classic-level'
-import createDebug from 'debug'
-import { releasedEntry, releasedSource } from './released.ts'
+import { listDeclared } from './declared-surface.ts'
+import { importEntry } from './entry-points.ts'
+import { observeSurface } from './observed-surface.ts'
+import { releasedSource } from './released.ts'
+import { scenes, scenesOf } from './released-scenes.ts'
+import type { Release } from './releases.ts'
+import { fixturePath, releases } from './releases.ts'
+import type { SceneName } from './scene.ts'
 import { casts, Scene } from './scene.ts'
-import type { Cast, SceneNode } from './scene.ts'
-
-const fixtures = resolve('test/fixtures/released')
-type Failure = { transaction: string } | undefined
-
-const scenes: Record<keyof typeof casts, (scene: Scene) => Promise<void>> = {
-  /** All write: members with a log in files and in the store, a witness, an observer, and one that holds a sublevel. */
-  async writing (scene) {
-    const [a, b] = await scene.startAll(['a', 'b', 'w'], { writeTimeoutMs: 2000 }) as [SceneNode, SceneNode]
-    const [o, p] = await scene.startAll(['o', 'p']) as [SceneNode, SceneNode]
-    await p.db.sublevel('lists').put('milk', '2 bottles')
-    await a.db.put('once', 'first', { idempotencyKey: 'order 1' })
-    await a.db.put('once', 'second')
-    const differs: Failure = await a.db.put('once', 'third', { idempotencyKey: 'order 1' }).catch((error) => error)
-    const leader = a.stats().isCoordinator ? a : b
-    scene.wires.hold()
-    const doubtful: Failure = await leader.db.put('doubtful', 'written').catch((error) => error)
-    scene.wires.release()
-    for (const failure of [differs, doubtful]) scene.facts.outcomes[failure?.transaction as string] = await a.outcome(failure?.transaction as string)
-
-    for (const client of ['a', 'b', 'o']) void scene.write(client, scene.nodes.get(client) as SceneNode)
-    const { o: counts } = scene.facts.clients
-    while ((counts?.acknowledged ?? 0) < 50) await o.db.put('counter', String(counts?.acknowledged))
-    scene.die(o)
-  },
-
-  /** c has missed more than the others keep, and has half a copy. */
-  async copying (scene) {
-    const [a, b, c] = await scene.startAll() as [SceneNode, SceneNode, SceneNode]
-    await scene.write('c', c, 20)
-    await scene.close('c')
-    for (let i = 0; i < 300; i++) await a.db.put(`large-${i}`, String(i % 10).repeat(10_000))
-    await scene.write('b', b, 20)
-    scene.start('c').on('sync', ({ phase, done, total }) => { if (phase === 'copy' && done > 0 && done < total) scene.die(a) })
-  },
-
-  /** d joins: some have accepted a view with it, and nobody knows whether it is chosen. */
-  async joining (scene) {
-    const nodes = await scene.startAll(['a', 'b', 'c'])
-    await Promise.all(nodes.map((node, i) => scene.write('abc'.charAt(i), node, 20)))
-    let accepted = 0
-    // The first to say so is the proposer, before its disk has it.
-    createDebug.log = (...parts: unknown[]) => { if (/ accepted /.test(format(...parts)) && ++accepted === 2) scene.die(nodes[0] as SceneNode) }
-    createDebug.enable('quorum-level:trace')
-    scene.start('d')
-  }
-}
 
 /** What the release finds: how many members the views have that a node has accepted, and installed. */
-async function look (directory: string, names: readonly string[]): Promise<string[]> {
+async function look (release: Release, directory: string, names: readonly string[]): Promise<string[]> {
   const copy = mkdtempSync(join(tmpdir(), 'quorum-level-'))
   cpSync(directory, copy, { recursive: true })
-  const layout = pathToFileURL(join(releasedSource(), 'lib/store/layout.ts')).href
+  const layout = pathToFileURL(join(releasedSource(release), 'lib/store/layout.ts')).href
   const { acceptedKey, copyKey, decodeView, viewKey } = await import(layout) as typeof import('../../lib/store/layout.ts')
   const count = (view: Uint8Array | undefined): number => view === undefined ? 0 : decodeView(view).members.length
   const lines: string[] = []
@@ -82,24 +39,39 @@ async function look (directory: string, names: readonly string[]): Promise<strin
   return lines
 }
 
-async function make (name: string, cast: Cast): Promise<void> {
+async function makeScene (release: Release, name: SceneName): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'quorum-level-'))
-  const { signal } = spawnSync(process.execPath, ['--import', 'tsx', import.meta.filename, name, directory], { stdio: 'inherit' })
+  const { signal } = spawnSync(process.execPath, ['--import', 'tsx', import.meta.filename, release.name, name, directory], { stdio: 'inherit' })
   if (signal !== 'SIGKILL') throw new Error(`${name}: it should have been killed`)
-  const facts = JSON.parse(readFileSync(join(directory, 'facts.json'), 'utf8')) as object
-  writeFileSync(join(fixtures, `${name}.json`), JSON.stringify(facts, null, 2) + '\n')
-  const nodes = Object.keys(cast)
-  console.log([name, ...await look(directory, nodes)].join('\n  '))
+  console.log([`${release.name} ${name}`, ...await look(release, directory, name === 'sublevel' ? [] : Object.keys(casts[name]))].join('\n  '))
   // Without what LevelDB tells people, and its lock.
-  execFileSync('tar', ['-cz', '--exclude=LOG*', '--exclude=LOCK', '--owner=0', '--group=0', '-f', join(fixtures, `${name}.tar.gz`), '-C', directory, ...nodes])
+  const folders = readdirSync(directory).filter((file) => file !== 'facts.json')
+  execFileSync('tar', ['-cz', '--exclude=LOG*', '--exclude=LOCK', '--owner=0', '--group=0', '-f', fixturePath(release, `${name}.tar.gz`), '-C', directory, ...folders])
+  writeJson(fixturePath(release, `${name}.json`), JSON.parse(readFileSync(join(directory, 'facts.json'), 'utf8')))
   rmSync(directory, { recursive: true })
 }
 
-const [chosen, directory] = process.argv.slice(2) as [keyof typeof casts | undefined, string | undefined]
-if (chosen !== undefined && directory !== undefined) {
-  const { Replicator } = await import(releasedEntry()) as typeof import('../../index.ts')
-  await scenes[chosen](new Scene(Replicator, casts[chosen], directory))
+/** Indented, except for arrays without objects or arrays in them, which take one line. */
+function writeJson (path: string, value: unknown): void {
+  const text = JSON.stringify(value, null, 2).replace(/\[\n(?: *(?:".*"|[\d.]+),?\n)+ *\]/g, (list) => JSON.stringify(JSON.parse(list)))
+  writeFileSync(path, `${text}\n`)
+}
+
+async function makeMissing (release: Release): Promise<void> {
+  const root = releasedSource(release)
+  const lacks = (name: string): boolean => !existsSync(fixturePath(release, `${name}.json`))
+  mkdirSync(fixturePath(release, ''), { recursive: true })
+  for (const name of scenesOf(release)) if (lacks(name)) await makeScene(release, name)
+  if (lacks('declared')) writeJson(fixturePath(release, 'declared.json'), listDeclared(root))
+  if (lacks('observed')) writeJson(fixturePath(release, 'observed.json'), await observeSurface(root))
+}
+
+// With arguments, this is the child process that runs one scene.
+const [chosen, name, directory] = process.argv.slice(2) as [string, SceneName, string] | []
+if (name === undefined || directory === undefined) {
+  for (const release of releases) await makeMissing(release)
 } else {
-  mkdirSync(fixtures, { recursive: true })
-  for (const [name, cast] of Object.entries(casts)) if (chosen === undefined || name === chosen) await make(name, cast)
+  const root = releasedSource(releases.find((release) => release.name === chosen) as Release)
+  const { Replicator } = await importEntry<typeof import('../../index.ts')>(root, 'quorum-level')
+  await scenes[name](new Scene(Replicator, casts[name], directory), root)
 }

@@ -17,14 +17,17 @@ export interface Facts {
   outcomes: Record<string, WriteOutcome>
 }
 
-/** The options of all nodes, by name. */
-export type Cast = Readonly<Record<string, ReplicatorOptions>>
+/** The options of all nodes, by name. `within`: the node replicates only this sublevel of its database. */
+export type Cast = Readonly<Record<string, ReplicatorOptions & { within?: string }>>
 
 const peersOf = (...hosts: string[]): Array<{ host: string, port: number }> => hosts.map((host) => ({ host, port: 3000 }))
 const patience = { readTimeoutMs: 60_000, writeTimeoutMs: 60_000 }
 const member = { ...patience, minConsensus: 1, failureTimeoutMs: 5000, peers: peersOf('a', 'b', 'c') }
 const founder = { ...member, peers: peersOf('a', 'b', 'w') }
 const keepsLittle = { ...member, logBytesMax: 65_536 }
+/** One node with its log in files, and one with its log in the store. */
+const pair = { a: { ...patience, peers: peersOf('b') }, b: { ...patience, peers: peersOf('a'), log: 'store' } } satisfies Cast
+const trio = { a: member, b: { ...member, log: 'store' }, c: member } satisfies Cast
 
 export const casts = {
   writing: {
@@ -35,29 +38,41 @@ export const casts = {
     p: { ...patience, peers: peersOf('b'), role: 'observer', sublevel: 'lists' }
   },
   copying: { a: keepsLittle, b: keepsLittle, c: keepsLittle },
-  joining: { a: member, b: member, c: member, d: { ...member, peers: peersOf('a') } }
+  joining: { a: member, b: member, c: member, d: { ...member, peers: peersOf('a') } },
+  sublevel: { a: { ...pair.a, within: 'shop' }, b: { ...pair.b, within: 'shop' } },
+  expiring: trio,
+  following: trio,
+  archiving: trio
 } satisfies Record<string, Cast>
+
+export type SceneName = keyof typeof casts
 
 /** Some nodes in this process, of any version, with their databases in one directory. */
 export class Scene {
   readonly wires = new Wires()
   readonly facts: Facts
+  readonly directory: string
+  /** The whole database of each node, also where it replicates only a sublevel. */
+  readonly databases = new Map<string, Database>()
   readonly nodes = new Map<string, SceneNode>()
   readonly #cast: Cast
-  readonly #directory: string
   readonly #Replicator: SceneReplicator
 
   constructor (Replicator: SceneReplicator, cast: Cast, directory: string, facts: Facts = { cluster: '', clients: {}, outcomes: {} }) {
     this.#Replicator = Replicator
     this.#cast = cast
-    this.#directory = directory
+    this.directory = directory
     this.facts = facts
   }
 
-  start (name: string, options: ReplicatorOptions = {}): SceneNode {
-    const { role } = this.#cast[name] as ReplicatorOptions
-    const address = role === 'observer' ? {} : { host: name, port: 3000 }
-    const node = this.#Replicator(new ClassicLevel(join(this.#directory, name)), { ...this.#cast[name], ...address, name, transport: this.wires.transport, ...options })
+  /** `Replicator`: of another version than the other nodes. */
+  start (name: string, options: ReplicatorOptions = {}, Replicator = this.#Replicator): SceneNode {
+    const { within, ...own } = this.#cast[name] as Cast[string]
+    const address = own.role === 'observer' ? {} : { host: name, port: 3000 }
+    const whole: Database = new ClassicLevel(join(this.directory, name))
+    const db = within === undefined ? whole : whole.sublevel(within) as unknown as Database
+    const node = Replicator(db, { ...own, ...address, name, transport: this.wires.transport, ...options })
+    this.databases.set(name, whole)
     this.nodes.set(name, node)
     this.wires.set(name, node)
     return node
@@ -75,7 +90,7 @@ export class Scene {
     const node = this.nodes.get(name)
     this.nodes.delete(name)
     await node?.close()
-    await node?.db.close()
+    await this.databases.get(name)?.close()
   }
 
   async closeAll (): Promise<void> {
@@ -92,10 +107,10 @@ export class Scene {
     }
   }
 
-  /** The end of this process, at this very moment. */
-  die (node: SceneNode): void {
+  /** The end of this process, at this very moment. `more`: facts that only this scene has. */
+  die (node: SceneNode, more: object = {}): void {
     this.facts.cluster = node.stats().cluster
-    writeFileSync(join(this.#directory, 'facts.json'), JSON.stringify(this.facts))
+    writeFileSync(join(this.directory, 'facts.json'), JSON.stringify({ ...this.facts, ...more }))
     process.kill(process.pid, 'SIGKILL')
   }
 }
