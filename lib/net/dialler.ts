@@ -9,9 +9,7 @@ import { Outbound } from './outbound.ts'
 import type { Outcome } from './outbound.ts'
 import type { RpcLink } from './rpc-link.ts'
 import type { Transport } from './transport.ts'
-
-/** How often an address is tried that leads to this node itself. */
-const OWN_MS = 30_000
+import { isAt, RECHECK_MS } from './whereabouts.ts'
 
 /**
  * Keeps one address connected.
@@ -70,10 +68,15 @@ export class Dialler {
 
   #attempt (): Attempt {
     const attempt = new Attempt()
-    const session = this.#peerId === null ? undefined : this.#context.sessions.get(this.#peerId)
+    const session = this.#session
     if (session !== undefined) this.#follow(attempt, session)
     else this.#dial(attempt)
     return attempt
+  }
+
+  /** The session with the node that answered there last. */
+  get #session (): LiveSession | undefined {
+    return this.#peerId === null ? undefined : this.#context.sessions.get(this.#peerId)
   }
 
   #dial (attempt: Attempt): void {
@@ -82,14 +85,26 @@ export class Dialler {
       this.#context.handler.onReconnect(this.#address, this.#attempts - 1, this.#delayMs)
       if (this.#stopped) return
     }
+    this.#connect(attempt, outcome => { this.#onOutcome(attempt, outcome) })
+  }
 
+  /** Asks who is there now. A failure is not reported while the node that was there is connected. */
+  #recheck (attempt: Attempt): void {
+    this.#connect(attempt, outcome => {
+      const session = this.#session
+      if (outcome.type === 'failed' && session !== undefined) this.#follow(attempt, session)
+      else this.#onOutcome(attempt, outcome)
+    })
+  }
+
+  #connect (attempt: Attempt, onOutcome: (outcome: Outcome) => void): void {
     const outbound = new Outbound(this.#context, this.#address, this.#transport, {
       onLink: this.#onLink,
       onResolve: (id) => {
         this.#peerId = id
         this.#context.handler.onResolve(this.#address, id)
       },
-      onOutcome: (outcome) => { if (!this.#stopped) this.#onOutcome(attempt, outcome) }
+      onOutcome: (outcome) => { if (!this.#stopped) onOutcome(outcome) }
     })
     attempt.onEnd = () => { outbound.abort() }
   }
@@ -102,7 +117,7 @@ export class Dialler {
       case 'duplicate': {
         this.#failures = 0
         this.#isOwn = false
-        const session = this.#peerId === null ? undefined : this.#context.sessions.get(this.#peerId)
+        const session = this.#session
         // None if only the peer knows of it yet, or only the peer does not know that it is dead.
         return session === undefined ? attempt.close() : this.#follow(attempt, session)
       }
@@ -136,19 +151,30 @@ export class Dialler {
    */
   #rest (attempt: Attempt): void {
     this.#attempts = 0
-    const timer = this.#context.env.setTimer(() => { attempt.close() }, OWN_MS, false)
+    const timer = this.#context.env.setTimer(() => { attempt.close() }, RECHECK_MS, false)
     attempt.onEnd = () => { timer.cancel() }
     attempt.open()
   }
 
-  /** There is no need to dial as long as there is a session with the peer, whichever side dialled for it. */
+  /**
+   * There is no need to dial as long as there is a session with the peer, whichever side dialled for it. But if the
+   * session does not show that the peer is still at this address, another node may have taken it.
+   */
   #follow (attempt: Attempt, session: LiveSession): void {
     this.#failures = 0
     this.#isOwn = false
     this.#attempts = 1
-    const onClosed = () => { attempt.close() }
+    const onClosed = (): void => { attempt.end() }
+    const onDue = (): void => {
+      attempt.onEnd()
+      this.#recheck(attempt)
+    }
+    const timer = isAt(session, this.#address) ? null : this.#context.env.setTimer(onDue, RECHECK_MS, false)
     session.onceClosed.add(onClosed)
-    attempt.onEnd = () => { session.onceClosed.delete(onClosed) }
+    attempt.onEnd = () => {
+      timer?.cancel()
+      session.onceClosed.delete(onClosed)
+    }
     attempt.open()
   }
 }
@@ -170,7 +196,7 @@ class Attempt extends EventEmitter {
     queueMicrotask(() => { this.emit('close') })
   }
 
-  /** For reconnect-core's disconnect(). */
+  /** Gives it up. reconnect-core's disconnect() calls this, too. */
   end (): void {
     this.onEnd()
     this.close()
