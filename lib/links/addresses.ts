@@ -2,31 +2,52 @@ import type { MemberId } from '../core/model/entry.ts'
 import type { Environment } from '../base/env.ts'
 import type { Address, Network, Session } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
-import { bestOf, leadsHome } from '../net/whereabouts.ts'
+import { bestOf, isAt, leadsHome } from '../net/whereabouts.ts'
 import type { Settings } from '../options/options.ts'
 import { isAddress } from '../wire/handshake.ts'
 import { sameAddress } from '../wire/identity.ts'
-import type { AddressesMessage } from '../wire/messages.ts'
+import type { Place, Situation } from './dial-set.ts'
+import { ADDRESSES_MAX, distinct, keyOf, matters, toDial, toRemember } from './dial-set.ts'
 import { Discovery } from './discovery.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
-import { distinct, PeerBook } from './peer-book.ts'
+
+/** What dialling an address has shown. */
+interface Result {
+  /** The node that answered there last. */
+  readonly id: MemberId | null
+  /** As in `Situation`. */
+  readonly failedAt: number
+  /** The last error since the last success. */
+  readonly error: string
+}
+
+const untried: Result = { id: null, failedAt: 0, error: '' }
 
 /**
- * Knows where this node and the others are. Addresses from the user, a name or a peer are dialled, kept for the next
- * run, and told to the others: so a node that knows one other finds all.
+ * Holds the sources of addresses, and derives from them what to dial, to store for the next run, and to advertise to
+ * peers: so a node that knows one other finds all.
  */
 export class Addresses {
   readonly #network: Network
   readonly #owner: LinkOwner
   readonly #links: ReadonlyMap<MemberId, Link>
   readonly #events: LinkEvents
-  readonly #book: PeerBook
   readonly #discovery: Discovery
   readonly #isObserver: boolean
   #own: Address | null
-  /** Those that are kept in mind, as text. */
-  #kept = ''
+  #configured: readonly Address[] = []
+  #dns: readonly Address[] = []
+  #remembered: readonly Place[] = []
+  /** Where members and connected peers say they are. Dialled only after a restart. */
+  readonly #claims = new Map<MemberId, Address>()
+  /** By address, as long as a source names it. */
+  readonly #results = new Map<string, Result>()
+  #failures = 0
+  /** What the network dials; null before start() and after stop(). */
+  #dialled: readonly Address[] | null = null
+  /** What is stored, as text. */
+  #stored = ''
 
   /** `links`: those that there are. */
   constructor (
@@ -45,33 +66,30 @@ export class Addresses {
     this.#isObserver = role === 'observer'
     // No node need dial an observer.
     this.#own = this.#isObserver ? null : address
-    this.#book = new PeerBook(
-      forgotten => { network.undial(forgotten) },
-      id => !links.has(id) && owner.knownView?.members.includes(id) === false
-    )
     this.#discovery = new Discovery(env, resolver, discovery, {
       onFound: addresses => {
-        this.#onFound(addresses)
+        this.#dns = addresses
+        this.update()
       },
       onError: error => { events.onError(error) }
     })
   }
 
-  /** Those that were kept in an earlier run. */
-  remember (addresses: readonly Address[]): void {
-    this.#kept = JSON.stringify(addresses)
-    for (const address of addresses) if (!sameAddress(address, this.#own)) this.#book.remember(address)
-  }
-
-  /** The network dials from now on. */
-  start (): void {
-    for (const address of this.#book.addresses) this.#network.dial(address)
+  /** The network dials from now on. `stored`: the addresses of an earlier run. */
+  start (stored: readonly Address[]): void {
+    this.#stored = textOf(stored)
+    this.#remembered = without(stored, [this.#own]).map(address => ({ address, id: null }))
+    this.#dialled = []
+    this.update()
     this.#tellPeers()
     this.#discovery.start()
   }
 
   /** Stops looking for peers. */
-  stop (): void { this.#discovery.stop() }
+  stop (): void {
+    this.#dialled = null
+    this.#discovery.stop()
+  }
 
   /** Where others can dial this node; null if that is not known, or not needed. */
   get own (): Address | null { return this.#own }
@@ -81,66 +99,69 @@ export class Addresses {
    * with its last error.
    */
   get missing (): string[] {
-    return [...this.#book.missing(this.#owner.id, id => this.#links.has(id)), ...this.#discovery.missing]
+    const found = without(this.#dns, [this.#own])
+    const missing = distinct([...this.#configured, ...found]).slice(0, ADDRESSES_MAX).flatMap(address => {
+      const { id, error } = this.#resultOf(address)
+      if (id === this.#owner.id || (id !== null && this.#links.has(id))) return []
+      return error === '' ? keyOf(address) : `${keyOf(address)} (${error})`
+    })
+    return [...missing, ...this.#discovery.missing]
   }
 
   /** How many of the configured peers are there, or may yet come; and how many have failed for good. */
   get reachable (): { reachable: number, failed: number } {
-    return this.#book.reachable(this.#owner.id, id => this.#links.has(id))
+    const others = this.#configured.map(address => this.#resultOf(address)).filter(({ id }) => id !== this.#owner.id)
+    const failed = others.filter(({ id, failedAt }) => failedAt > 0 && (id === null || !this.#links.has(id))).length
+    return { reachable: others.length - failed, failed }
   }
 
-  mayAnswer (id: MemberId): boolean { return this.#book.mayAnswer(id) }
+  /** An address at which this node answered has not failed for good. */
+  mayAnswer (id: MemberId): boolean {
+    return this.#answeredAt(id).some(address => this.#resultOf(address).failedAt === 0)
+  }
 
   /** Where a peer is, or was. */
   addressOf (id: MemberId): Address | null {
     const session = this.#links.get(id)?.session
-    return session === undefined ? this.#book.addressOf(id) : this.#whereIs(session)
+    if (session !== undefined) return this.#whereIs(session)
+    return bestOf([...this.#answeredAt(id), this.#claims.get(id) ?? null])
   }
 
-  isConfigured (address: Address): boolean { return this.#book.isConfigured(address) }
+  isConfigured (address: Address): boolean { return this.#configured.some(other => sameAddress(other, address)) }
 
   /** Whether there is a connection to the node there. */
   isConnected (address: Address): boolean {
-    return [...this.#links.values()].some(
-      ({ session }) => sameAddress(session.address, address) || sameAddress(session.peer.address, address)
-    )
+    return [...this.#links.values()].some(({ session }) => isAt(session, address))
   }
 
   /** Before start(), or with `dial`, while running. */
   addConfigured (address: Address, dial: boolean): void {
-    this.#book.add(address, true)
+    const configured = distinct([...this.#configured, address])
+    if (configured.length > ADDRESSES_MAX) throw new RangeError(`A node can have at most ${ADDRESSES_MAX} peers`)
+    this.#configured = configured
     if (!dial) return
-    this.#network.dial(address)
+    this.update()
     this.#tellPeers()
   }
 
-  /** A peer tells where others are. */
-  onMessage (message: AddressesMessage): void {
-    for (const address of message.addresses) {
-      if (sameAddress(address, this.#own)) continue
-      if (!this.isConnected(address) && this.#book.add(address, false)) this.#network.dial(address)
-    }
-  }
-
-  /** There is a connection. */
+  /** There is a connection. Of the peer's places, only those remain that it confirms. */
   onConnected (link: Link): void {
-    const { peer } = link.session
-    this.#book.onConnected(peer.id, peer.address === null ? null : this.#whereIs(link.session))
-    this.keep()
-    this.#tellConnect(link)
+    const { session, session: { peer } } = link
+    this.#remembered = this.#remembered.filter(({ address, id }) => (id ?? this.#resultOf(address).id) !== peer.id)
+    for (const address of this.#dialled ?? []) if (isAt(session, address)) this.#remember(address, peer.id)
+    for (const address of this.#answeredAt(peer.id)) this.#note(address, { failedAt: 0, error: '' })
+    this.#onLocated(link)
   }
 
   /** A node has answered there. */
   onResolve (address: Address, id: MemberId): void {
-    if (!this.#book.resolve(address, id)) return
+    const isNew = this.#resultOf(address).id !== id
+    this.#note(address, { ...untried, id })
+    if (!isNew) return
     const link = this.#links.get(id)
-    if (link !== undefined) {
-      this.#book.onConnected(id, null)
-      this.keep()
-      this.#tellConnect(link)
-      // The others may know no way to it.
-      if (leadsHome(link.session.peer.address?.host ?? '')) this.spread()
-    }
+    if (link !== undefined || id === this.#owner.id) this.#remember(address, id)
+    if (link !== undefined) this.#onLocated(link)
+    this.update()
     this.#tellPeers()
   }
 
@@ -149,68 +170,135 @@ export class Addresses {
     const isBetter = this.#own === null || (leadsHome(this.#own.host) && !leadsHome(address.host))
     if (this.#isObserver || !isBetter) return
     this.#own = address
-    this.spread()
+    this.update()
   }
 
   onError (address: Address, error: Error): void {
-    this.#book.onError(address, error)
-    if (this.#book.isFound(address)) this.#discovery.refresh()
+    if (this.#dialled?.some(other => sameAddress(other, address)) !== true) return
+    this.#note(address, { error: reasonOf(error, address) })
+    if (this.#dns.some(other => sameAddress(other, address))) this.#discovery.refresh()
   }
 
-  /** No node answers there. Returns true if it had not failed before. */
+  /** `failAfter` attempts in a row have failed there. Returns true if it had not failed before. */
   fail (address: Address): boolean {
-    const { id: self, knownView } = this.#owner
-    return this.#book.fail(address, id => {
-      if (knownView === null) return false
-      const { members } = knownView
-      return id === null ? members.every(other => other === self || this.#links.has(other)) : !members.includes(id)
-    })
+    const isNew = this.#resultOf(address).failedAt === 0
+    this.#note(address, { failedAt: ++this.#failures })
+    this.update()
+    this.#store()
+    return isNew
   }
 
-  /** Keeps for the next run where the others are. A node without connections keeps what it had. */
-  keep (): void {
+  /** To be called when a source or a link has changed. Applies the difference to the network, and tells the peers. */
+  update (): void {
+    const before = this.#dialled
+    if (before === null) return
+    const situation = this.#situation
+    const remembered = this.#remembered = toRemember(this.#remembered, situation)
+    const advertised = [...this.#links.values()].flatMap(link => link.advertised)
+    const after = toDial({ configured: this.#configured, dns: this.#dns, advertised, remembered }, situation)
+    this.#dialled = after
+    for (const address of without(before, after)) this.#network.undial(address)
+    for (const address of without(after, before)) this.#network.dial(address)
+
+    const places = remembered.map(({ address }) => address)
+    const named = new Set([...after, ...this.#dns, ...advertised, ...places].map(keyOf))
+    for (const key of this.#results.keys()) if (!named.has(key)) this.#results.delete(key)
+    for (const id of this.#claims.keys()) if (!matters(id, situation)) this.#claims.delete(id)
+    this.#advertise(situation.sessions)
+  }
+
+  get #situation (): Situation {
+    return {
+      self: this.#owner.id,
+      own: this.#own,
+      members: this.#owner.knownView?.members ?? null,
+      sessions: [...this.#links.values()].map(({ session }) => session),
+      failedAt: address => this.#resultOf(address).failedAt
+    }
+  }
+
+  /** Tells each peer, if that is news to it, where this node and all connected nodes but observers are. */
+  #advertise (sessions: Situation['sessions']): void {
+    const others = sessions.filter(({ peer }) => !peer.observer).map(session => this.#whereIs(session))
+    const addresses = dialable([this.#own, ...others])
+    const text = textOf(addresses)
+    for (const link of this.#links.values()) {
+      if (link.told === text) continue
+      link.told = text
+      link.outbox.push({ type: 'addresses', addresses })
+      this.#events.onOutput()
+    }
+  }
+
+  /** Stores for the next run where the others are. A node without connections keeps what it had. */
+  #store (): void {
     if (this.#links.size === 0) return
-    const { knownView } = this.#owner
-    const isAwaited = (id: MemberId): boolean => !this.#links.has(id) && knownView?.members.includes(id) === true
-    const addresses = this.#book.memory(isAwaited).filter(address => address.port > 0 && isAddress(address))
-    const kept = JSON.stringify(addresses)
-    if (kept === this.#kept) return
-    this.#kept = kept
+    const places = toRemember(this.#remembered, this.#situation)
+    const addresses = dialable([...this.#claims.values(), ...places.map(({ address }) => address)])
+    const text = textOf(addresses)
+    if (text === this.#stored) return
+    this.#stored = text
     this.#events.onAddresses(addresses)
   }
 
-  /** Tells peers where all connected nodes are. */
-  spread (links: Iterable<Link> = this.#links.values()): void {
-    const others = [...this.#links.values()].map(({ session }) => this.#whereIs(session))
-    // A peer may say that it is at port 0.
-    const addresses = distinct([this.#own, ...others]).filter(({ port }) => port > 0)
-    if (addresses.length === 0) return
-    for (const { outbox } of links) outbox.push({ type: 'addresses', addresses })
-    this.#events.onOutput()
+  /** More is known of where a connected peer is. */
+  #onLocated (link: Link): void {
+    const { session, session: { peer } } = link
+    const claim = peer.address === null ? null : this.#whereIs(session)
+    if (claim !== null) this.#claims.set(peer.id, claim)
+    this.#store()
+    if (link.address !== null) return
+    link.address = bestOf([session.address, peer.address, ...this.#answeredAt(peer.id)])
+    if (link.address !== null) this.#events.onConnect(link.address)
   }
 
-  #onFound (addresses: readonly Address[]): void {
-    for (const address of this.#book.find(addresses.filter(address => !sameAddress(address, this.#own)))) {
-      this.#network.dial(address)
-    }
+  #remember (address: Address, id: MemberId): void {
+    this.#remembered = [{ address, id }, ...this.#remembered.filter(place => !sameAddress(place.address, address))]
   }
 
   /**
    * Where others can dial a peer: where it says that it is, unless that leads each of them to itself, and a better way
    * is known.
    */
-  #whereIs ({ peer, address }: Session): Address | null {
-    return bestOf([peer.address, address, ...this.#book.addressesOf(peer.id)])
+  #whereIs ({ peer, address }: Pick<Session, 'address' | 'peer'>): Address | null {
+    return bestOf([peer.address, address, ...this.#answeredAt(peer.id)])
   }
 
+  #answeredAt (id: MemberId): Address[] {
+    return this.#dialled?.filter(address => this.#resultOf(address).id === id) ?? []
+  }
+
+  #resultOf (address: Address): Result { return this.#results.get(keyOf(address)) ?? untried }
+
+  #note (address: Address, fields: Partial<Result>): void {
+    this.#results.set(keyOf(address), { ...this.#resultOf(address), ...fields })
+  }
+
+  /** Tells the core who has answered at the configured addresses. */
   #tellPeers (): void {
-    this.#events.onInput({ type: 'peers', ...this.#book.configuredBut(this.#owner.id) })
+    const ids = this.#configured.map(address => this.#resultOf(address).id)
+    const required = [...new Set(ids.filter(id => id !== null))].filter(id => id !== this.#owner.id).sort()
+    this.#events.onInput({ type: 'peers', required, unresolved: ids.filter(id => id === null).length })
   }
+}
 
-  #tellConnect (link: Link): void {
-    if (link.address !== null) return
-    const { session } = link
-    link.address = bestOf([session.address, session.peer.address, this.#book.addressOf(session.peer.id)])
-    if (link.address !== null) this.#events.onConnect(link.address)
-  }
+/** As many as a message or a record may hold. A peer may say that it is at port 0. */
+function dialable (addresses: ReadonlyArray<Address | null>): Address[] {
+  const valid = addresses.filter(address => address !== null).filter(address => address.port > 0 && isAddress(address))
+  return distinct(valid).slice(0, ADDRESSES_MAX)
+}
+
+function without (addresses: readonly Address[], others: ReadonlyArray<Address | null>): Address[] {
+  return addresses.filter(address => !others.some(other => sameAddress(other, address)))
+}
+
+/** Equal for equal sets. */
+function textOf (addresses: readonly Address[]): string {
+  return addresses.map(keyOf).sort().join(' ')
+}
+
+/** The first words that a message says about the address, else its code: there is room for no more in a list. */
+function reasonOf (error: Error, address: Address): string {
+  const [, details] = error.message.split(`${keyOf(address)}: `)
+  return details?.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
 }

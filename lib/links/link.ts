@@ -20,6 +20,10 @@ export class Link {
   readonly outbox: Outbox
   /** Where the peer is, once that is known: then, and only then, its coming and going are events. */
   address: Address | null = null
+  /** The addresses in the peer's last ADDRESSES message. */
+  advertised: readonly Address[] = []
+  /** Those in the last one that it was sent, as text. */
+  told = ''
   readonly #env: Environment
   readonly #since: number
   /** When the last frame, or more of one, came, by this node's clock. */

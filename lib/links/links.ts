@@ -62,9 +62,8 @@ export class Links implements NetworkHandler {
 
   start ({ sightings, addresses }: LinkMemory): void {
     this.#admission.remember(sightings)
-    this.#addresses.remember(addresses)
     this.#network.start(this)
-    this.#addresses.start()
+    this.#addresses.start(addresses)
   }
 
   /** Stops looking for peers. The network has to be closed, too. */
@@ -188,8 +187,7 @@ export class Links implements NetworkHandler {
     })
     this.#addresses.onConnected(link)
     this.#events.onInput({ type: 'up', peer: peer.id, start: peer.start, level: version, observer: peer.observer })
-    // Do not tell the others that an observer is there.
-    this.#addresses.spread(peer.observer ? [link] : this.#links.values())
+    this.#addresses.update()
   }
 
   onFrame (session: Session, body: Uint8Array): void {
@@ -207,8 +205,10 @@ export class Links implements NetworkHandler {
     }
 
     for (const message of messages) {
-      if (message.type === 'addresses') this.#addresses.onMessage(message)
-      else this.#events.onInput({ type: 'message', from: session.peer.id, message })
+      if (message.type === 'addresses') {
+        link.advertised = message.addresses
+        this.#addresses.update()
+      } else this.#events.onInput({ type: 'message', from: session.peer.id, message })
     }
   }
 
@@ -225,6 +225,7 @@ export class Links implements NetworkHandler {
     this.#trace?.record('down', { peer: session.peer.id, code: error.code, message: error.message })
     this.#events.onInput({ type: 'down', peer: session.peer.id })
     if (link.address !== null) this.#events.onDisconnect(link.address)
+    this.#addresses.update()
   }
 
   onDialledAs (address: Address): void { this.#addresses.onDialledAs(address) }
@@ -236,7 +237,6 @@ export class Links implements NetworkHandler {
 
   onFail (address: Address): void {
     if (this.#addresses.fail(address)) this.#trace?.record('fail', { address })
-    this.#addresses.keep()
     this.#events.onFail(address)
   }
 
