@@ -1,10 +1,12 @@
 import type { ViewInfo } from '../events.ts'
+import type { PeerName } from '../net/network.ts'
 import type { ReplicatorOptions } from '../options/options.ts'
 import { assertOptions, withDefaults } from '../base/read-flags.ts'
 import { memberOptions } from '../options/read-options.ts'
 import { DatabaseReplicator } from '../replicator.ts'
 import type { DiskImage } from './disk.ts'
 import { SimDisk } from './disk.ts'
+import type { SimDns } from './dns.ts'
 import type { NetworkBehaviour } from './fabric.ts'
 import { Fabric } from './fabric.ts'
 import type { DiskBehaviour } from './disk-calls.ts'
@@ -55,8 +57,14 @@ export class SimMachine {
   readonly name: string
   readonly disk = new SimDisk()
   readonly behaviour: DiskBehaviour
-  /** The names of the machines that the next start knows. */
+  /** Where the next start can be dialled. Default: the name of the machine. */
+  address: string
+  /** The option `host` of the next start, if that is not its address: a name in the DNS, for example. */
+  host: string | null = null
+  /** The hosts that the next start knows. */
   peers: readonly string[]
+  /** The peers that the next start looks up in the DNS. All machines listen on port 1. */
+  discovery: readonly PeerName[] = []
   /** Options of the next start. */
   options: MachineOptions
   /** Called with each error that a replicator on this machine emits. */
@@ -65,6 +73,8 @@ export class SimMachine {
   onView: ((view: ViewInfo) => void) | null = null
   readonly #cluster: SimCluster
   readonly #wallClock: WallClock = { aheadMs: 0 }
+  /** The address of the last start. */
+  #runsAt = ''
   #process: SimProcess | null = null
   #db: SimLevel | null = null
   #replicator: DatabaseReplicator | null = null
@@ -78,6 +88,7 @@ export class SimMachine {
   ) {
     this.#cluster = cluster
     this.name = name
+    this.address = name
     this.behaviour = behaviour
     this.peers = peers
     this.options = options
@@ -107,20 +118,25 @@ export class SimMachine {
   start (): void {
     if (this.#process !== null) return
     const { world, fabric, options } = this.#cluster
-    world.say(`${this.name} starts`)
+    const { address } = this
+    const occupant = this.#cluster.machines.find(machine => machine.up && machine.#runsAt === address)
+    if (occupant !== undefined) throw new Error(`${occupant.name} is running at ${address}`)
+    this.#runsAt = address
+    world.say(address === this.name ? `${this.name} starts` : `${this.name} starts at ${address}`)
     const drift = 1 + (world.random.next() * 2 - 1) * (options.driftMax ?? 0)
     const process = new SimProcess(world, this.name, drift, this.#wallClock)
     this.#process = process
     const db = (this.#db = new SimLevel(this.disk, process, world.random.fork(), this.behaviour))
-    const peers = this.peers.map(host => ({ host, port: 1 }))
+    const peers = [...this.peers.map(host => ({ host, port: 1 })), ...this.discovery]
     this.#replicator = new DatabaseReplicator(
       db,
-      { name: this.name, ...this.options, host: this.name, port: 1, peers },
+      { name: this.name, ...this.options, host: this.host ?? address, port: 1, peers },
       {
         env: process,
         directory: () => ({ ...ownDirectory, files: async () => db.files }),
         feedBytes: FEED_BYTES,
-        network: settings => fabric.plug(process, settings.failAfter, settings.failureTimeoutMs)
+        network: settings => fabric.plug(process, settings.failAfter, settings.failureTimeoutMs, address),
+        resolver: fabric.dns.resolverOf(process)
       }
     )
     this.#replicator.on('ready', () => {
@@ -272,6 +288,10 @@ export class SimCluster {
 
   get machines (): readonly SimMachine[] {
     return this.#machines
+  }
+
+  get dns (): SimDns {
+    return this.fabric.dns
   }
 
   get names (): readonly string[] {

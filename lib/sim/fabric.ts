@@ -3,6 +3,7 @@ import type { ErrorCode } from '../base/errors.ts'
 import type { Address, Identity, NetworkHandler } from '../net/network.ts'
 import { withDefaults } from '../base/read-flags.ts'
 import { commonVersion } from '../wire/handshake.ts'
+import { SimDns } from './dns.ts'
 import { SimChannel, SimNetwork, SimSession } from './network.ts'
 import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
@@ -19,13 +20,16 @@ export interface NetworkBehaviour {
 
 export const goodNetwork: NetworkBehaviour = { delayMinMs: 0.05, delayMaxMs: 2, bandwidth: 100_000 }
 
-/** The wires between simulated machines. A machine's host name is its name. */
+/** The wires between simulated machines. Cuts and delays are between machines, whatever their addresses. */
 export class Fabric {
   readonly behaviour: NetworkBehaviour
   readonly random: Random
+  readonly dns = new SimDns()
   readonly #world: World
   /** The network of the process that runs on each machine. */
   readonly #networks = new Map<string, SimNetwork>()
+  /** The machine at each address, while a process runs on it. */
+  readonly #machines = new Map<string, string>()
   /** Directions "a>b" on which nothing arrives. */
   readonly #cuts = new Set<string>()
   /** Factors on the delay between two machines. */
@@ -43,16 +47,28 @@ export class Fabric {
   }
 
   /** Plugs the process in that runs on a machine now. */
-  plug (process: SimProcess, failAfter: number, failureTimeoutMs: number): SimNetwork {
+  plug (process: SimProcess, failAfter: number, failureTimeoutMs: number, address: string = process.name): SimNetwork {
     const network = new SimNetwork(this, process, failAfter, failureTimeoutMs)
     this.#networks.set(process.name, network)
+    this.#machines.set(address, process.name)
     return network
+  }
+
+  /** The name of the machine that a dial of this host reaches; null if there is none. */
+  machineAt (host: string): string | null {
+    return this.#machines.get(this.dns.addressOf(host)) ?? null
+  }
+
+  /** The hosts that a machine keeps dialling, connected or not. */
+  dialledBy (name: string): string[] {
+    return this.#networks.get(name)?.dialled ?? []
   }
 
   /** The process died with its sockets; with `silently`, so did its machine, and no peer is told. */
   unplug (name: string, silently: boolean): void {
     const network = this.#networks.get(name)
     this.#networks.delete(name)
+    for (const [address, machine] of this.#machines) if (machine === name) this.#machines.delete(address)
     for (const session of [...(network?.sessions ?? [])]) {
       session.end(codes.connectionLost, silently ? 'silently' : 'told')
     }
@@ -104,8 +120,8 @@ export class Fabric {
 
   /** Introduces the dialler to the node at this address. */
   handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean } {
-    const acceptor = this.#networks.get(address.host)
-    const [here, there] = [dialler.process.name, address.host]
+    const [here, there] = [dialler.process.name, this.machineAt(address.host) ?? '']
+    const acceptor = this.#networks.get(there)
     if (acceptor === undefined || !acceptor.accepts || this.isCut(here, there) || this.isCut(there, here)) {
       return { id: null, up: false }
     }

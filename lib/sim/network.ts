@@ -2,6 +2,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
+import { isAt, RECHECK_MS } from '../net/whereabouts.ts'
 import type { ServedNetwork } from '../internals.ts'
 import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
@@ -15,9 +16,15 @@ export interface Wires {
   isCut (from: string, to: string): boolean
   tellEnd (session: SimSession): void
   handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean }
+  machineAt (host: string): string | null
 }
 
 const IN_FLIGHT_MAX = 256 * 1024
+
+interface Dialled {
+  readonly address: Address
+  stopped: boolean
+}
 
 /** One direction of a connection: frames arrive in order, or not at all. */
 export class SimChannel {
@@ -116,6 +123,8 @@ export class SimSession implements Session {
   readonly outbound: boolean
   readonly version: number
   readonly owner: SimNetwork
+  /** Diallers that go on when it is over. */
+  readonly onceOver = new Set<() => void>()
   other: SimSession | null = null
   readonly #out: SimChannel
   #open = false
@@ -246,9 +255,7 @@ export class SimNetwork implements ServedNetwork {
   readonly #sessions = new Map<string, SimSession>()
   /** Those that are not up yet, too. */
   readonly #all = new Set<SimSession>()
-  readonly #dialled = new Map<string, { readonly address: Address, stopped: boolean }>()
-  /** Diallers that go on when the session with a node is over. */
-  readonly #waiting = new Map<string, Array<() => void>>()
+  readonly #dialled = new Map<string, Dialled>()
   #watching = false
   handler: NetworkHandler | null = null
   #closed = false
@@ -266,6 +273,10 @@ export class SimNetwork implements ServedNetwork {
 
   get accepts (): boolean {
     return this.handler !== null && !this.#closed && this.process.running
+  }
+
+  get dialled (): string[] {
+    return [...this.#dialled.values()].map(({ address }) => address.host)
   }
 
   dial (address: Address): void {
@@ -328,9 +339,7 @@ export class SimNetwork implements ServedNetwork {
     this.#all.delete(session)
     if (this.#sessions.get(id) !== session) return
     this.#sessions.delete(id)
-    const waiting = this.#waiting.get(id) ?? []
-    this.#waiting.delete(id)
-    for (const dial of waiting) dial()
+    for (const dial of session.onceOver) dial()
   }
 
   add (session: SimSession): void {
@@ -349,35 +358,52 @@ export class SimNetwork implements ServedNetwork {
     }, this.failureTimeoutMs / 5)
   }
 
-  #attempt (
-    dialled: { readonly address: Address, readonly stopped: boolean },
-    lastId: string | null,
-    attempt: number,
-    failures: number
-  ): void {
-    const { address } = dialled
+  /** Follows `Dialler`. `lastId`: the node that answered there last. */
+  #attempt (dialled: Dialled, lastId: string | null, attempt: number, failures: number): void {
     const delay =
       attempt === 0 ? 0 : Math.min(5000, 100 * 2 ** Math.min(failures, 6)) * (0.5 + this.fabric.random.next())
     this.process.setTimer(() => {
       if (this.#closed || dialled.stopped || this.handler === null) return
-      if (lastId !== null && this.#sessions.has(lastId)) {
-        const waiting = this.#waiting.get(lastId) ?? []
-        waiting.push(() => {
-          this.#attempt(dialled, lastId, 1, 0)
-        })
-        this.#waiting.set(lastId, waiting)
-        return
-      }
-      if (attempt > 1) this.handler.onReconnect(address, attempt, delay)
-      const roundTrip = 2 * this.fabric.delay(this.process.name, address.host, 0)
-      this.process.schedule(roundTrip, 'dials', () => {
-        if (this.#closed || dialled.stopped || this.handler === null) return
-        const { id, up } = this.fabric.handshake(this, address)
-        if (up || id !== null) return this.#attempt(dialled, id ?? lastId, up ? 1 : attempt + 1, up ? 0 : failures + 1)
-        if ((failures + 1) % this.#failAfter === 0) this.handler.onFail(address)
-        this.handler.onError(new ReplicatorError(codes.connectionLost, 'no answer'), address)
-        this.#attempt(dialled, lastId, attempt + 1, failures + 1)
+      if (lastId !== null && this.#isPresent(lastId)) return this.#follow(dialled, lastId)
+      if (attempt > 1) this.handler.onReconnect(dialled.address, attempt, delay)
+      this.#handshake(dialled, (id, up) => {
+        if (up) return this.#attempt(dialled, id, 1, 0)
+        const { address } = dialled
+        if ((failures + 1) % this.#failAfter === 0) this.handler?.onFail(address)
+        // A refusal has been reported already.
+        if (id === null) this.handler?.onError(new ReplicatorError(codes.connectionLost, 'no answer'), address)
+        this.#attempt(dialled, id ?? lastId, attempt + 1, failures + 1)
       })
     }, delay)
+  }
+
+  #handshake (dialled: Dialled, done: (id: string | null, up: boolean) => void): void {
+    const { address } = dialled
+    const roundTrip = 2 * this.fabric.delay(this.process.name, this.fabric.machineAt(address.host) ?? address.host, 0)
+    this.process.schedule(roundTrip, 'dials', () => {
+      if (this.#closed || dialled.stopped) return
+      const { id, up } = this.fabric.handshake(this, address)
+      done(id, up)
+    })
+  }
+
+  /** Waits until the session with a node is over, or until it is time to check who is at the address. */
+  #follow (dialled: Dialled, id: string): void {
+    const session = this.#sessions.get(id)
+    const recheck = (): void => {
+      session?.onceOver.delete(onOver)
+      this.#handshake(dialled, answered => { this.#attempt(dialled, answered ?? id, 1, 0) })
+    }
+    const onOver = (): void => {
+      timer?.cancel()
+      this.#attempt(dialled, id, 1, 0)
+    }
+    const isThere = session !== undefined && isAt(session, dialled.address)
+    const timer = isThere ? null : this.process.setTimer(recheck, RECHECK_MS)
+    session?.onceOver.add(onOver)
+  }
+
+  #isPresent (id: string): boolean {
+    return this.#sessions.has(id) || id === this.handler?.identify().id
   }
 }
