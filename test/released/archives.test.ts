@@ -57,8 +57,13 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
       const before = snapshots()
       const [, b] = await scene.startAll() as [SceneNode, SceneNode]
 
+      const onError = (error: Error): void => {
+        t.error(error)
+        // It would retry for ever.
+        void backup.close()
+      }
       // However old the fixture is, no snapshot is due.
-      const backup = archive(b, folder, { key, stateEveryMs: LONG_TTL_MS, onError: (error) => { t.error(error) } })
+      const backup = archive(b, folder, { key, stateEveryMs: LONG_TTL_MS, onError })
       await scene.write('continued', b, 5)
       await backup.flush()
       await backup.close()

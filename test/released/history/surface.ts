@@ -20,7 +20,10 @@ export type Seen<T> =
               : T extends { at: number, event: infer E } ? E extends released.TraceEvent['event'] ? { [K in keyof T]: Seen<T[K]> } : never
                 : T extends (...args: infer A extends unknown[]) => infer R ? (...args: { [I in keyof A]: Seen<A[I]> }) => Seen<R>
                   : T extends { onLive: unknown } | { peer: unknown, send: unknown } | { sectors: unknown } | { supports: unknown } ? 'a part'
-                    : { [K in keyof T]: Seen<T[K]> }
+                    // The generic methods of these would hide what they contain.
+                    : T extends Promise<infer V> ? { resolves: Seen<V> }
+                      : T extends AsyncIterable<infer V> ? { yields: Seen<V> }
+                        : { [K in keyof T]: Seen<T[K]> }
 
 /** What a program is given. */
 export type Gives<Old, New extends Old> = [Old, New]
