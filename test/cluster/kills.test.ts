@@ -3,6 +3,7 @@ import { Random } from '../support/check/random.ts'
 import { audit } from '../support/cluster/audit.ts'
 import { startCluster } from '../support/cluster/cluster.ts'
 import { Load } from '../support/cluster/load.ts'
+import { isQuick, scaled } from '../support/tier.ts'
 
 const KEYS = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'k7']
 
@@ -23,7 +24,8 @@ test('nodes are killed and restarted under load from all nodes', { timeout: 240_
   rounds.splice(3, 3, [...cluster.nodes])
   rounds.splice(-3, 3, [...cluster.nodes])
 
-  for (const victims of rounds) {
+  // The quick tier kills one node, then all.
+  for (const victims of isQuick ? rounds.slice(2, 4) : rounds) {
     await load.operations(random.integer(200, 800))
     const names = victims.map(({ name }) => name).join(', ')
     await Promise.all(victims.map((node) => node.kill()))
@@ -38,7 +40,7 @@ test('nodes are killed and restarted under load from all nodes', { timeout: 240_
 
   await cluster.ready()
   t.pass('all are ready again')
-  await load.operations(1000)
+  await load.operations(scaled(1000))
   await load.stop()
   await audit(t, cluster, load)
 })

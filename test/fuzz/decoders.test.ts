@@ -2,6 +2,7 @@ import tape from 'tape'
 import { readFrame } from '../../lib/links/inbox.ts'
 import { Random } from '../../lib/sim/random.ts'
 import { ByteReader, ByteWriter, ITEMS_MAX, WireError } from '../../lib/wire/bytes.ts'
+import { scaled } from '../support/tier.ts'
 import { readCorpus } from './corpus.ts'
 import { fuzzDecoder, probe } from './decoders.ts'
 import type { Target } from './targets.ts'
@@ -22,12 +23,12 @@ tape('decoders: what is in the corpus is decoded, or refused, as it should be', 
 tape('decoders: changed encodings are refused, or mean one thing', timeout, async (t) => {
   const random = new Random(seed)
   const counts = { inputs: 0, decoded: 0, refused: 0 }
-  for (let i = 0; i < 15_000; i++) {
+  for (let i = 0; i < scaled(15_000); i++) {
     const finding = fuzzDecoder(random, counts)
     if (finding !== null) t.fail(`${finding.target}: ${finding.problem}\n${finding.how}`)
   }
   // One that refuses, or takes, nearly everything would show nothing.
-  t.ok(counts.decoded > 1500 && counts.refused > 1500, `${counts.decoded} decoded, ${counts.refused} refused`)
+  t.ok(counts.decoded > scaled(1500) && counts.refused > scaled(1500), `${counts.decoded} decoded, ${counts.refused} refused`)
 })
 
 tape('decoders: an input has as many items as there may be, in all its parts together', timeout, async (t) => {

@@ -7,14 +7,15 @@ import { OwnViews } from '../../lib/core/members/own-views.ts'
 import { Role } from '../../lib/core/views/role.ts'
 import { coreChaos } from '../support/core-chaos.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { isQuick, scaled } from '../support/tier.ts'
 
 // The last ones cut logs, which is rare.
-const fixed = [...Array.from({ length: 300 }, (_, i) => i), 396, 445, 524, 804, 813]
+const fixed = [...Array.from({ length: scaled(300) }, (_, i) => i), 396, 445, 524, 804, 813]
 /** Most bugs show much sooner. */
 const planted = Array.from({ length: 800 }, (_, i) => i)
 
 tape('random schedules, crashes, partitions and clocks leave equal replicas and true outcomes', { timeout: 240_000 }, async (t) => {
-  const fresh = Array.from({ length: 50 }, () => Math.floor(Math.random() * 2 ** 32))
+  const fresh = Array.from({ length: scaled(50) }, () => Math.floor(Math.random() * 2 ** 32))
   const total = { views: 0, admissions: 0, exclusions: 0, copies: 0, truncations: 0, cuts: 0, losses: 0, leases: 0, remnants: 0, joins: 0, leaves: 0, moves: 0, syncs: 0, relays: 0, committed: 0 }
   for (const seed of [...fixed, ...fresh]) {
     const { differences, cluster } = attempt(seed)
@@ -27,8 +28,8 @@ tape('random schedules, crashes, partitions and clocks leave equal replicas and 
     for (const [what, count] of Object.entries({ ...cluster?.counts, committed })) total[what as keyof typeof total] += count
   }
   // What is not exercised is not tested.
-  for (const [what, count] of Object.entries(total)) t.ok(count > 0, `${count} ${what} over ${fixed.length + fresh.length} seeds`)
-  t.ok(total.committed > 5_000, 'most writes get through')
+  if (!isQuick) for (const [what, count] of Object.entries(total)) t.ok(count > 0, `${count} ${what} over ${fixed.length + fresh.length} seeds`)
+  t.ok(total.committed > scaled(5_000), 'most writes get through')
 })
 
 /** Where the core or the harness finds fault on the way, that is what is wrong. */
@@ -54,72 +55,74 @@ function caught (plant: () => () => void, from = 0): number {
   }
 }
 
-tape('planted bugs are caught', { timeout: 240_000 }, async (t) => {
-  const voteBeforeSync = caught(() => {
-    const { persist } = Core.prototype
-    Core.prototype.persist = function (step, then) {
-      persist.call(this, step)
-      then?.()
-    }
-    return () => { Core.prototype.persist = persist }
+if (!isQuick) {
+  tape('planted bugs are caught', { timeout: 240_000 }, async (t) => {
+    const voteBeforeSync = caught(() => {
+      const { persist } = Core.prototype
+      Core.prototype.persist = function (step, then) {
+        persist.call(this, step)
+        then?.()
+      }
+      return () => { Core.prototype.persist = persist }
+    })
+    t.ok(voteBeforeSync >= 0, `a vote before the sync: seed ${voteBeforeSync}`)
+
+    const forgetNumbers = caught(() => {
+      const { get } = OriginTable.prototype
+      OriginTable.prototype.get = function (id) {
+        const row = get.call(this, id)
+        return row === undefined ? undefined : { ...row, highest: 0 }
+      }
+      return () => { OriginTable.prototype.get = get }
+    }, 58)
+    t.ok(forgetNumbers >= 0, `forgotten numbers of submissions: seed ${forgetNumbers}`)
+
+    const leadAgain = caught(() => {
+      const { promise } = Role.prototype
+      Role.prototype.promise = function (vow, then) {
+        promise.call(this, vow, () => {
+          then()
+          // It is forgotten as soon as it is given.
+          Object.assign(vow, { epoch: Math.max(0, vow.epoch - 1) })
+        })
+      }
+      return () => { Role.prototype.promise = promise }
+    })
+    t.ok(leadAgain >= 0, `forgotten promises: seed ${leadAgain}`)
+
+    const eternalLease = caught(() => {
+      const { valid } = Leases.prototype
+      Leases.prototype.valid = () => true
+      return () => { Leases.prototype.valid = valid }
+    }, 64)
+    t.ok(eternalLease >= 0, `a lease that does not end: seed ${eternalLease}`)
+
+    const noWait = caught(() => {
+      const { left } = Leases.prototype
+      Leases.prototype.left = () => []
+      return () => { Leases.prototype.left = left }
+    }, 300)
+    t.ok(noWait >= 0, `leases that are not waited for: seed ${noWait}`)
+
+    const hasty = caught(() => {
+      const start = Object.getOwnPropertyDescriptor(OwnViews.prototype, 'minConsensus') as PropertyDescriptor
+      Object.defineProperty(OwnViews.prototype, 'minConsensus', { configurable: true, get: () => 0 })
+      return () => { Object.defineProperty(OwnViews.prototype, 'minConsensus', start) }
+    }, 327)
+    t.ok(hasty >= 0, `writes that settle with too few copies: seed ${hasty}`)
+
+    const forgetKeys = caught(() => {
+      const { get } = KeyTable.prototype
+      KeyTable.prototype.get = () => undefined
+      return () => { KeyTable.prototype.get = get }
+    })
+    t.ok(forgetKeys >= 0, `forgotten keys of writes: seed ${forgetKeys}`)
+
+    const falseFate = caught(() => {
+      const { fate } = OriginTable.prototype
+      OriginTable.prototype.fate = function (id, number) { return this.get(id) === undefined ? 'forgotten' : 'committed' }
+      return () => { OriginTable.prototype.fate = fate }
+    })
+    t.ok(falseFate >= 0, `rejected writes that are told as committed: seed ${falseFate}`)
   })
-  t.ok(voteBeforeSync >= 0, `a vote before the sync: seed ${voteBeforeSync}`)
-
-  const forgetNumbers = caught(() => {
-    const { get } = OriginTable.prototype
-    OriginTable.prototype.get = function (id) {
-      const row = get.call(this, id)
-      return row === undefined ? undefined : { ...row, highest: 0 }
-    }
-    return () => { OriginTable.prototype.get = get }
-  }, 58)
-  t.ok(forgetNumbers >= 0, `forgotten numbers of submissions: seed ${forgetNumbers}`)
-
-  const leadAgain = caught(() => {
-    const { promise } = Role.prototype
-    Role.prototype.promise = function (vow, then) {
-      promise.call(this, vow, () => {
-        then()
-        // It is forgotten as soon as it is given.
-        Object.assign(vow, { epoch: Math.max(0, vow.epoch - 1) })
-      })
-    }
-    return () => { Role.prototype.promise = promise }
-  })
-  t.ok(leadAgain >= 0, `forgotten promises: seed ${leadAgain}`)
-
-  const eternalLease = caught(() => {
-    const { valid } = Leases.prototype
-    Leases.prototype.valid = () => true
-    return () => { Leases.prototype.valid = valid }
-  }, 64)
-  t.ok(eternalLease >= 0, `a lease that does not end: seed ${eternalLease}`)
-
-  const noWait = caught(() => {
-    const { left } = Leases.prototype
-    Leases.prototype.left = () => []
-    return () => { Leases.prototype.left = left }
-  }, 300)
-  t.ok(noWait >= 0, `leases that are not waited for: seed ${noWait}`)
-
-  const hasty = caught(() => {
-    const start = Object.getOwnPropertyDescriptor(OwnViews.prototype, 'minConsensus') as PropertyDescriptor
-    Object.defineProperty(OwnViews.prototype, 'minConsensus', { configurable: true, get: () => 0 })
-    return () => { Object.defineProperty(OwnViews.prototype, 'minConsensus', start) }
-  }, 327)
-  t.ok(hasty >= 0, `writes that settle with too few copies: seed ${hasty}`)
-
-  const forgetKeys = caught(() => {
-    const { get } = KeyTable.prototype
-    KeyTable.prototype.get = () => undefined
-    return () => { KeyTable.prototype.get = get }
-  })
-  t.ok(forgetKeys >= 0, `forgotten keys of writes: seed ${forgetKeys}`)
-
-  const falseFate = caught(() => {
-    const { fate } = OriginTable.prototype
-    OriginTable.prototype.fate = function (id, number) { return this.get(id) === undefined ? 'forgotten' : 'committed' }
-    return () => { OriginTable.prototype.fate = fate }
-  })
-  t.ok(falseFate >= 0, `rejected writes that are told as committed: seed ${falseFate}`)
-})
+}

@@ -3,15 +3,16 @@ import { Peers } from '../../lib/core/members/peers.ts'
 import { Random } from '../../lib/sim/random.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
 import { founded } from '../transcript/members.ts'
+import { isQuick, scaled } from '../support/tier.ts'
 
 // Networks in which links are broken for good, and one member, the hub, still reaches all: it can write before long.
 
-const fixed = Array.from({ length: 300 }, (_, i) => i)
+const fixed = Array.from({ length: scaled(300) }, (_, i) => i)
 /** Of the hub, when everybody runs and nothing more breaks, in milliseconds: a few turns, and a lease. */
 const LATE_MS = 8000
 
 tape('where one member reaches all, it writes, whichever of the other links are broken', { timeout: 240_000 }, async (t) => {
-  const fresh = Array.from({ length: 30 }, () => Math.floor(Math.random() * 2 ** 32))
+  const fresh = Array.from({ length: scaled(30) }, () => Math.floor(Math.random() * 2 ** 32))
   let broken = 0
   for (const seed of [...fixed, ...fresh]) {
     const { problem, cluster } = attempt(seed)
@@ -24,15 +25,17 @@ tape('where one member reaches all, it writes, whichever of the other links are 
   t.ok(broken > fixed.length / 2, `${broken} links were broken in the end`)
 })
 
-tape('who does not look at the links of others is caught', { timeout: 120_000 }, async (t) => {
-  const { areConnected } = Peers.prototype
-  Peers.prototype.areConnected = () => true
-  try {
-    t.ok(fixed.slice(12).some(seed => attempt(seed).problem !== ''))
-  } finally {
-    Peers.prototype.areConnected = areConnected
-  }
-})
+if (!isQuick) {
+  tape('who does not look at the links of others is caught', { timeout: 120_000 }, async (t) => {
+    const { areConnected } = Peers.prototype
+    Peers.prototype.areConnected = () => true
+    try {
+      t.ok(fixed.slice(12).some(seed => attempt(seed).problem !== ''))
+    } finally {
+      Peers.prototype.areConnected = areConnected
+    }
+  })
+}
 
 function attempt (seed: number): { problem: string, cluster: CoreCluster } {
   const random = new Random(seed)

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { intercept } from '../../lib/database/intercept.ts'
 import { DelayingGate } from '../unit/database/delaying-gate.ts'
+import { scaled } from '../support/tier.ts'
 
 // Random operations on a wrapped database and on a plain memory-level look the same to their user, while the gate
 // applies each write a turn later and reserved keys lie in the wrapped one. Most calls are not awaited before the next.
@@ -197,14 +198,14 @@ function property (name: string, numRuns: number, make: (directory: string) => {
 
 const itself = (root: Level) => ({ root, db: root })
 
-property('a memory-level', 150, () => itself(new MemoryLevel()))
-property('a memory-level of views', 150, () => itself(new MemoryLevel({ storeEncoding: 'view' })))
-property('a sublevel of memory-level', 150, () => {
+property('a memory-level', scaled(150), () => itself(new MemoryLevel()))
+property('a memory-level of views', scaled(150), () => itself(new MemoryLevel({ storeEncoding: 'view' })))
+property('a sublevel of memory-level', scaled(150), () => {
   const root = new MemoryLevel()
   return { root, db: root.sublevel(['x', 'y']) }
 })
-property('a classic-level', 60, (directory) => itself(new ClassicLevel(directory)))
-property('a sublevel of classic-level', 60, (directory) => {
+property('a classic-level', scaled(60), (directory) => itself(new ClassicLevel(directory)))
+property('a sublevel of classic-level', scaled(60), (directory) => {
   const root = new ClassicLevel(directory)
   return { root, db: root.sublevel('x') }
 })

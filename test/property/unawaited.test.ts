@@ -2,6 +2,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
 import { Random } from '../support/check/random.ts'
+import { scaled } from '../support/tier.ts'
 
 const timeout = 60_000
 const keys = ['a', 'b', 'c']
@@ -14,7 +15,8 @@ test('calls of a transaction take effect in their order', { timeout }, async (t)
   const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
   t.comment(`TEST_SEED=${seed}`)
   const random = new Random(seed)
-  for (let round = 0; round < 200; round++) {
+  const rounds = scaled(200)
+  for (let round = 0; round < rounds; round++) {
     await db.clear()
     const model = new Map<string, string>()
     const calls: string[] = []
@@ -60,5 +62,5 @@ test('calls of a transaction take effect in their order', { timeout }, async (t)
     const isRight = JSON.stringify([found, left]) === JSON.stringify([expected, Object.fromEntries([...model].sort())])
     if (!isRight) return t.deepEqual([found, left], [expected, Object.fromEntries(model)], calls.join(', '))
   }
-  t.pass('200 transactions')
+  t.pass(`${rounds} transactions`)
 })

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { sampler, scaled } from '../support/tier.ts'
 import { ready, survive } from './survive.ts'
 
 // A member was away, and catches up by log or by a copy until it is admitted: each step of that × who dies there × what of
@@ -49,10 +50,12 @@ for (const [how, logBytesMax, expected] of [['log', 1e9, 'fetched'], ['a copy', 
     t.ok(labels.some(label => label.includes(expected)), `${expected} is one of ${labels.length} steps`)
     t.equal(labels.some(label => label.includes('snapshot')), expected === 'snapshot')
     let cases = 0
+    const isSampled = sampler()
     for (let at = 0; at <= labels.length; at++) {
       // What these carry is of no interest to the next step.
       if (/heartbeat|grant|flushes|time/.test(labels[at] ?? '')) continue
       for (const victim of 'abc') {
+        if (!isSampled()) continue
         for (const landed of [0, 1]) {
           const cluster = returning(logBytesMax)
           for (let i = 0; i < at; i++) advance(cluster)
@@ -66,7 +69,7 @@ for (const [how, logBytesMax, expected] of [['log', 1e9, 'fetched'], ['a copy', 
         }
       }
     }
-    t.ok(cases > 100, `${cases} crashes survived`)
+    t.ok(cases > scaled(100), `${cases} crashes survived`)
   })
 }
 

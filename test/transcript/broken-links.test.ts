@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { sampler, scaled } from '../support/tier.ts'
 import { founded } from './members.ts'
 
 // Members that do not all reach one another: whoever reaches enough of them leads, and nobody takes turns without end.
@@ -107,8 +108,10 @@ tape('free of leases: whoever dies at whatever step while the coordination goes 
   const steps = walk(whole, 2000)
   t.equal(whole.coordinator?.name, hub)
   let cases = 0
+  const isSampled = sampler()
   for (let at = 0; at <= steps; at += 4) {
     for (const victim of 'abc') {
+      if (!isSampled()) continue
       const cluster = begun()
       walk(cluster, 2000, at)
       cluster.crash(victim, at % 3)
@@ -129,7 +132,7 @@ tape('free of leases: whoever dies at whatever step while the coordination goes 
       }
     }
   }
-  t.ok(cases > 100, `${cases} deaths`)
+  t.ok(cases > scaled(100), `${cases} deaths`)
 })
 
 tape('free of leases: a session that is soon back moves nothing', { timeout }, async (t) => {

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import { CoreCluster } from '../support/core-cluster.ts'
+import { sampler } from '../support/tier.ts'
 
 // Each step of a round × who dies there × what of its persists reached the disk × restart: the cluster comes back by
 // itself, replicas and logs are equal, and every caller was told the truth.
@@ -55,9 +56,11 @@ for (const scenario of Object.keys(scenarios)) {
       t.ok(labels.length > 5, `the round has ${labels.length} steps`)
       let cases = 0
 
+      const isSampled = sampler()
       for (let at = 0; at <= labels.length; at++) {
         for (const victims of [...nodes].flatMap((victim, i) => [victim, [...nodes].slice(0, i).join('') + victim])) {
           for (const landed of [0, 1, 2]) {
+            if (!isSampled()) continue
             const cluster = prepare(scenario, nodes)
             runUntil(cluster, at)
             for (const victim of new Set(victims)) cluster.crash(victim, landed)
@@ -79,10 +82,12 @@ for (const scenario of Object.keys(scenarios)) {
 
     tape(`session matrix: ${scenario}, ${nodes.length} nodes`, { timeout: 60_000 }, async (t) => {
       const labels = stepsOf(scenario, nodes)
+      const isSampled = sampler()
       for (let at = 0; at <= labels.length; at++) {
         for (const [one, two] of [['a', 'b'], ['a', 'c'], ['b', 'c']] as const) {
           if (!nodes.includes(two)) continue
           for (const wait of [false, true]) {
+            if (!isSampled()) continue
             const cluster = prepare(scenario, nodes)
             runUntil(cluster, at)
             cluster.disconnect(one, two)
@@ -96,7 +101,7 @@ for (const scenario of Object.keys(scenarios)) {
           }
         }
       }
-      t.pass(`a session lost after each of ${labels.length} steps`)
+      t.pass(`sessions lost within ${labels.length} steps`)
     })
   }
 }

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { sampler } from '../support/tier.ts'
 import { founded, membersOf, walk, writesOfAll } from './members.ts'
 
 const timeout = 120_000
@@ -48,8 +49,10 @@ tape('one of them dies, or the survivor, at whatever step of that', { timeout },
     return cluster
   }
   const steps = walk(prepare(), Infinity)
+  const isSampled = sampler()
   for (let at = 0; at <= Math.min(steps, 120); at += 3) {
     for (const victim of 'cdeow') {
+      if (!isSampled()) continue
       const cluster = prepare()
       walk(cluster, at)
       cluster.crash(victim, at % 3)

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import { CoreCluster } from '../support/core-cluster.ts'
+import { sampler } from '../support/tier.ts'
 
 // Two clusters are never founded by nodes that list one another, and no founder is bound for good to what cannot be founded.
 
@@ -48,9 +49,11 @@ tape('whoever dies at whatever step of that', { timeout }, async (t) => {
   crossed().run(() => steps++ < 0)
   t.ok(steps > 50, `it takes ${steps} steps`)
   let cases = 0
+  const isSampled = sampler()
   for (let at = 0; at <= steps; at += 2) {
     for (const victim of 'abc') {
       for (const landed of [0, 1, 2]) {
+        if (!isSampled()) continue
         const cluster = crossed()
         let left = at
         cluster.run(() => left-- === 0)
@@ -95,8 +98,10 @@ tape('two begin without a third: whoever dies, or comes, at whatever step', { ti
   walk(alone, 300)
   t.deepEqual(alone.settleAmong('ab'), [])
   let cases = 0
+  const isSampled = sampler()
   for (let at = 0; at < 100; at++) {
     for (const [comer, victim] of [['', 'a'], ['', 'b'], ['c', ''], ['c', 'a'], ['c', 'b']] as const) {
+      if (!isSampled()) continue
       const cluster = impatient()
       walk(cluster, at)
       if (comer !== '') cluster.start(comer)

@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { CoreCluster } from '../support/core-cluster.ts'
 import type { CoreNode } from '../support/core-cluster.ts'
+import { sampler, scaled } from '../support/tier.ts'
 import { membersOf, writesOfAll } from './members.ts'
 
 // Clusters of old and new nodes, upgraded one after the other.
@@ -51,8 +52,10 @@ for (const minConsensus of [null, 1]) {
 
   tape(`${kind}: whoever dies while the level rises, and comes back`, { timeout }, async (t) => {
     let deaths = 0
+    const isSampled = sampler()
     for (const victim of 'abc') {
       for (let step = 0; ; step += 3) {
+        if (!isSampled()) continue
         const cluster = new CoreCluster('abc', { minConsensus, levels: { c: 1 } }).startAll()
         if (cluster.settle().length > 0) throw new Error('it is not founded')
         cluster.write('a', 'x', 'before')
@@ -68,12 +71,14 @@ for (const minConsensus of [null, 1]) {
         }
       }
     }
-    t.ok(deaths > 50, `${deaths} deaths`)
+    t.ok(deaths > scaled(50), `${deaths} deaths`)
   })
 }
 
 tape('a node that is put back to the old version is refused, or refuses to start, and the others go on', { timeout }, async (t) => {
+  const isSampled = sampler()
   for (let step = 0; ; step += 3) {
+    if (!isSampled()) continue
     const cluster = new CoreCluster('abc', { minConsensus: 1, levels: { c: 1 } }).startAll()
     cluster.settle()
     upgrade(cluster, 'c')

@@ -2,6 +2,7 @@ import tape from 'tape'
 import { holders } from '../../lib/core/model/view.ts'
 import { CoreCluster } from '../support/core-cluster.ts'
 import type { CoreNode, Step } from '../support/core-cluster.ts'
+import { sampler } from '../support/tier.ts'
 import { founded, membersOf, present, walk, writesOfAll } from './members.ts'
 
 // Clusters that change, and who dies at which step of that. Each time, those that are left come to rest as one cluster, with
@@ -87,8 +88,10 @@ for (const [what, plan] of Object.entries(plans)) {
     t.ok(steps > 60, `it takes ${steps} steps`)
 
     let cases = 0
+    const isSampled = sampler()
     for (let at = 0; at <= steps; at += 17) {
       for (const victim of plan.victims) {
+        if (!isSampled()) continue
         const cluster = begun(plan)
         walk(cluster, at)
         if (cluster.node(victim).gone) continue
@@ -114,9 +117,11 @@ for (const what of ['a join, with leases', 'the coordinator leaves', 'one joins 
   tape(`${what}: a session is lost, with all that is under way in it, at whatever step`, { timeout }, async (t) => {
     const steps = walk(begun(plan), Infinity)
     let cases = 0
+    const isSampled = sampler()
     for (let at = 0; at <= steps; at += 17) {
       const names = begun(plan).nodes.map(({ name }) => name)
       for (const [one, two] of names.flatMap((one, i) => names.slice(i + 1).map(two => [one, two] as const))) {
+        if (!isSampled()) continue
         const cluster = begun(plan)
         walk(cluster, at)
         cluster.disconnect(one, two)
@@ -407,8 +412,10 @@ tape('the last resort: one of the survivors dies at whatever step', { timeout },
     return cluster
   }
   const steps = walk(prepare(), Infinity)
+  const isSampled = sampler()
   for (let at = 0; at <= Math.min(steps, 80); at += 3) {
     for (const victim of 'ab') {
+      if (!isSampled()) continue
       const cluster = prepare()
       walk(cluster, at)
       cluster.crash(victim, at % 3)

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import { CoreCluster } from '../support/core-cluster.ts'
+import { sampler, scaled } from '../support/tier.ts'
 import { ready } from './survive.ts'
 
 // Nodes that follow, and never vote. The harness itself checks that what is acknowledged on one is applied there, and that nobody counts on it.
@@ -81,8 +82,10 @@ tape('a member whose leases have passed tells no observer how far to go', { time
 /** A write on an observer, and at each step of it each victim dies in turn. Returns how often, or what went wrong. */
 function dieAtEachStep (victims: string, create: () => CoreCluster): number | string {
   let deaths = 0
+  const isSampled = sampler()
   for (let at = 0, isOver = false; !isOver; at++) {
     for (const victim of victims) {
+      if (!isSampled()) continue
       const cluster = create()
       const write = cluster.write('o', 'y', 'under way')
       let left = at
@@ -107,7 +110,7 @@ tape('whoever dies at whatever step of a write on an observer, its outcome is tr
     cluster.settle()
     return cluster
   })
-  t.ok(Number(deaths) > 60, `deaths: ${deaths}`)
+  t.ok(Number(deaths) > scaled(60), `deaths: ${deaths}`)
 })
 
 /** An observer with no way to the coordinator. */
@@ -159,7 +162,7 @@ tape('what is lost between a member and the coordinator is submitted again, and 
 
 tape('whoever dies at whatever step of a write that is passed on, its outcome is true', { timeout }, async (t) => {
   const deaths = dieAtEachStep('abco', relayed)
-  t.ok(Number(deaths) > 80, `deaths: ${deaths}`)
+  t.ok(Number(deaths) > scaled(80), `deaths: ${deaths}`)
 })
 
 tape('an observer that was restarted learns through another member what became of its write', { timeout }, async (t) => {
@@ -396,8 +399,10 @@ tape('an observer follows survivors, and one of the two dies or loses the other 
     return cluster
   }
   let cases = 0
+  const isSampled = sampler()
   for (let at = 0; at <= 1500; at += 30) {
     for (const what of ['o', 'b', 'session']) {
+      if (!isSampled()) continue
       const cluster = prepare()
       cluster.pass(at)
       if (what === 'session') cluster.disconnect('o', 'b')
@@ -413,7 +418,7 @@ tape('an observer follows survivors, and one of the two dies or loses the other 
       cases++
     }
   }
-  t.ok(cases > 100, `${cases} cases`)
+  t.ok(cases > scaled(100), `${cases} cases`)
 })
 
 tape('an observer that starts without a connection applies all that it has', { timeout }, async (t) => {

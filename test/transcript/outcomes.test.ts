@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster, CoreNode, WriteRecord } from '../support/core-cluster.ts'
+import { isQuick, sampler } from '../support/tier.ts'
 import { ready, runSteps, stepsOf, without } from './survive.ts'
 
 // Each step of a write × who dies there × what of its persists reached the disk: what the caller was told, and what the others tell
@@ -46,8 +47,10 @@ for (const [where, origin] of [['the coordinator', 'a'], ['a participant', 'b']]
     tape(`what becomes of a write on ${where} whose caller ${how}`, { timeout }, async (t) => {
       const labels = stepsOf(writing(origin, timeoutMs).cluster)
       const rows = new Map<string, number>()
+      const isSampled = sampler()
       for (let at = 0; at <= labels.length; at++) {
         for (const victim of names) {
+          if (!isSampled()) continue
           for (const landed of [0, 1]) {
             const { cluster, write, transaction } = writing(origin, timeoutMs)
             runSteps(cluster, at)
@@ -74,14 +77,17 @@ for (const [where, origin] of [['the coordinator', 'a'], ['a participant', 'b']]
       }
       t.comment('after this step | dies | the caller is told | the others tell')
       for (const row of rows.keys()) t.comment(row)
-      t.ok([...rows.keys()].some(row => row.endsWith('committed')) && [...rows.keys()].some(row => row.endsWith('aborted')), `${rows.size} cases, with both outcomes`)
+      t.ok([...rows.keys()].some(row => row.endsWith('committed')), `of ${rows.size} cases, some are committed`)
+      if (!isQuick) t.ok([...rows.keys()].some(row => row.endsWith('aborted')), 'and some are aborted')
     })
   }
 }
 
 tape('writes that wait at the coordinator are withdrawn, and it dies at whatever moment', { timeout }, async (t) => {
   const saw = new Set<string>()
+  const isSampled = sampler()
   for (let at = 0; at <= 1500; at += 20) {
+    if (!isSampled()) continue
     const cluster = ready(names, { minConsensus: 1 })
     // Nothing is logged before this one is excluded.
     for (const other of 'ab') cluster.disconnect('c', other)

@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { Random } from '../../lib/sim/random.ts'
 import type { CoreCluster, WriteRecord } from '../support/core-cluster.ts'
+import { scaled } from '../support/tier.ts'
 import { ready } from './survive.ts'
 
 // Nodes whose keys belong to them, and that are away for longer than the others wait for them.
@@ -106,7 +107,7 @@ tape('whoever leaves, or is removed, gives its keys up at once', { timeout }, as
 
 tape('no log has the end of an owner that counts on its keys, while views and lines come and go', { timeout }, async (t) => {
   let ends = 0
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= scaled(60); seed++) {
     const random = new Random(seed)
     const cluster = ready('abcde', { minConsensus: 1, failureTimeoutMs: 200 })
     own(cluster, 'b', 'first')

@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { sampler } from '../support/tier.ts'
 import { founded, walk, writesOfAll } from './members.ts'
 
 const timeout = 120_000
@@ -24,8 +25,10 @@ function giveUp (cluster: CoreCluster, victim: string, other: string): void {
 
 tape('a recovery that is given up half-way stops nobody', { timeout }, async (t) => {
   const sizes = new Set<number | undefined>()
+  const isSampled = sampler()
   for (let at = 0; at < 50; at++) {
     for (const [victim, other] of [['a', 'b'], ['b', 'a']] as const) {
+      if (!isSampled()) continue
       const cluster = recovering()
       walk(cluster, at)
       giveUp(cluster, victim, other)
@@ -41,8 +44,10 @@ tape('a recovery that is given up half-way stops nobody', { timeout }, async (t)
 })
 
 tape('one that is called again, and given up again, stops nobody either', { timeout }, async (t) => {
+  const isSampled = sampler()
   for (const first of [16, 20]) {
     for (let second = 6; second < 24; second++) {
+      if (!isSampled()) continue
       const cluster = recovering()
       walk(cluster, first)
       giveUp(cluster, 'b', 'a')

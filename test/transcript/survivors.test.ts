@@ -1,5 +1,6 @@
 import tape from 'tape'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { isQuick, sampler } from '../support/tier.ts'
 import { goOn, ready, runSteps, stepsOf, survive, without } from './survive.ts'
 
 // Each step of a write × who dies there × what of its persists reached the disk: the others go on without the dead one,
@@ -30,8 +31,10 @@ for (const [name, scenario] of Object.entries(scenarios)) {
       const labels = stepsOf(prepare())
       t.ok(labels.length > 10, `the round has ${labels.length} steps`)
       let cases = 0
+      const isSampled = sampler()
       for (let at = 0; at <= labels.length; at += stride) {
         for (const victim of names.slice(0, 3)) {
+          if (!isSampled()) continue
           for (const landed of [0, 1, 2]) {
             const cluster = prepare()
             runSteps(cluster, at)
@@ -46,7 +49,7 @@ for (const [name, scenario] of Object.entries(scenarios)) {
           }
         }
       }
-      t.ok(cases > labels.length / stride * 3, `${cases} crashes survived`)
+      t.ok(cases > (isQuick ? 0 : labels.length / stride * 3), `${cases} crashes survived`)
     })
   }
 }
@@ -71,8 +74,10 @@ for (const [names, minConsensus, stride] of [['abc', 1, 1], ['abcde', 2, 4]] as 
     const labels = stepsOf(change(names, minConsensus, 100))
     t.ok(labels.some(label => label.includes('view(')), `a view is agreed on within ${labels.length} steps`)
     let cases = 0
+    const isSampled = sampler()
     for (let at = 0; at <= labels.length; at += stride) {
       for (const victim of 'bc') {
+        if (!isSampled()) continue
         for (const landed of [0, 1]) {
           const cluster = change(names, minConsensus, 100)
           runSteps(cluster, at)
@@ -98,6 +103,6 @@ for (const [names, minConsensus, stride] of [['abc', 1, 1], ['abcde', 2, 4]] as 
         }
       }
     }
-    t.ok(cases > labels.length / stride, `${cases} crashes survived`)
+    t.ok(cases > (isQuick ? 0 : labels.length / stride), `${cases} crashes survived`)
   })
 }

@@ -4,7 +4,9 @@ import type { History, LogEntry, Operation } from '../../support/check/history.t
 import { checkLinearizability } from '../../support/check/linearizability.ts'
 import { Random } from '../../support/check/random.ts'
 import { checkSerializability } from '../../support/check/serializability.ts'
+import { scaled } from '../../support/tier.ts'
 
+const histories = scaled(4000)
 const timeout = 120_000
 const KEYS = ['x', 'y']
 
@@ -96,7 +98,7 @@ function fitsLog (history: History, log: readonly LogEntry[]): boolean {
 test('exhaustive: the search agrees with the definition, on one key and on two', { timeout }, async function (t) {
   const random = new Random(1)
   let orderly = 0
-  for (let i = 0; i < 4000; i++) {
+  for (let i = 0; i < histories; i++) {
     const keys = i % 2 === 0 ? ['x'] : KEYS
     const history = draw(random, keys)
     const expected = hasOrder(history)
@@ -107,14 +109,14 @@ test('exhaustive: the search agrees with the definition, on one key and on two',
       if (verdict !== (expected ? 'ok' : 'violation')) t.fail(`${verdict}, expected ${expected}:\n${history.map(describe).join('\n')}`)
     }
   }
-  t.ok(orderly > 400 && orderly < 3600, `${orderly} of 4000 have an order`)
+  t.ok(orderly > histories * 0.1 && orderly < histories * 0.9, `${orderly} of ${histories} have an order`)
 })
 
 test('exhaustive: the check against a log never refuses what has an order, and catches what has none', { timeout }, async function (t) {
   const random = new Random(2)
   let orderly = 0
   let missed = 0
-  for (let i = 0; i < 4000; i++) {
+  for (let i = 0; i < histories; i++) {
     const history = draw(random, KEYS)
     const writes = history.filter((operation) => isWrite(operation) && (operation.outcome === 'ok' || random.next() < 0.5))
     const log = random.sample(writes.sort((a, b) => a.invoked - b.invoked), random.next() < 0.7 ? 0 : writes.length)
@@ -135,7 +137,7 @@ test('exhaustive: the check against a log never refuses what has an order, and c
       t.fail(`With the ids it is exact, but passes:\n${history.map(describe).join('\n')}\n${JSON.stringify(named)}`)
     }
   }
-  t.ok(orderly > 200 && orderly < 3800, `${orderly} of 4000 have an order`)
+  t.ok(orderly > histories * 0.05 && orderly < histories * 0.95, `${orderly} of ${histories} have an order`)
   // Deletions that look alike are not told apart beyond what real time says of each by itself.
-  t.ok(missed < 20, `${missed} missed`)
+  t.ok(missed < scaled(20), `${missed} missed`)
 })

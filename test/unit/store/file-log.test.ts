@@ -10,6 +10,7 @@ import { FormatError, encodeGroup } from '../../../lib/wire/group.ts'
 import { toHex } from '../../../lib/wire/hex.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
+import { sampler, scaled } from '../../support/tier.ts'
 import { bytes, group, groups, settled } from './store-setup.ts'
 
 const timeout = { timeout: 60_000 }
@@ -245,7 +246,7 @@ function describeState (state: State): string {
   return `${state.base.position}@${state.base.epoch} (${state.truncated}): ${state.groups.map(({ first }) => first).join()}`
 }
 
-const SEEDS = 250
+const SEEDS = scaled(250)
 
 tape('whatever happens, what was acknowledged is there, and nothing else', timeout, async (t) => {
   const broken: string[] = []
@@ -299,9 +300,10 @@ tape('damage to what was acknowledged is noticed, unless it is the last block', 
   t.ok(names.length >= 4, `${names.length} segments`)
 
   const unnoticed: string[] = []
+  const isSampled = sampler()
   for (const { name, from, to } of places.slice(0, -1)) {
     for (let at = from; at < to; at++) {
-      if (!(await damage(files, [{ name, at }]) instanceof WireError)) unnoticed.push(`${name} ${at}`)
+      if (isSampled() && !(await damage(files, [{ name, at }]) instanceof WireError)) unnoticed.push(`${name} ${at}`)
     }
   }
   t.deepEqual(unnoticed, [])
@@ -583,7 +585,7 @@ tape('a crash while many segments become one', timeout, async (t) => {
     const names: string[] = []
     const wrong: string[] = []
     for (let step = 1, isDone = false; !isDone; step++) {
-      for (let i = 0; i < 20; i++) {
+      for (let i = 0; i < scaled(20); i++) {
         const copy = files.copy()
         const log = fileLog(copy)
         await recovered(log)

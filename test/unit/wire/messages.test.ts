@@ -18,6 +18,7 @@ import { readMessages, writeMessage } from '../../../lib/wire/messages.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { foundingOf, joiningOf, promiseOf, statusOf, viewOf } from '../../support/core-parts.ts'
+import { scaled } from '../../support/tier.ts'
 
 const timeout = { timeout: 60_000 }
 
@@ -246,13 +247,13 @@ for (const [type, arbitrary] of Object.entries(arbitraries) as Array<[string, fc
     fc.assert(fc.property(arbitrary, (message) => {
       const [decoded, ...others] = readMessages(encode([message]))
       return others.length === 0 && decoded !== undefined && same(decoded, message) && describe(decoded) !== ''
-    }), { numRuns: 200 })
+    }), { numRuns: scaled(200) })
     t.pass('what is decoded is what was encoded')
   })
 }
 
 test('messages: several share a frame', timeout, async (t) => {
-  fc.assert(fc.property(frame, (messages) => same(readMessages(encode(messages)), messages)), { numRuns: 300 })
+  fc.assert(fc.property(frame, (messages) => same(readMessages(encode(messages)), messages)), { numRuns: scaled(300) })
   t.pass('in order')
 })
 
@@ -263,7 +264,7 @@ test('messages: one that is cut short is refused at every length', timeout, asyn
       if (!refuses(sound.subarray(0, length))) return false
     }
     return true
-  }), { numRuns: 300 })
+  }), { numRuns: scaled(300) })
   t.pass('a WireError for each')
 })
 
@@ -285,7 +286,7 @@ test('messages: bytes that were changed, or are random, are refused, or are the 
     }
     accepted++
     return Buffer.compare(encode(messages), bytes) === 0
-  }), { numRuns: 5000 })
+  }), { numRuns: scaled(5000) })
   t.ok(accepted > 100, `${accepted} were accepted`)
 })
 
