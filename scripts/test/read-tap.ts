@@ -1,10 +1,17 @@
+export interface FileTime {
+  file: string
+  seconds: number
+}
+
 export interface Tap {
   passed: number
   failed: number
-  /** Each failed assertion with its diagnosis and the name of its test. */
+  /** Each failed assertion with its diagnosis and the names of its file and its test. */
   failures: string[]
   /** What is wrong with the report itself. */
   faults: string[]
+  /** Of the files that ran to their end. */
+  times: FileTime[]
 }
 
 /**
@@ -12,7 +19,9 @@ export interface Tap {
  * run that stops half-way may well have nothing but `ok` lines.
  */
 export function readTap (text: string): Tap {
-  const tap: Tap = { passed: 0, failed: 0, failures: [], faults: [] }
+  const tap: Tap = { passed: 0, failed: 0, failures: [], faults: [], times: [] }
+  let file = ''
+  let countedBeforeFile = 0
   let test = ''
   let plan: number | null = null
   let diagnosis: string[] | null = null
@@ -33,8 +42,15 @@ export function readTap (text: string): Tap {
       diagnosis = test === '' ? [line] : [test, line]
     } else if (/^1\.\.\d+$/.test(line)) {
       plan = Number(line.slice(3))
+    } else if (/^# file \S+\.test\.ts$/.test(line)) {
+      file = line.slice('# file '.length)
+      test = `# ${file}`
+      countedBeforeFile = tap.passed + tap.failed
+    } else if (/^# file took \d+ ms$/.test(line)) {
+      tap.times.push({ file, seconds: parseInt(line.slice('# file took '.length)) / 1000 })
+      if (tap.passed + tap.failed === countedBeforeFile) tap.faults.push(`${file} asserted nothing`)
     } else if (line.startsWith('# ')) {
-      test = line
+      test = file === '' ? line : `# ${file}: ${line.slice(2)}`
     }
   }
   if (diagnosis !== null) tap.failures.push(diagnosis.join('\n'))

@@ -1,5 +1,5 @@
 /**
- * Several runs of the tests on one machine share it: together they have no more groups at work than one run alone, but
+ * Several runs of the tests on one machine share it: together they have no more jobs at work than one run alone, but
  * for one.
  */
 import { availableParallelism } from 'node:os'
@@ -13,8 +13,8 @@ const pauseMs = 500
 /** Not worth a word before. */
 const patienceMs = 10_000
 
-/** Resolves when a group may begin, with what ends its turn. */
-export async function takeTurn (group: string): Promise<() => void> {
+/** Resolves when a job may begin, with what ends its turn. */
+export async function takeTurn (job: string): Promise<() => void> {
   const started = performance.now()
   let isTold = false
   while (true) {
@@ -24,7 +24,7 @@ export async function takeTurn (group: string): Promise<() => void> {
     }
     if (!isTold && performance.now() - started > patienceMs) {
       isTold = true
-      console.log(`${group.padEnd(12)} waits for other runs of the tests on this machine`)
+      console.log(`${job} waits for other runs of the tests on this machine`)
     }
     await delay(pauseMs)
   }

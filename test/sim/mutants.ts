@@ -24,7 +24,7 @@ export interface Mutant {
   readonly focus?: Focus
   /** The first seed. Default 1. */
   readonly from?: number
-  /** It takes more than a few seconds: never one of the sample that `npm test` runs. */
+  /** It takes more than a few seconds: never one of the sample that `npm test -- sim mutants` runs. */
   readonly slow?: boolean
 }
 

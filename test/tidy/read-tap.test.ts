@@ -5,12 +5,12 @@ const timeout = 5000
 
 test('a complete report', { timeout }, async (t) => {
   const tap = readTap('TAP version 13\n# one\nok 1 a\nok 2 b\n\n1..2\n# tests 2\n# pass  2\n\n# ok\n')
-  t.same(tap, { passed: 2, failed: 0, failures: [], faults: [] })
+  t.same(tap, { passed: 2, failed: 0, failures: [], faults: [], times: [] })
 })
 
 test('a failure is kept with its diagnosis and the name of its test', { timeout }, async (t) => {
   const tap = readTap('# one\nok 1 a\nnot ok 2 b\n  ---\n    operator: equal\n  ...\nok 3 c\n\n1..3\n')
-  t.same(tap, { passed: 2, failed: 1, failures: ['# one\nnot ok 2 b\n  ---\n    operator: equal\n  ...'], faults: [] })
+  t.same(tap, { passed: 2, failed: 1, failures: ['# one\nnot ok 2 b\n  ---\n    operator: equal\n  ...'], faults: [], times: [] })
 })
 
 test('a failure at the very end', { timeout }, async (t) => {

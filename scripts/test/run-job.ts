@@ -1,33 +1,35 @@
 import { spawn } from 'node:child_process'
-import { setPriority } from 'node:os'
+import type { Job } from './jobs.ts'
+import type { FileTime } from './read-tap.ts'
 import { readTap } from './read-tap.ts'
 import { takeTurn } from './take-turn.ts'
 
-export interface GroupResult {
+export interface JobResult {
   passed: number
   failed: number
   seconds: number
+  times: FileTime[]
   /** What to print, each in full. */
   failures: string[]
 }
 
 /** A last resort against a hanging process, also on a busy machine: tests have time-outs of their own. */
 const timeoutMinutes = 30
-/** Virtual time goes on when it can: whoever runs beside it in real time goes first. */
-const niceness: Record<string, number> = { sim: 10 }
 
-export async function runGroup (group: string, files: readonly string[]): Promise<GroupResult> {
-  if (files.length === 0) {
-    return { passed: 0, failed: 1, seconds: 0, failures: [`not ok test/${group} holds no file that ends in .test.ts`] }
-  }
+/** The process groups of the jobs. No signal from the terminal reaches them, so they are killed with this process. */
+const running = new Set<number | undefined>()
+process.on('exit', () => { running.forEach(killGroup) })
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
 
-  const endTurn = await takeTurn(group)
+export async function runJob (job: Job): Promise<JobResult> {
+  const endTurn = await takeTurn(job.name)
   const started = performance.now()
-  const run = await runTape(files, niceness[group] ?? 0).finally(endTurn)
+  const run = await runTape(job).finally(endTurn)
   const tap = readTap(run.stdout)
 
   // A process that ends badly may have reported nothing wrong: it counts as one failure more.
   const faults = [...tap.faults]
+  if (tap.times.length < job.files.length) faults.push(`did not finish ${job.files.slice(tap.times.length).join(', ')}`)
   if (run.fault !== null && (tap.failed === 0 || run.timedOut)) faults.push(run.fault)
   if (faults.length > 0) faults.push(run.stderr || '(nothing on stderr)')
 
@@ -35,7 +37,8 @@ export async function runGroup (group: string, files: readonly string[]): Promis
     passed: tap.passed,
     failed: tap.failed + (faults.length > 0 ? 1 : 0),
     seconds: (performance.now() - started) / 1000,
-    failures: faults.length > 0 ? [...tap.failures, `not ok ${group}: ${faults.join('\n')}`] : tap.failures
+    times: tap.times,
+    failures: faults.length > 0 ? [...tap.failures, `not ok ${job.name}: ${faults.join('\n')}`] : tap.failures
   }
 }
 
@@ -46,15 +49,13 @@ interface Run {
   fault: string | null
 }
 
-async function runTape (files: readonly string[], niceness: number): Promise<Run> {
-  const args = ['--import', 'tsx', 'node_modules/tape/bin/tape', '--no-only', ...files]
+async function runTape ({ files, isQuick }: Job): Promise<Run> {
+  const args = ['--import', 'tsx', 'scripts/test/run-files.ts', ...files]
+  const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: isQuick ? 'quick' : 'full' }
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true })
-  if (niceness > 0 && child.pid !== undefined) setPriority(child.pid, niceness)
+  const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
   const kill = () => { killGroup(child.pid) }
-  const interrupt = () => { kill(); process.exit(130) }
-  process.once('SIGINT', interrupt)
-  process.once('SIGTERM', interrupt)
+  running.add(child.pid)
 
   let timedOut = false
   const timer = setTimeout(() => { timedOut = true; kill() }, timeoutMinutes * 60_000)
@@ -79,8 +80,7 @@ async function runTape (files: readonly string[], niceness: number): Promise<Run
     }
   } finally {
     clearTimeout(timer)
-    process.off('SIGINT', interrupt)
-    process.off('SIGTERM', interrupt)
+    running.delete(child.pid)
   }
 }
 

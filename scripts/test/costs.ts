@@ -1,0 +1,53 @@
+/** What the files cost. This decides only their order, and which share a process: a rough figure will do. */
+import { isNamedBy, nameOf } from './tiers.ts'
+
+/** Seconds in the full tier, of a file, or of each other file of a group. The default is 1. */
+export const seconds: Readonly<Record<string, number>> = {
+  browser: 30,
+  cluster: 30,
+  'cluster/catch-up': 60,
+  'cluster/disks': 120,
+  'cluster/faults': 60,
+  'cluster/kills': 60,
+  'cluster/leaks': 100,
+  'cluster/membership': 100,
+  'cluster/prompt': 100,
+  'cluster/upgrade': 150,
+  fuzz: 10,
+  interop: 5,
+  'interop/prometheus': 45,
+  level: 15,
+  'level/intercept-waiting': 30,
+  'level/replicator-classic': 35,
+  'level/trio-classic': 150,
+  'level/trio-memory': 120,
+  property: 25,
+  'property/core-chaos': 90,
+  released: 10,
+  sim: 5,
+  'sim/mutants': 120,
+  'sim/seeds': 160,
+  transcript: 5,
+  'transcript/admission': 35,
+  'transcript/crash-matrix': 55,
+  'transcript/membership': 75,
+  'transcript/observers': 25,
+  'transcript/survivors': 35,
+  'unit/archive/s3': 20,
+  'unit/going/going': 15,
+  'unit/replicator/exit': 15,
+  'unit/replicator/logger': 30,
+  'unit/replicator/notices': 40
+}
+
+/** Groups that never wait for a real timer. */
+const computing = ['property', 'sim', 'tidy', 'transcript']
+
+export function secondsOf (file: string): number {
+  const name = nameOf(file)
+  return seconds[name] ?? seconds[name.slice(0, name.indexOf('/'))] ?? 1
+}
+
+export function isComputeOnly (file: string): boolean {
+  return computing.some(group => isNamedBy(file, group))
+}

@@ -1,0 +1,62 @@
+/** Divides the test files into jobs, one process each, and decides which job starts when. */
+import { isComputeOnly, secondsOf } from './costs.ts'
+import type { Selection } from './select.ts'
+import { isScaled, nameOf } from './tiers.ts'
+
+export interface Job {
+  name: string
+  files: string[]
+  isQuick: boolean
+  /** Runs in virtual time, and keeps a CPU busy. Other jobs run in real time, and wait for much of it. */
+  computes: boolean
+  /** An estimate. */
+  seconds: number
+}
+
+/** Starting a process and loading the library takes over a second, so short files share a process up to this length. */
+const jobSeconds = 20
+
+/** Neighbouring files of one group form a job. The longest jobs come first. */
+export function planJobs ({ files, isQuick }: Selection): Job[] {
+  const jobs: Job[] = []
+  for (const file of files) {
+    const seconds = isQuick && isScaled(file) ? Math.max(1, secondsOf(file) / 10) : secondsOf(file)
+    const last = jobs.at(-1)
+    const [first] = last?.files ?? []
+    if (last !== undefined && first !== undefined && groupOf(first) === groupOf(file) && last.seconds + seconds <= jobSeconds) {
+      last.name = `${nameOf(first)} and ${last.files.length} more`
+      last.files.push(file)
+      last.seconds += seconds
+    } else {
+      jobs.push({ name: nameOf(file), files: [file], isQuick, computes: isComputeOnly(file), seconds })
+    }
+  }
+  return jobs.sort((a, b) => b.seconds - a.seconds)
+}
+
+/**
+ * Starts the jobs in their order, as far as there is room: two per CPU, so that one computes while another waits. More
+ * would delay the timers of real-time tests until they fail.
+ */
+export async function runPool (jobs: readonly Job[], cpus: number, run: (job: Job) => Promise<void>): Promise<void> {
+  const queue = [...jobs]
+  const running = new Map<Job, Promise<void>>()
+  const fits = ({ computes }: Job): boolean => {
+    const alike = [...running.keys()].filter(job => job.computes === computes).length
+    return running.size < 2 * cpus && alike < (computes ? cpus : cpus + 1)
+  }
+
+  while (queue.length > 0 || running.size > 0) {
+    const job = queue.find(fits)
+    if (job === undefined) {
+      await Promise.race(running.values())
+    } else {
+      queue.splice(queue.indexOf(job), 1)
+      running.set(job, run(job).finally(() => running.delete(job)))
+    }
+  }
+}
+
+function groupOf (file: string): string | undefined {
+  return file.split('/')[1]
+}

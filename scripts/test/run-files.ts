@@ -1,0 +1,22 @@
+/**
+ * The program of a job: runs the test files in its arguments, one after the other, and prints TAP. A file is imported
+ * when its turn has come, between two comments that `read-tap.ts` knows.
+ */
+import { pathToFileURL } from 'node:url'
+import tape from 'tape'
+
+function enqueue ([file, ...others]: readonly string[]): void {
+  if (file === undefined) return
+  tape(`file ${file}`, async () => {
+    const started = performance.now()
+    try {
+      await import(pathToFileURL(file).href)
+    } finally {
+      // Tape runs tests in the order in which they were declared, so these follow the tests of the file.
+      tape('end of file', async (t) => { t.comment(`file took ${Math.round(performance.now() - started)} ms`) })
+      enqueue(others)
+    }
+  })
+}
+
+enqueue(process.argv.slice(2))

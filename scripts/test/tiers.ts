@@ -1,0 +1,68 @@
+/** Which files the quick tier, `npm test`, runs: all that are not named here. */
+import { readFileSync } from 'node:fs'
+
+/** Files, without `test/` and `.test.ts`, and folders. */
+export const fullTierOnly: readonly string[] = [
+  // These need Chromium, root, git history, MinIO or promtool, or are slow throughout.
+  'browser',
+  'cluster',
+  'level',
+  'released',
+  'interop/prometheus',
+  'unit/archive/s3',
+
+  // These take more than a few seconds, and are no search that `test/support/tier.ts` could scale down.
+  'fuzz/connection',
+  'interop/child-process',
+  'interop/global-websocket',
+  'interop/message-port',
+  'interop/readme',
+  'interop/transports',
+  'sim/cluster',
+  'sim/crowd',
+  'sim/disk-use',
+  'sim/founding',
+  'sim/mutants',
+  'sim/readiness',
+  'sim/readme',
+  'transcript/stalls',
+  'unit/browser/duplex',
+  'unit/check/random-histories',
+  'unit/command/archive',
+  'unit/command/check',
+  'unit/command/log',
+  'unit/examples',
+  'unit/going/going',
+  'unit/links/old-addresses',
+  'unit/net/exit',
+  'unit/net/strangers',
+  'unit/replicator/exit',
+  'unit/replicator/limits',
+  'unit/replicator/logger',
+  'unit/replicator/notices',
+  'unit/replicator/observer',
+  'unit/replicator/one-node',
+  'unit/store/going',
+  'unit/system-files'
+]
+
+/** In the quick tier although their folder is not. */
+export const exceptions: readonly string[] = ['cluster/kills', 'level/replicator-memory']
+
+export function isInQuickTier (file: string): boolean {
+  return exceptions.includes(nameOf(file)) || !fullTierOnly.some(name => isNamedBy(file, name))
+}
+
+/** Whether the quick tier runs only a part of the file. */
+export function isScaled (file: string): boolean {
+  return readFileSync(file, 'utf8').includes("/support/tier.ts'")
+}
+
+export function nameOf (file: string): string {
+  return file.slice('test/'.length, -'.test.ts'.length)
+}
+
+/** Whether `name` is that of the file, or of a folder that holds it. */
+export function isNamedBy (file: string, name: string): boolean {
+  return `${nameOf(file)}/`.startsWith(`${name}/`)
+}

@@ -1,0 +1,78 @@
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import test from 'tape'
+import { seconds } from '../../scripts/test/costs.ts'
+import type { Job } from '../../scripts/test/jobs.ts'
+import { planJobs, runPool } from '../../scripts/test/jobs.ts'
+import { readTap } from '../../scripts/test/read-tap.ts'
+import { select, UsageError } from '../../scripts/test/select.ts'
+import { exceptions, fullTierOnly, isNamedBy, isScaled } from '../../scripts/test/tiers.ts'
+import { listFiles } from './source.ts'
+
+const timeout = 30_000
+const all = select(['--all'])
+
+test('the quick tier and the rest together run every file in full', { timeout }, async (t) => {
+  t.same([...all.files].sort(), listFiles('test').filter(path => path.endsWith('.test.ts')).sort())
+  const quick = select([])
+  const rest = select(['--rest'])
+  t.same([quick.isQuick, rest.isQuick, all.isQuick], [true, false, false])
+  t.same([...quick.files.filter(file => !isScaled(file)), ...rest.files].sort(), [...all.files].sort())
+
+  const helpers = listFiles('test').filter(path => path.endsWith('.ts') && !path.endsWith('.test.ts'))
+  const scaling = helpers.filter(path => /\/tier\.ts'|TEST_TIER/.test(readFileSync(path, 'utf8')))
+  t.same(scaling, ['test/support/tier.ts'], 'no helper scales a search unnoticed')
+})
+
+test('the lists of tiers and costs name files that exist', { timeout }, async (t) => {
+  const names = [...fullTierOnly, ...exceptions, ...Object.keys(seconds)]
+  t.same(names.filter(name => !all.files.some(file => isNamedBy(file, name))), [])
+})
+
+test('groups and files that are named run in full', { timeout }, async (t) => {
+  t.same(select(['sim', 'mutants']), { files: ['test/sim/mutants.test.ts'], isQuick: false })
+  t.same(select(['--quick', 'cluster']), { files: ['test/cluster/kills.test.ts'], isQuick: true })
+  for (const args of [['--al'], ['--all', '--rest'], ['unit', 'no such file']]) t.throws(() => select(args), UsageError)
+})
+
+test('the pool runs each file once, and no more jobs at a time than fit', { timeout }, async (t) => {
+  const running = new Set<Job>()
+  const started: string[] = []
+  const most = { all: 0, computing: 0, waiting: 0 }
+  await runPool(planJobs(all), 2, async (job) => {
+    running.add(job)
+    started.push(...job.files)
+    const computing = [...running].filter(({ computes }) => computes).length
+    most.all = Math.max(most.all, running.size)
+    most.computing = Math.max(most.computing, computing)
+    most.waiting = Math.max(most.waiting, running.size - computing)
+    for (let second = 0; second < job.seconds; second++) await nextTurn()
+    running.delete(job)
+  })
+  t.equal(running.size, 0)
+  t.same(started.sort(), [...all.files].sort())
+  t.same(most, { all: 4, computing: 2, waiting: 3 })
+})
+
+test('a job reports each of its files, also after one that cannot be loaded', { timeout }, async (t) => {
+  mkdirSync('.tmp', { recursive: true })
+  const folder = mkdtempSync('.tmp/runner-')
+  t.teardown(() => { rmSync(folder, { recursive: true }) })
+  const files = Object.entries({
+    broken: 'throw new Error("planted")',
+    empty: '',
+    failing: 'import test from "tape"; test("one", async (t) => { t.pass(); t.fail("no") })'
+  }).map(([name, code]) => {
+    writeFileSync(`${folder}/${name}.test.ts`, code)
+    return `${folder}/${name}.test.ts`
+  })
+
+  const args = ['--import', 'tsx', 'scripts/test/run-files.ts', ...files]
+  const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  const { passed, failures, faults, times } = readTap(stdout)
+  t.same([status, passed], [1, 1])
+  t.same(failures.map(text => text.split('\n')[0]), [`# ${files[0]}`, `# ${files[2]}: one`])
+  t.same(faults, [`${files[1]} asserted nothing`])
+  t.same(times.map(({ file }) => file), files)
+})
