@@ -1,8 +1,9 @@
 import tape from 'tape'
+import { scaled } from '../support/tier.ts'
 import { MovingRun } from './moving.ts'
 
 /** MOVING_SEEDS=500 runs more seeds; MOVING_SEED=7 runs one, with its transcript. */
-const { MOVING_SEEDS: count = '16', MOVING_SEED: only } = process.env
+const { MOVING_SEEDS: count = scaled(16), MOVING_SEED: only } = process.env
 
 tape('nodes find each other after they have moved, and give up addresses that nothing names', { timeout: 600_000 }, async (t) => {
   for (const seed of only === undefined ? Array.from({ length: Number(count) }, (_, i) => i + 1) : [Number(only)]) {
