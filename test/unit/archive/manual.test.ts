@@ -1,4 +1,4 @@
-/** The steps of docs/backup.md, as they stand there. */
+/** The steps of the pages on backups, as they stand there. */
 import { createReadStream, readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { Replicator } from '../../../index.ts'
 import { archive, branches, dump, load, restore } from '../../../lib/archive/index.ts'
 
 const timeout = 30_000
-const manual = readFileSync('docs/backup.md', 'utf8')
+const manual = ['backup', 'destinations', 'restore', 'dump'].map(page => readFileSync(`docs/${page}.md`, 'utf8')).join('')
 const blocks = new Map([...manual.matchAll(/<!-- runs: (\w+) -->\n *```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 
 test('a bad day', { timeout }, async (t) => {
