@@ -6,8 +6,9 @@ import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
-import type { Changes as MemberChanges } from './node/changes.ts'
-import { codes, notWritten, ReplicatorError } from './base/errors.ts'
+import type { TaskOptions } from './life/tasks.ts'
+import { environments } from './base/env.ts'
+import { closedError, codes, notWritten, ReplicatorError } from './base/errors.ts'
 import type { ReplicatorEvents } from './events.ts'
 import type { Changed, ChangesOptions, LogNews, Piece } from './feeds/changes.ts'
 import { Changes } from './feeds/changes.ts'
@@ -17,7 +18,6 @@ import { Runner } from './runner.ts'
 import type { ReplicatorOptions, Settings } from './options/options.ts'
 import type { WriteOutcome } from './node/outcomes.ts'
 import { readTransaction } from './node/outcomes.ts'
-import { closedError } from './node/refusal.ts'
 import { assertOptions, readFlags } from './base/read-flags.ts'
 import { eventualError, readOptions } from './options/read-options.ts'
 import { readAddress } from './options/read-peers.ts'
@@ -35,6 +35,8 @@ import type { Elsewhere, Here, KeyOf, Transaction, ValueOf } from './transaction
 import type { Transactions } from './transactions/transactions.ts'
 import type { PutOptions } from './database/write-options.ts'
 
+type Released = 'no' | 'released' | 'purged'
+
 /**
  * Replicates one database of type T. Made by `Replicator(db, opts)`, which takes abstract-level databases only. T
  * itself is not bound to them, so programs need not prove to TypeScript that their class is one.
@@ -46,9 +48,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   readonly #settings: Settings
   readonly #internals: Internals
   readonly #runner: Runner
-  #released = false
-  #purged = false
-  #releasing: Promise<void> | null = null
+  /** What the calls of `release()` have come to, one after the other. */
+  #released: Promise<Released> = Promise.resolve('no')
   #transacting: Transactions | null = null
   #feeds: Changes | null = null
 
@@ -64,6 +65,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     this.#internals = internals
     this.db = db as T
     this.#level = db
+    environments.set(this, internals.env)
     this.#runner = new Runner(db, this.#settings, internals, {
       emit: (event, ...args) => {
         ;(this as EventEmitter).emit(event, ...args)
@@ -85,7 +87,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * A duplex stream for one incoming connection, over any transport: `server.pipe(con).pipe(server)`. Its `error` event
    * need not be listened to.
    */
-  createServer (): Duplex { return this.#runner.network.createServer() }
+  createServer (): Duplex { return this.#runner.run.network.createServer() }
 
   /**
    * Accepts plain TCP connections, as `net.Server#listen(options)`, until the replicator closes. Listens again when the
@@ -104,7 +106,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     const address = readAddress(peer, '', this.#settings.transport === null, warning => {
       this.#runner.notices.warn(warning)
     })
-    if (this.#runner.closed) throw closedError()
+    if (this.#runner.closed) throw closedError('replicator')
     if (
       this.#settings.role !== 'observer' &&
       this.#settings.minConsensus === 0 &&
@@ -116,7 +118,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Leaves the cluster, which goes on without this node. Its pending writes settle first, and a coordinator hands over.
+   * Leaves the cluster, which goes on without this node. It drains as in `close()` first, and a coordinator hands over.
    * Then the replicator closes. Rejects, and goes on as before, with LEVEL_CHANGE_REFUSED if the others could not go
    * on, or would be too few for the `minConsensus` of one of them (unless `force`), and with LEVEL_TIMEOUT if it does
    * not get through. An observer is not a member, and just closes.
@@ -128,7 +130,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       await this.#runner.opened()
       await this.#runner.node.starting
       this.#runner.assertNotFailed()
-    } else await this.#changes.leave(force)
+    } else await this.#live.leave(force)
     await this.close()
   }
 
@@ -142,7 +144,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (typeof member !== 'string' || member === '') {
       throw new TypeError("The first argument 'member' must be the name or id of a member")
     }
-    await this.#changes.remove(member, force)
+    await this.#live.node.changes.remove(member, force)
   }
 
   /**
@@ -159,7 +161,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     ) {
       throw new TypeError("The first argument 'members' must be the names or ids of the survivors")
     }
-    await this.#changes.recover(members)
+    await this.#live.node.changes.recover(members)
     const { cluster, epoch } = this.#runner.node.core?.knownView ?? { cluster: '', epoch: 0 }
     return { cluster, epoch }
   }
@@ -204,10 +206,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   log (since: string): AsyncIterable<LogNews> { return this.#feedsOf().log(since) }
 
   #feedsOf (): Changes {
-    if (this.#runner.closed) throw closedError()
+    if (this.#runner.closed) throw closedError('replicator')
     this.#feeds ??= new Changes(
       this.#level,
       this.#runner.interception.store,
+      this.#internals.env,
       this.#settings,
       () => this.#runner.node,
       () => this.#runner.notOpening(),
@@ -323,7 +326,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       // The database was closed while the function read it, or before.
       const notOpen = this.#level.status === 'open' ? /SNAPSHOT_NOT_OPEN$/ : /_NOT_OPEN$/
       const isClosed = code === codes.closed || notOpen.test(String(code))
-      throw isClosed && (error as ReplicatorError).outcome === undefined ? closedError('aborted') : error
+      if (!isClosed || (error as ReplicatorError).outcome !== undefined) throw error
+      throw closedError((error as ReplicatorError).reason ?? 'database', 'aborted')
     }
   }
 
@@ -377,13 +381,32 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Closes all connections. Pending writes get the chance to settle; then all calls that wait reject. The database
-   * stays open for reads and refuses writes, until `release()`. Idempotent.
+   * Calls `hook` at the start of each graceful shutdown: `close()`, `db.close()`, `leave()`. The node works as before
+   * until its promise settles, for at most `drainTimeoutMs`. Returns a function that removes the hook.
    */
-  close (): Promise<void> {
-    this.#runner.closed = true
-    return this.#runner.stop()
+  beforeClose (hook: () => unknown): () => void {
+    if (typeof hook !== 'function') throw new TypeError("The first argument 'hook' must be a function")
+    if (this.#runner.closed) throw closedError('replicator')
+    const entry = { fn: hook }
+    this.#runner.hooks.add(entry)
+    return () => { this.#runner.hooks.delete(entry) }
   }
+
+  /**
+   * Runs `fn`, and settles like it. A graceful shutdown aborts its signal and waits for it, for at most
+   * `drainTimeoutMs`. Rejects with LEVEL_REPLICATOR_CLOSED, without calling `fn`, once a shutdown has begun.
+   */
+  async task<Result> (fn: (signal: AbortSignal) => Result, options: TaskOptions = {}): Promise<Awaited<Result>> {
+    if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
+    return await this.#runner.task(fn, readFlags(options, 'readOnly').readOnly)
+  }
+
+  /**
+   * Shuts down gracefully: tasks and hooks finish, pending writes get the chance to settle, and then all calls that
+   * wait reject and all connections close. The database stays open for reads and refuses writes, until `release()`.
+   * Idempotent.
+   */
+  close (): Promise<void> { return this.#runner.run.stop('replicator') }
 
   /**
    * Closes, and gives the plain database back. With `purge`, everything that the replicator has stored in it is
@@ -394,32 +417,32 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   async release (options: { purge?: boolean, force?: boolean } = {}): Promise<void> {
     const { purge: purged, force } = readFlags(options, 'purge', 'force')
+    const before = this.#released
     // One after the other: each would take the files that the other purges for those of another replicator.
-    while (this.#releasing !== null) await this.#releasing.catch(() => {})
-    if (this.#released) {
-      if (!purged || this.#purged) return
-      throw new ReplicatorError(codes.closed, 'The database was released before: wrap it again to purge it')
-    }
-    this.#releasing = this.#release(purged, force).finally(() => { this.#releasing = null })
-    await this.#releasing
+    const released = Promise.all([before, this.close()]).then(([state]) => this.#release(state, purged, force))
+    this.#released = released.catch(() => before)
+    await released
   }
 
-  async #release (purged: boolean, force: boolean): Promise<void> {
-    await this.close()
+  async #release (state: Released, purged: boolean, force: boolean): Promise<Released> {
+    if (state === 'released' && purged) {
+      const message = 'The database was released before: wrap it again to purge it'
+      throw new ReplicatorError(codes.closed, message, { reason: 'replicator' })
+    }
+    if (state !== 'no') return state
     if (purged) await this.#runner.purge(force)
-    this.#released = true
-    this.#purged = purged
-    this.#transacting?.end(closedError('aborted'))
+    this.#transacting?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
+    return purged ? 'purged' : 'released'
   }
 
   async [asyncDispose] (): Promise<void> { await this.close() }
 
-  get #changes (): MemberChanges {
-    if (this.#runner.closed) throw closedError()
-    // If the database cannot be opened, there is no node to ask.
+  /** The runner, if it has a node to ask. */
+  get #live (): Runner {
+    if (this.#runner.closed) throw closedError('replicator')
     this.#runner.assertNotFailed()
-    return this.#runner.node.changes
+    return this.#runner
   }
 
   get #transactions (): Transactions {

@@ -4,16 +4,21 @@ import type { View } from './core/model/view.ts'
 import type { Gate } from './database/gate.ts'
 import type { Interception } from './database/intercept.ts'
 import { intercept } from './database/intercept.ts'
-import { codes, notWritten, ReplicatorError } from './base/errors.ts'
+import type { Environment } from './base/env.ts'
+import { closedError, codes, ReplicatorError } from './base/errors.ts'
 import type { ReplicatorEvents } from './events.ts'
 import { viewInfo } from './events.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
+import type { LifeEvent } from './life/life.ts'
+import { isClosed, next } from './life/life.ts'
+import { Ports } from './life/ports.ts'
+import { Run } from './life/run.ts'
 import type { Address } from './net/network.ts'
 import type { Listener } from './net/stream-network.ts'
+import { LevelQueue } from './node/level-queue.ts'
 import type { NodeEvents } from './node/node-events.ts'
 import { Node } from './node/node.ts'
-import { reachLevel } from './node/reach-level.ts'
-import { closedError, fullError, nextTurnOf, refuseClosed } from './node/refusal.ts'
+import { refuse } from './node/refusal.ts'
 import { whyNoState } from './node/state-error.ts'
 import { Notices } from './notices.ts'
 import type { Settings } from './options/options.ts'
@@ -47,73 +52,76 @@ export class Runner {
   readonly trace: Trace
   readonly interception: Interception
   readonly directory: Directory | null
-  network: ServedNetwork
+  /** What `beforeClose()` was given. */
+  readonly hooks = new Set<{ readonly fn: () => unknown }>()
   lastError: Error | null = null
-  /** close() was called, as opposed to the database having closed. */
-  closed = false
   readonly #settings: Settings
   readonly #internals: Internals
+  readonly #env: Environment
   readonly #program: Program
   readonly #addedPeers: Address[] = []
-  #node: Node
-  readonly #listening = new Set<{ readonly options: number | ListenOptions, listener: Promise<Listener> }>()
-  #status: ReplicatorStatus = 'opening'
-  /** By the wall clock. */
-  #statusSince: number
-  #closing: Promise<void> | null = null
-  /** The database could not be opened, and may open yet. */
-  #isDeaf = false
-  #waitingForReady: Array<{ resolve: () => void, reject: (error: Error) => void }> = []
-  /** Resolves when all writes that had to wait for the cluster's level have had their turn; null if none has to. */
-  #waitingForLevel: Promise<void> | null = null
-  /** These writes. */
-  readonly #held = { size: 0, bytes: 0 }
+  readonly #ports = new Ports()
+  #run: Run
+  /** The last status, and when it began by the wall clock. */
+  #seen: { readonly status: ReplicatorStatus, readonly since: number }
 
   constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program) {
     this.db = db
     this.#settings = settings
     this.#internals = internals
+    this.#env = internals.env
     this.#program = program
     this.notices = new Notices(settings.name, settings.logger, internals.env)
     this.trace = new Trace(internals.env, settings.traceMax, event => { this.notices.event(event) })
-    this.#statusSince = internals.env.wall()
-    this.network = internals.network(settings, internals.env)
+    this.#seen = { status: 'opening', since: internals.env.wall() }
+    // This may throw, so it comes before the database is changed.
+    const network = internals.network(settings, internals.env)
     const { keyBytesMax, valueBytesMax, writeBytesMax } = settings
     const settle = (): Promise<void> | null => this.directory?.settle() ?? null
     this.interception = intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle })
     this.directory = internals.directory?.(this.interception.directory, error => { this.emitError(error) }) ?? null
-    this.#node = this.#makeNode()
+    this.#run = this.#makeRun(network)
   }
 
   /** The one that runs now, or that will when the database is open. */
-  get node (): Node {
+  get run (): Run {
     this.interception.look()
-    return this.#node
+    return this.#run
   }
+
+  get node (): Node { return this.run.node }
 
   get status (): ReplicatorStatus {
+    const { status } = this.#run
     // One that was never open tells nobody that it is closed.
-    return this.#status === 'opening' && this.db.status === 'closed' ? 'closed' : this.#status
+    return status === 'opening' && this.db.status === 'closed' ? 'closed' : status
   }
 
-  get statusSince (): number { return this.#statusSince }
+  get statusSince (): number { return this.#seen.since }
+
+  /** `close()` has ended the replicator, as opposed to the database having closed. */
+  get closed (): boolean { return isClosed(this.#run.life) }
 
   /** Resolves when the node is ready. */
   async ready (): Promise<void> {
     await this.opened()
-    if (this.#status === 'ready') return
-    if (this.closed) await refuseClosed(this.#internals.env)
-    await new Promise<void>((resolve, reject) => { this.#waitingForReady.push({ resolve, reject }) })
+    const run = this.#run
+    if (this.closed) await refuse(this.#env, closedError('replicator'))
+    await run.changed.until(() => {
+      if (run.status === 'failed' || run.status === 'closed') throw run.failure ?? run.node.stopError
+      return run.status === 'ready'
+    })
   }
 
   /** There is nothing to wait for. */
-  get isOpen (): boolean { return this.db.status === 'open' && !this.closed && this.#status !== 'failed' }
+  get isOpen (): boolean { return this.db.status === 'open' && !this.closed && this.#run.status !== 'failed' }
 
   /** Resolves when the database is open. Rejects if it cannot be, or if this node has failed. */
   async opened (): Promise<void> {
-    if (this.closed) await refuseClosed(this.#internals.env)
+    if (this.closed) await refuse(this.#env, closedError('replicator'))
     await this.databaseOpen().catch((error: unknown) => {
-      throw this.#status === 'failed' ? this.lastError : error
+      this.assertNotFailed()
+      throw error
     })
     this.assertNotFailed()
   }
@@ -131,44 +139,57 @@ export class Runner {
   }
 
   assertNotFailed (): void {
-    if (this.#status === 'failed' && this.lastError !== null) throw this.lastError
+    if (this.#run.status === 'failed') throw this.#run.failure
   }
 
   async listen (options: number | ListenOptions): Promise<Listener> {
-    if (this.closed) await refuseClosed(this.#internals.env)
-    // The network of a failed node is closed: report why the node has failed.
-    const first = await this.network.listen(options).catch((error: unknown) => { throw this.node.failure ?? error })
-    const listening = { options, listener: Promise.resolve(first) }
-    this.#listening.add(listening)
-    if (this.#isDeaf) await first.close()
-    return {
-      address: first.address,
-      close: async () => {
-        this.#listening.delete(listening)
-        // One that could not listen again has nothing to close.
-        const listener = await listening.listener.catch(() => null)
-        await listener?.close()
-      }
+    if (this.closed) await refuse(this.#env, closedError('replicator'))
+    const run = this.#run
+    const listener = await this.#ports.add(run.network, options).catch((error: { code?: unknown }) => {
+      // The network of a failed node is closed: report why the node has failed.
+      throw error.code === codes.closed ? run.node.stopError : error
+    })
+    if (run.life.is === 'unopened') await this.#ports.unbind()
+    return listener
+  }
+
+  /** Runs `fn` as a task of the node, unless that is shutting down. */
+  async task<Result> (fn: (signal: AbortSignal) => Result, readOnly: boolean): Promise<Awaited<Result>> {
+    if (!this.isOpen) await this.opened()
+    const { life, tasks } = this.run
+    if ('reason' in life) await refuse(this.#env, closedError(life.reason))
+    return await tasks.run(fn, readOnly)
+  }
+
+  /** Drains the node, and has it removed from its cluster. If that fails, it goes on. */
+  async leave (force: boolean): Promise<void> {
+    const { run } = this
+    run.node.changes.assertMayLeave()
+    const draining = run.drain('leaving')
+    try {
+      if (draining !== null) await draining
+      await run.node.changes.leave(force)
+    } catch (error) {
+      if (!run.node.changes.leaving) run.send({ type: 'resume', reason: 'leaving' })
+      throw error
     }
   }
 
   #gate (): Gate {
     const runner = this
+    const writes = new LevelQueue(this.#settings, this.#env)
     return {
       get passes () {
         // Asked before each read: only what has to wait looks whether the database is open.
-        const node = runner.#node
+        const { node } = runner.#run
         return (runner.readsLocally && node.started && whyNoState(node) === null) || node.standing.passes
       },
       assertComplete: () => {
         this.assertState()
       },
-      write: (body, key, level, owns) => {
-        if (this.closed) return refuseClosed(this.#internals.env, 'aborted')
-        const write = (): Promise<void> => this.node.requests.write(body, key, owns)
-        const suffices = level === 1 || this.node.standing.knownView?.level === level
-        return suffices && this.#waitingForLevel === null ? write() : this.#writeInTurn(write, suffices, body.length)
-      },
+      write: (body, key, level, owns) => this.closed
+        ? refuse(this.#env, closedError('replicator', 'aborted'))
+        : writes.write(this.node, body, key, level, owns),
       onUnknownOption: option => {
         this.notices.warn(`The option '${option}' of a write has no effect${hintOf(option)}`)
       },
@@ -176,46 +197,27 @@ export class Runner {
       waitForKeys: keys => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys(keys)),
       waitForRange: (range: ByteRange) =>
         this.readsLocally ? this.#waitForStart() : this.node.requests.waitForRange(range),
-      onStoreOpening: async () => {
-        if (!this.closed) await this.directory?.take()
-      },
+      onStoreOpening: () => this.#reopen({ type: 'opening' }).lock(),
       onStoreOpen: () => this.#start(),
-      onStoreUnopened: async error => {
-        if (!this.closed && error !== null) {
-          this.#fail(error instanceof ReplicatorError ? error : storeError('The database could not be opened', error))
-        }
-        // A database that was never open is never closed, either: no port may keep the process alive.
-        this.#isDeaf = true
-        for (const { listener } of this.#listening) await (await listener.catch(() => null))?.close()
-        await this.directory?.release()
-      },
+      onStoreUnopened: error => this.#unopened(
+        error instanceof ReplicatorError ? error : storeError('The database could not be opened', error)
+      ),
       onCloseCalled: () => {
-        // Nothing shall wait for what cannot commit. If this fails, onStoreClosing() tells.
-        if (this.#status === 'notready' && this.node.lacksOthers) this.#stopEarly().catch(() => {})
+        const { run } = this
+        run.tasks.excuseCaller(closedError('database'))
+        // Else the node stops when the storage closes, as late as it can.
+        return this.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
       },
-      onStoreClosing: () => this.stop()
+      get drained () { return runner.#run.drained },
+      onCloseRefused: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
+      onClosing: () => {
+        const run = this.#run
+        if (!this.interception.isOpen) void this.#unopened(null)
+        // Nothing shall wait for what cannot commit.
+        else if (run.status === 'notready' && run.node.lacksOthers) void this.#stopEarly(run)
+      },
+      onStoreClosing: () => this.#run.stop('database')
     }
-  }
-
-  /** After those that wait for the cluster's level, even if this one need not: none may overtake another. */
-  #writeInTurn (write: () => Promise<void>, suffices: boolean, bytes: number): Promise<void> {
-    const held = this.#held
-    const refusal = fullError(held, bytes, this.#settings)
-    if (refusal !== null) return nextTurnOf(this.#internals.env).then(() => { throw refusal })
-    held.size++
-    held.bytes += bytes
-    const before = this.#waitingForLevel
-    // All wait at the same time: where the cluster is away, each would else add its time to that of the next.
-    const level = Promise.resolve().then(() => suffices ? null : reachLevel(this.node, 'Keys that go by themselves'))
-    const turn = Promise.allSettled([before, level]).then(() => level)
-    const written = turn.then(write, error => { throw notWritten(error) })
-    const waiting = turn.then(() => {}, () => {}).then(() => {
-      held.size--
-      held.bytes -= bytes
-      if (this.#waitingForLevel === waiting) this.#waitingForLevel = null
-    })
-    this.#waitingForLevel = waiting
-    return written
   }
 
   /** For reads that wait for nothing but a start. */
@@ -223,7 +225,7 @@ export class Runner {
     // Where the database was open before it was wrapped, the start begins only after this turn.
     if (!this.node.started) return this.node.starting.then(() => this.node.starting).then(() => { this.assertState() })
     const why = whyNoState(this.node)
-    return why === null ? null : nextTurnOf(this.#internals.env).then(() => { throw why })
+    return why === null ? null : refuse(this.#env, why)
   }
 
   /** Throws where the data are no state of the database. */
@@ -237,35 +239,22 @@ export class Runner {
     return this.#settings.reads === 'local' || (this.closed && this.node.stopped)
   }
 
+  /** A run that has stopped stays so: if the database opens again, that gets a new one. */
+  #reopen (event: LifeEvent): Run {
+    const { life } = this.#run
+    if (life.is === 'stopped' && next(life, event) !== life) {
+      this.#run = this.#makeRun(this.#internals.network(this.#settings, this.#env))
+      for (const address of this.#addedPeers) this.#run.node.addPeer(address)
+    }
+    this.#run.send(event)
+    return this.#run
+  }
+
   async #start (): Promise<void> {
-    if (this.closed) return await this.directory?.release()
-    const listensAgain = this.#closing !== null || this.#isDeaf
-    this.#isDeaf = false
-    // The database was closed and opened again.
-    if (this.#closing !== null) {
-      this.network = this.#internals.network(this.#settings, this.#internals.env)
-      this.#closing = null
-      this.#node = this.#makeNode()
-      for (const address of this.#addedPeers) this.node.addPeer(address)
-    }
-    if (listensAgain) {
-      for (const listening of this.#listening) {
-        const { options } = listening
-        // The program has ended it in that way.
-        if (typeof options === 'object' && options.signal?.aborted === true) continue
-        listening.listener = this.network.listen(options)
-        listening.listener.catch((error: Error & { code?: string }) => {
-          // The database is closing again.
-          if (error.code !== codes.closed) this.emitError(error)
-        })
-      }
-    }
-    // An earlier attempt to open it may have failed.
-    this.#become('opening')
-    const node = this.node
-    await node.run()
-    if (this.node !== node || this.#status !== 'opening') return
-    this.#become('notready')
+    const run = this.#reopen({ type: 'open' })
+    await run.node.starting
+    this.#onChange()
+    if (run.node.stopping) return
     // The storage is open, and would stay so if the database now failed to open. Only a warning may be lost.
     const restoring = await this.interception.store.get(RESTORING).catch(() => undefined)
     if (restoring !== undefined) {
@@ -283,40 +272,37 @@ export class Runner {
     if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
   }
 
-  #makeNode (): Node {
-    return new Node(
-      this.interception.store,
-      this.directory,
-      this.network,
-      this.#settings,
-      this.#internals.env,
-      this.trace,
-      this.#events(),
-      this.#internals.resolver
-    )
+  #makeRun (network: ServedNetwork): Run {
+    const { store } = this.interception
+    const { directory, trace, hooks } = this
+    const { env, resolver } = this.#internals
+    return new Run(network, {
+      env,
+      directory,
+      hooks,
+      ports: this.#ports,
+      drainTimeoutMs: this.#settings.drainTimeoutMs,
+      makeNode: life => new Node(store, directory, network, this.#settings, env, trace, this.#events(), life, resolver),
+      onChange: () => { this.#onChange() },
+      onStopped: () => { this.#emit('closed') },
+      onError: error => { this.emitError(error) }
+    })
   }
 
-  /** Ends the node that runs. */
-  stop (): Promise<void> {
-    this.#closing ??= this.#stopNode()
-    return this.#closing
+  /** A database that was never open is never closed, either: nothing may keep the process alive. */
+  async #unopened (error: ReplicatorError | null): Promise<void> {
+    const run = this.#run
+    if (run.life.is !== 'waiting') return
+    run.send({ type: 'unopened', error })
+    if (error !== null) this.#fail(error)
+    await run.release()
   }
 
-  /** Before the database closes. What it has opened may refuse to, and then it stays open. */
-  async #stopEarly (): Promise<void> {
-    const stopping = this.stop()
-    await stopping
-    await this.db.open({ passive: true }).catch(() => {})
-    if (this.db.status === 'open' && this.#closing === stopping && !this.closed) await this.#start()
-  }
-
-  async #stopNode (): Promise<void> {
-    await this.node.stop()
-    await this.network.close()
-    await this.directory?.release()
-    this.#become('closed')
-    this.#settleReady(closedError())
-    this.#emit('closed')
+  /** Before the database closes. One of its resources may refuse to, and then it stays open. */
+  async #stopEarly (run: Run): Promise<void> {
+    await run.stop('database')
+    await Promise.allSettled([this.db.open({ passive: true })])
+    if (this.db.status === 'open' && this.#run === run) await this.#start()
   }
 
   /** Deletes all that nodes have stored here, once they are stopped. `force`: also what is not in the data yet. */
@@ -324,7 +310,7 @@ export class Runner {
     await this.db.open({ passive: true })
     try {
       const files = (await this.directory?.files()) ?? null
-      const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#internals.env)
+      const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
       await purge(this.interception.store, log, force)
     } finally {
       await this.directory?.release()
@@ -340,10 +326,10 @@ export class Runner {
 
   // The node's side.
 
-  #become (status: ReplicatorStatus): void {
-    if (status === this.#status) return
-    this.#status = status
-    this.#statusSince = this.#internals.env.wall()
+  #onChange (): void {
+    const { status, changed } = this.#run
+    if (status !== this.#seen.status) this.#seen = { status, since: this.#env.wall() }
+    changed.check()
   }
 
   #events (): NodeEvents {
@@ -351,14 +337,13 @@ export class Runner {
     return {
       onReady: () => {
         this.#warnOfName()
-        this.#become('ready')
         this.lastError = null
         this.notices.forgive()
-        this.#settleReady(null)
+        this.#onChange()
         this.#emit('ready')
       },
       onNotReady: () => {
-        if (this.#status === 'ready') this.#become('notready')
+        this.#onChange()
         this.#emit('notready')
       },
       onView: (view) => {
@@ -379,28 +364,21 @@ export class Runner {
       onError: (error) => {
         this.trace.error(error)
         // Keep the error of the failure.
-        if (this.#status !== 'failed') this.lastError = error
+        if (this.#run.status !== 'failed') this.lastError = error
         this.emitError(error)
       },
-      onFailed: (error) => { this.#fail(error) },
-      isClosing: () => this.db.status === 'closing' || this.db.status === 'closed'
+      onFailed: (error) => { this.#fail(error) }
     }
   }
 
   #fail (error: ReplicatorError): void {
     // Errors of a node have one.
     if (error.trace === undefined) this.trace.fail(error)
-    this.#become('failed')
     this.lastError = error
-    this.#settleReady(error)
-    this.emitError(error)
-  }
-
-  #settleReady (error: Error | null): void {
-    for (const { resolve, reject } of this.#waitingForReady.splice(0)) {
-      if (error === null) resolve()
-      else reject(error)
-    }
+    this.#onChange()
+    // During a shutdown, only the trace and the callers get it: a listener might reopen the database to recover.
+    const { life } = this.#run
+    if (this.db.status !== 'closing' && (!('reason' in life) || life.reason === 'leaving')) this.emitError(error)
   }
 
   /**
@@ -417,7 +395,7 @@ export class Runner {
     try {
       this.#program.emit(event, ...args)
     } catch (error) {
-      this.#internals.env.nextTurn(() => { throw error })
+      this.#env.nextTurn(() => { throw error })
     }
   }
 }

@@ -236,7 +236,7 @@ export function statsOf (
     pendingWrites: core?.submissions.undecided ?? 0,
     queuedWrites: core === null ? node.requests.callers.size : core.submissions.queued,
     waitingBytes: node.requests.callers.bytes,
-    waitingReads: node.requests.waiters.reads.size,
+    waitingReads: node.requests.reads.queue.size,
     committedWrites: committed.count,
     rejectedWrites: rejected,
     unknownWrites: unknown,

@@ -98,8 +98,12 @@ export type ErrorCode = typeof codes[keyof typeof codes]
  */
 export type Outcome = 'aborted' | 'unknown'
 
+/** What has closed: the database, which may open again; the replicator, for good; or the node leaves its cluster. */
+export type CloseReason = 'database' | 'replicator' | 'leaving'
+
 export interface ReplicatorErrorOptions {
   cause?: unknown
+  reason?: CloseReason
   outcome?: Outcome
   /**
    * Identifies the write in the cluster: `<origin id>:<number>`. Default where the outcome is `aborted`: `0:0`, a write
@@ -124,12 +128,15 @@ export class ReplicatorError extends Error {
   declare readonly transaction?: string
   /** Only with LEVEL_CONDITION_FAILED: the key whose condition did not hold. */
   declare readonly key?: unknown
+  /** Only with LEVEL_REPLICATOR_CLOSED. */
+  declare readonly reason?: CloseReason
 
   constructor (code: ErrorCode, message: string, options: ReplicatorErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.name = 'ReplicatorError'
     this.code = code
     if (options.outcome !== undefined) this.outcome = options.outcome
+    if (code === codes.closed) this.reason = options.reason ?? reasonIn(options.cause)
     const transaction = options.transaction ?? (options.outcome === 'aborted' ? NEVER_SUBMITTED : undefined)
     if (transaction !== undefined) this.transaction = transaction
   }
@@ -140,10 +147,27 @@ export class ReplicatorError extends Error {
   }
 }
 
+/** An error that is not given a reason has that of its cause, or comes from the storage. */
+function reasonIn (cause: unknown): CloseReason {
+  return (cause instanceof ReplicatorError ? cause.reason : undefined) ?? 'database'
+}
+
+/** `outcome`: for writes. */
+export function closedError (reason: CloseReason, outcome?: 'aborted'): ReplicatorError {
+  const message = reason === 'leaving' ? 'This node is leaving its cluster' : 'The replicator is closed'
+  return new ReplicatorError(codes.closed, message, outcome === undefined ? { reason } : { reason, outcome })
+}
+
 /** The error of a write that failed before it was submitted, as in a read. */
 export function notWritten (error: unknown): unknown {
   if (!(error instanceof ReplicatorError) || error.outcome !== undefined) return error
   return new ReplicatorError(error.code, error.message, { cause: error, outcome: 'aborted' })
+}
+
+/** A read has given up on a cluster that may come back. */
+export function isReadTimeout (error: unknown): boolean {
+  const { code } = error as { code?: unknown }
+  return code === codes.timeout || code === codes.inDoubt
 }
 
 /** Formats milliseconds for people. */

@@ -30,21 +30,21 @@ export interface Gate {
    * The database is about to open. If this rejects, it does not. Not called if it was opening before it was wrapped.
    */
   onStoreOpening (): Promise<void>
-  /**
-   * The database has opened (its storage can be used); called again after each reopening. It is open to its user when
-   * the promise settles, unless it was open before it was wrapped. Never rejects.
-   */
+  /** The storage can be used. The database is open to its user when the promise resolves. */
   onStoreOpen (): Promise<void>
-  /**
-   * The database could not be opened; null: since it was closed. Its user hears of that when the promise settles. Never
-   * rejects.
-   */
+  /** The database could not be opened. Its user hears of that when the promise resolves. */
   onStoreUnopened (error: unknown): Promise<void>
+  /** `close()` was called. Null if the database may close at once; else it stays open until the promise resolves. */
+  onCloseCalled (): Promise<unknown> | null
+  /** The same promise for a `close()` that waits; null if none does. */
+  readonly drained: Promise<unknown> | null
+  /** `close()` has rejected: the database may still be open. */
+  onCloseRefused (): void
   /**
    * The database begins to close. Before `onStoreClosing()`, it waits for its user's iterators and chained batches, and
    * some of these for writes.
    */
-  onCloseCalled (): void
-  /** The database is closing; its storage can be used until the promise settles. Never rejects. */
+  onClosing (): void
+  /** The database is closing; its storage can be used until the promise resolves. */
   onStoreClosing (): Promise<void>
 }

@@ -17,6 +17,7 @@ import { privateApi, rootOf } from './private-api.ts'
 import { RangeReads } from './range-reads.ts'
 import { RawStore } from './raw-store.ts'
 import { watchWrites } from './batches.ts'
+import { interceptCloseCalls } from './close-calls.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
@@ -103,27 +104,18 @@ export function intercept (
   const unregister = register(root, isRoot ? '' : level.prefixKey('', 'utf8', false))
   if (!isRoot) watchWrites(root)
   const instance = new OwnProperties(level)
-  let installed = true
 
-  const onOpen = async () => {
-    if (store.usable) return
-    store.usable = true
-    await gate.onStoreOpen()
-  }
+  // A root that begins to close while a sublevel opens does not close that one, and nothing would end the node.
+  const isOrphan = (): boolean => !isRoot && root.status !== 'open'
+  const onOpen = async (): Promise<void> => { if (!isOrphan() && store.begin()) await gate.onStoreOpen() }
+  const onClosing = (): void => { gate.onClosing() }
 
-  let isCloseCalled = false
-  const onClosing = (): void => {
-    isCloseCalled = true
-    if (store.usable) gate.onCloseCalled()
-  }
-
-  let isOpenOurs = false
   const replacements: Partial<PrivateLevel> = {
     async _open (options: object) {
-      isOpenOurs = true
       try {
         await gate.onStoreOpening()
         await original._open.call(level, options)
+        if (isOrphan()) throw new Error('The database that contains it was closed')
       } catch (error) {
         await gate.onStoreUnopened(error)
         throw error
@@ -163,15 +155,16 @@ export function intercept (
   for (const [name, method] of Object.entries(replacements)) instance.define(name, method)
   const sublevels = isRoot ? null : interceptSublevels(level, ranges, rootPrefix)
 
+  const restoreClose = interceptCloseCalls(level, gate)
   level.on('closing', onClosing)
-  if (level.status === 'open') {
-    store.usable = true
-    queueMicrotask(() => { if (installed) void gate.onStoreOpen() })
+  if (level.status === 'open' && !isOrphan()) {
+    store.begin()
+    queueMicrotask(() => { void gate.onStoreOpen() })
   } else if (level.status === 'opening') {
     // Its `_open` may be running already, and then it is not ours.
     level.once('open', onOpen)
     level.open({ passive: true }).catch((error: unknown) => {
-      if (installed && !isOpenOurs) void gate.onStoreUnopened(isCloseCalled ? null : error)
+      if (level.status === 'closed') void gate.onStoreUnopened(error)
     })
   }
 
@@ -180,14 +173,15 @@ export function intercept (
     directory: directoryOf(root, rootPrefix),
     get isOpen () { return store.usable },
     look () {
-      if (!store.usable && installed && level.status === 'open') void onOpen()
+      if (!store.usable && level.status === 'open') void onOpen()
     },
     uninstall () {
-      installed = false
+      store.release()
       level.removeListener('open', onOpen)
       level.removeListener('closing', onClosing)
       sublevels?.uninstall()
       instance.restore()
+      restoreClose()
       unregister()
     }
   }

@@ -69,7 +69,8 @@ export interface PrivateLevel {
   valueEncoding (encoding: string): PrivateEncoding
   prefixKey (key: string, format: 'utf8', local: boolean): string
   on (event: string, listener: () => void): unknown
-  open (options: { passive: true }): Promise<void>
+  open (options?: { passive?: boolean }): Promise<void>
+  close (): Promise<void>
   once (event: string, listener: () => void): unknown
   removeListener (event: string, listener: () => void): unknown
   attachResource (resource: object): void

@@ -2,6 +2,7 @@ import { AbstractChainedBatch, AbstractIterator } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import { realEnvironment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { nextTurnOf } from '../base/wait.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
@@ -69,10 +70,10 @@ export class RawStore implements Store {
   readonly #formats: { keyEncoding: 'buffer' | 'view', valueEncoding: 'buffer' | 'view' }
   readonly snapshots: boolean
   readonly flushes: boolean
-  /** Whether the storage is open. Native stores crash the process if they are used when it is not. */
-  usable = false
-  /** What reads it since it began to close: abstract-level has closed those before, and not these. */
-  #late: PrivateIterator[] = []
+  /** `'released'`: nobody tells any more when the storage opens and closes. */
+  #state: 'closed' | 'open' | 'released' = 'closed'
+  /** The iterators that abstract-level will not close before the storage. */
+  readonly #iterators = new Set<PrivateIterator>()
 
   constructor (root: PrivateLevel, raw: RawApi, prefix: Uint8Array, native: NativeFormat, settle: Settle = () => null) {
     this.#root = root
@@ -102,7 +103,7 @@ export class RawStore implements Store {
       chained ??= this.#chain()
       if (chained === null) continue
       move(batch, chained)
-      await new Promise<void>(resolve => { realEnvironment.nextTurn(resolve) })
+      await nextTurnOf(realEnvironment)
     }
 
     if (chained !== null) {
@@ -182,34 +183,35 @@ export class RawStore implements Store {
 
   /** The snapshot is taken in the turn in which iterating begins. */
   async * entries (range: ByteRange, size = 1000): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
-    const iterator = this.iterate(range, {}, true)
     const length = this.#prefix.length
-
-    try {
-      while (true) {
-        const chunk = await nextOf(iterator, size) as Array<[Uint8Array, Uint8Array]>
-        if (chunk.length === 0) return
-        if (length > 0) for (const entry of chunk) entry[0] = entry[0].subarray(length)
-        yield chunk
-      }
-    } finally {
-      await iterator.close()
+    for await (const chunk of this.#chunks(range, {}, true, size)) {
+      if (length > 0) for (const entry of chunk) entry[0] = entry[0].subarray(length)
+      yield chunk
     }
   }
 
   /** Only the keys. */
   async * keys (range: ByteRange, options: RawRangeOptions = {}, size = 1000): AsyncGenerator<Uint8Array[]> {
-    const iterator = this.iterate(range, options, false)
     const length = this.#prefix.length
+    for await (const chunk of this.#chunks(range, options, false, size)) {
+      yield chunk.map(([key]) => key.subarray(length))
+    }
+  }
 
+  /** The node reads until it has stopped, so `db.close()` must not end this. It would wait for a user's snapshot. */
+  async * #chunks (
+    range: ByteRange, options: RawRangeOptions, values: boolean, size: number
+  ): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
+    const iterator = this.iterate(range, options, values)
+    if (this.#state === 'open' && options.snapshot == null) {
+      this.#root.detachResource(iterator)
+      this.#iterators.add(iterator)
+    }
     try {
-      while (true) {
-        const chunk = await nextOf(iterator, size) as Array<[Uint8Array, unknown]>
-        if (chunk.length === 0) return
-        yield chunk.map(([key]) => key.subarray(length))
-      }
+      for (let chunk; (chunk = await nextOf(iterator, size)).length > 0;) yield chunk as Array<[Uint8Array, Uint8Array]>
     } finally {
       await iterator.close()
+      this.#iterators.delete(iterator)
     }
   }
 
@@ -224,14 +226,34 @@ export class RawStore implements Store {
       [keyEncoding]: this.#root.keyEncoding(options.keyEncoding as string),
       [valueEncoding]: this.#root.valueEncoding(options.valueEncoding as string)
     } as PrivateRangeOptions)
-    if ((this.#root as unknown as AbstractLevel<unknown>).status === 'closing') this.#late.push(iterator)
+    if (this.#root.status === 'closing') this.#iterators.add(iterator)
     return iterator
   }
 
-  /** The storage closes next. Callers may read it still, and a native store would end the process then. */
+  /** Whether the storage is open. Native stores crash the process if they are used when it is not. */
+  get usable (): boolean {
+    return this.#state === 'open' || (this.#state === 'released' && this.#root.status === 'open')
+  }
+
+  /** The storage is open. Returns whether that is news. */
+  begin (): boolean {
+    if (this.#state !== 'closed') return false
+    this.#state = 'open'
+    return true
+  }
+
+  /** The storage closes next. */
   async end (): Promise<void> {
-    this.usable = false
-    await Promise.allSettled(this.#late.splice(0).map(iterator => iterator.close()))
+    if (this.#state === 'open') this.#state = 'closed'
+    await Promise.allSettled([...this.#iterators].map(iterator => iterator.close()))
+    this.#iterators.clear()
+  }
+
+  /** The interception ends: from now on, the database closes all iterators itself. */
+  release (): void {
+    this.#state = 'released'
+    if (this.#root.status !== 'open') void this.end()
+    else for (const iterator of this.#iterators) this.#root.attachResource(iterator)
   }
 
   assertUsable (): void {

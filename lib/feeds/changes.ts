@@ -4,8 +4,10 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import { isRangeInPart } from '../core/model/part.ts'
 import type { Decoder } from '../database/decoder.ts'
 import { decoderOf } from '../database/decoder.ts'
-import { codes, ReplicatorError } from '../base/errors.ts'
+import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { abortError, assertSignal } from '../base/abort-error.ts'
+import type { Environment } from '../base/env.ts'
+import { abortable, onAbort, retry } from '../base/wait.ts'
 import type { Node } from '../node/node.ts'
 import { reachLevel } from '../node/reach-level.ts'
 import { assertOptions } from '../base/read-flags.ts'
@@ -100,6 +102,7 @@ const LATE_SHARE = 1 / 8
 export class Changes {
   readonly #db: AnyLevel
   readonly #store: Store
+  readonly #env: Environment
   readonly #part: Settings['part']
   readonly #logBytesMax: number
   readonly #nodeOf: () => Node
@@ -111,6 +114,7 @@ export class Changes {
   constructor (
     db: AnyLevel,
     store: Store,
+    env: Environment,
     { part, logBytesMax }: Settings,
     nodeOf: () => Node,
     opened: () => Promise<void>,
@@ -118,6 +122,7 @@ export class Changes {
   ) {
     this.#db = db
     this.#store = store
+    this.#env = env
     this.#part = part
     this.#logBytesMax = logBytesMax
     this.#nodeOf = nodeOf
@@ -132,8 +137,9 @@ export class Changes {
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
     let beginning: Promise<Feed<K, V>> | null = null
+    let unlisten = (): void => {}
     const end = async (): Promise<IteratorResult<never, undefined>> => {
-      signal?.removeEventListener('abort', end)
+      unlisten()
       controller.abort()
       // The caller of the first `next()` got the error.
       await beginning?.then(({ news }) => news.return(), () => {})
@@ -141,8 +147,7 @@ export class Changes {
     }
     assertSignal(signal)
     // Its caller may not ask for more then.
-    signal?.addEventListener('abort', end, { once: true })
-    if (isAborted()) controller.abort()
+    if (signal != null) unlisten = onAbort(signal, () => { void end() })
     const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {
       const { news, ahead, range, decoder } = await (beginning ??= this.#begin(options, controller.signal))
       if (controller.signal.aborted) return
@@ -157,7 +162,7 @@ export class Changes {
           const value = controller.signal.aborted ? undefined : await next()
           if (value !== undefined && !controller.signal.aborted) return { value }
         } catch (error) {
-          if (!isAborted()) {
+          if (!controller.signal.aborted) {
             await end()
             throw error
           }
@@ -191,7 +196,7 @@ export class Changes {
     const { range } = decoderOf(this.#db, this.#db, {})
     const place = decodePlace(since, range)
     if (place === null || place.next !== null) return
-    for await (const news of followLog(await this.#followed(null, false), place)) {
+    for await (const news of followLog(await this.#followed(undefined, false), place)) {
       if ('late' in news) yield news
       else {
         const { place, ...logged } = news
@@ -200,9 +205,10 @@ export class Changes {
     }
   }
 
-  /** `insists`: until `stop`, it waits for a cluster that is away; else it gives up like a read. */
-  async #followed (stop: AbortSignal | null, insists: boolean): Promise<Followed> {
-    const insist = stop === null ? async (fn: () => Promise<void>) => { await fn() } : until(stop, insists)
+  /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
+  async #followed (signal: AbortSignal | undefined, insists: boolean): Promise<Followed> {
+    const when = (error: Error): boolean => insists && isReadTimeout(error)
+    const insist = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
     await insist(this.#opened)
     // One that was closed gets another when it opens again.
     const node = this.#nodeOf()
@@ -219,29 +225,11 @@ export class Changes {
 
   #hubOf (node: Node): Hub {
     if (this.#hub?.node !== node) {
-      this.#hub = { node, hub: new Hub(node, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax) }
+      const hub = new Hub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)
+      this.#hub = { node, hub }
     }
     return this.#hub.hub
   }
-}
-
-/** Resolves early when it is to stop. `insists`: tries again after each time-out. */
-function until (stop: AbortSignal, insists: boolean): (fn: () => Promise<void>) => Promise<void> {
-  const stopped = new Promise<void>(resolve => {
-    if (stop.aborted) resolve()
-    stop.addEventListener('abort', () => { resolve() }, { once: true })
-  })
-  const insist = async (fn: () => Promise<void>): Promise<void> => {
-    while (!stop.aborted) {
-      try {
-        return await fn()
-      } catch (error) {
-        const { code } = error as { code?: unknown }
-        if (!insists || (code !== codes.timeout && code !== codes.inDoubt)) throw error
-      }
-    }
-  }
-  return fn => Promise.race([insist(fn), stopped])
 }
 
 function toPublic<K, V> (news: News, range: KeyRange, decoder: Decoder<K, V>): Changed<K, V> | Piece<K, V> {

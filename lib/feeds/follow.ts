@@ -37,6 +37,7 @@ export interface Followed {
 /**
  * All changes in a range after a place. Without a place that the log still has: the state, and then all changes. Unless
  * it is live, it ends when nothing more is there. Gives all that is at hand at once: each time costs some turns.
+ * `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
   { hub, store, pieceBytes, sync, lineAt, lastingIn }: Followed,
@@ -48,8 +49,6 @@ export async function * follow (
   const watch = hub.watch(range)
   // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
   watch.isLate = since !== null && since.first <= hub.applied
-  const onStop = (): void => { watch.wake?.() }
-  stop.addEventListener('abort', onStop, { once: true })
   let { resets } = hub
   /** The place after so many entries of the group that begins there, if that follows what was told. */
   const at = (first: number, skip: number, next: Uint8Array | null): Place => {
@@ -65,7 +64,6 @@ export async function * follow (
     let gap: Place | null = null
     if (place === null || !isKnown(place)) {
       await sync()
-      if (stop.aborted) return
       if (place !== null && !isKnown(place)) place = null
     }
     for (;;) {
@@ -93,8 +91,7 @@ export async function * follow (
               yield [{ place, time: hub.time, changes: [] }]
             }
             if (!isLive) return
-            if (!stop.aborted) await hub.wait(watch)
-            if (stop.aborted) return
+            await hub.wait(watch, stop)
             continue
           }
           if (touched > place.first) place = at(touched, 0, null)
@@ -103,7 +100,6 @@ export async function * follow (
       } catch (error) {
         if (!(error instanceof GapError)) throw error
         await sync()
-        if (stop.aborted) return
         // No group begins there: the position was damaged.
         if (place === gap) place = null
         gap = place
@@ -138,7 +134,6 @@ export async function * follow (
       }
     }
   } finally {
-    stop.removeEventListener('abort', onStop)
     hub.unwatch(watch)
   }
 }

@@ -1,7 +1,9 @@
+import type { Environment } from '../base/env.ts'
 import type { Group } from '../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../core/model/entry.ts'
 import { Operations } from '../core/model/operations.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
+import { Conditions, Positions } from '../base/wait.ts'
 import type { LogWatcher } from '../node/log-watcher.ts'
 import type { Node } from '../node/node.ts'
 import { GapError, LogReader } from './log-reader.ts'
@@ -17,7 +19,7 @@ export interface Watch {
   isLate: boolean
   /** How much had been written when it gave the last position. */
   told: number
-  wake: (() => void) | null
+  readonly changed: Conditions
 }
 
 /** What all feeds of a node share. While there are none, the node does not know it. */
@@ -27,12 +29,8 @@ export class Hub implements LogWatcher {
   readonly #index = new RangeIndex<Watch>()
   /** By what they have told, the oldest first. */
   readonly #watches = new Set<Watch>()
-  #reaching: Array<{
-    readonly position: number
-    readonly resolve: () => void
-    readonly reject: (error: Error) => void
-  }> = []
-
+  readonly #env: Environment
+  readonly #reaching: Positions
   readonly #lateBytes: number
   /** How much was written while there were feeds. */
   #bytes = 0
@@ -45,8 +43,10 @@ export class Hub implements LogWatcher {
    * `recentBytes`: how much of the log stays in memory. `lateBytes`: a feed that gives no position while so much is
    * written is late.
    */
-  constructor (node: Node, recentBytes: number, lateBytes: number) {
+  constructor (node: Node, env: Environment, recentBytes: number, lateBytes: number) {
     this.#node = node
+    this.#env = env
+    this.#reaching = new Positions(env)
     this.#lateBytes = lateBytes
     this.#reader = new LogReader(async (first, bytesMax) => {
       const { applied } = this
@@ -72,7 +72,7 @@ export class Hub implements LogWatcher {
   get time (): number { return this.#time ?? this.#node.core?.lineageApplied.stamp.time ?? 0 }
 
   watch (range: KeyRange | null): Watch {
-    const watch = { range, touched: 0, isLate: false, told: this.#bytes, wake: null }
+    const watch = { range, touched: 0, isLate: false, told: this.#bytes, changed: new Conditions(this.#env) }
     if (range !== null) this.#index.add(range, watch)
     this.#watches.add(watch)
     if (this.#watches.size === 1) this.#node.watch(this)
@@ -97,15 +97,11 @@ export class Hub implements LogWatcher {
   }
 
   /** Resolves when something has touched its range, or it is late. */
-  async wait (watch: Watch): Promise<void> {
-    this.assertRunning()
-    if (watch.touched === null && !watch.isLate) {
-      await new Promise<void>(resolve => {
-        watch.wake = resolve
-      })
-    }
-    watch.wake = null
-    this.assertRunning()
+  async wait (watch: Watch, signal?: AbortSignal): Promise<void> {
+    await watch.changed.until(() => {
+      this.assertRunning()
+      return watch.touched !== null || watch.isLate
+    }, { signal })
   }
 
   async group (first: number): Promise<Group> {
@@ -120,11 +116,7 @@ export class Hub implements LogWatcher {
   /** Resolves when everything up to here is applied. */
   async reach (position: number): Promise<void> {
     this.assertRunning()
-    if (position > this.applied) {
-      await new Promise<void>((resolve, reject) => {
-        this.#reaching.push({ position, resolve, reject })
-      })
-    }
+    if (position > this.applied) await this.#reaching.reach(position)
   }
 
   assertRunning (): void {
@@ -140,15 +132,13 @@ export class Hub implements LogWatcher {
     if (last === undefined) return
     const end = lastPosition(last)
     this.#time = last.stamp?.time ?? null
-    const due = this.#reaching.filter(({ position }) => position <= end)
-    if (due.length > 0) this.#reaching = this.#reaching.filter(({ position }) => position > end)
-    for (const { resolve } of due) resolve()
+    this.#reaching.advance(end)
 
     for (const group of groups) this.#bytes += groupBytes(group)
     for (const watch of this.#watches) {
       if (this.#bytes - watch.told < this.#lateBytes) break
       watch.isLate = true
-      watch.wake?.()
+      watch.changed.check()
     }
   }
 
@@ -160,7 +150,7 @@ export class Hub implements LogWatcher {
         while (operations.next()) {
           this.#index.visit(operations.key, watch => {
             watch.touched ??= first
-            watch.wake?.()
+            watch.changed.check()
           })
         }
       }
@@ -171,16 +161,16 @@ export class Hub implements LogWatcher {
     this.#resets++
     this.#time = null
     this.#reader.reset()
-    for (const { reject } of this.#reaching.splice(0)) reject(new GapError())
+    this.#reaching.rejectAll(new GapError())
     for (const watch of this.#watches) {
       watch.touched = 0
-      watch.wake?.()
+      watch.changed.check()
     }
   }
 
   onStopped (error: Error): void {
     this.#error = error
-    for (const { reject } of this.#reaching.splice(0)) reject(error)
-    for (const watch of this.#watches) watch.wake?.()
+    this.#reaching.end(error)
+    for (const watch of this.#watches) watch.changed.check()
   }
 }

@@ -2,9 +2,10 @@ import { asyncDispose } from '../base/async-dispose.ts'
 import { abortError, assertSignal } from '../base/abort-error.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
+import { abortable, onAbort, retry } from '../base/wait.ts'
 import { assertName } from './name.ts'
 import type { Replicated } from './place.ts'
-import { isClosed, Place } from './place.ts'
+import { isClosed, isLeaving, pauseOf, Place } from './place.ts'
 
 export type { Replicated }
 
@@ -38,7 +39,7 @@ export class Lock {
     this.#place = place
     this.token = token
     this.signal = this.#controller.signal
-    onEnd(owning, this.signal, () => { this.#lose() })
+    onAbort(this.signal, onAbort(owning, () => { this.#lose() }))
     void this.#watchPlace()
   }
 
@@ -79,22 +80,6 @@ export class Lock {
   }
 }
 
-/** What ends with one signal. */
-const endings = new WeakMap<AbortSignal, Set<() => void>>()
-
-/** Node.js warns of more than ten listeners: all locks of a node share one. `done`: need not be told any more. */
-function onEnd (signal: AbortSignal, done: AbortSignal, fn: () => void): void {
-  if (signal.aborted) return fn()
-  let ending = endings.get(signal)
-  if (ending === undefined) {
-    const all = ending = new Set()
-    endings.set(signal, all)
-    signal.addEventListener('abort', () => { for (const fn of all) fn() }, { once: true })
-  }
-  ending.add(fn)
-  done.addEventListener('abort', () => { ending.delete(fn) }, { once: true })
-}
-
 /** The locks that each node holds or waits for. */
 const linesOf = new WeakMap<Replicated, string[]>()
 
@@ -118,7 +103,8 @@ export async function tryAcquire (
 /**
  * Runs a function on one node of the cluster: all nodes call this, and one of them runs it, at a time. `signal` aborts
  * when its turn may be over: then the function must return or throw, and another node begins. This node runs it again
- * at its next turn. Resolves with the function's result, if that comes before `signal` aborts.
+ * at its next turn. Resolves with the function's result, if that comes before `signal` aborts. A graceful shutdown
+ * aborts `signal`, too, and keeps the lock until the function has ended, for at most `drainTimeoutMs`.
  */
 export async function runOnOne<Result> (
   replicator: Replicated,
@@ -128,25 +114,49 @@ export async function runOnOne<Result> (
 ): Promise<Result> {
   const { signal } = options
   if (typeof fn !== 'function') throw new TypeError("The third argument 'fn' must be a function")
-  for (let isAgain = false; ; isAgain = true) {
-    // Others of this node may have come to wait since.
-    const lock = await acquire(replicator, name, isAgain ? { ...options, queue: true } : options)
-    // The lock stays until the function has ended: no other node may begin before.
-    const turn = signal === undefined ? lock.signal : AbortSignal.any([lock.signal, signal])
-    let failure: unknown
+  let asked = options
+  const takeTurn = async (): Promise<Turn<Result>> => {
+    const lock = await acquire(replicator, name, asked)
+    // Others of this node may come to wait before the next turn.
+    asked = { ...options, queue: true }
     try {
-      const result = turn.aborted ? undefined : await fn(turn, lock)
-      if (!turn.aborted) return result as Result
-    } catch (error) {
-      if (!turn.aborted) throw error
-      failure = error
+      // The lock stays until the function has ended: no other node may begin before.
+      const turn = (closing?: AbortSignal): Promise<Turn<Result>> => runTurn(fn, lock, closing, signal)
+      return await (replicator.task?.(turn) ?? turn())
     } finally {
       const released = lock.release().catch(() => {})
       // The caller may be about to close the last node.
       if (signal?.aborted !== true) await released
     }
-    if (signal?.aborted === true) throw abortedError(name, failure ?? signal.reason)
   }
+  for (;;) {
+    const turn = await retry(takeTurn, { when: isLeaving, pause: pauseOf(replicator) })
+    if (!turn.isOver && 'result' in turn) return turn.result
+    if (!turn.isOver) throw turn.error
+    if (signal?.aborted === true) throw abortedError(name, turn.error ?? signal.reason)
+  }
+}
+
+/** What the function came to. `isOver`: its signal had aborted by then. */
+type Turn<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
+
+async function runTurn<Result> (
+  fn: (signal: AbortSignal, lock: Lock) => Promise<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
+): Promise<Turn<Result>> {
+  const over = new AbortController()
+  const ends = [lock.signal, closing, signal].map(end => end && onAbort(end, () => { over.abort(end.reason) }))
+  let ending = {}
+  try {
+    if (!over.signal.aborted) ending = { result: await fn(over.signal, lock) }
+  } catch (error) {
+    ending = { error }
+  }
+  const isOver = over.signal.aborted
+  for (const unlisten of ends) unlisten?.()
+  // What the function has started may go on until this.
+  over.abort(abortError('The lock was released', undefined))
+  if (signal?.aborted !== true) closing?.throwIfAborted()
+  return { ...ending, isOver }
 }
 
 const passing = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable, codes.conflict, codes.withdrawn])
@@ -157,14 +167,12 @@ function isPassing (error: unknown): boolean {
   return passing.has(code)
 }
 
-/** Resolves when the cluster is there, or when nothing more is to be waited for: the next call tells. */
-function comeBack (replicator: Replicated, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise(resolve => {
-    const done = new AbortController()
-    const end = (): void => { done.abort(); resolve() }
-    signal?.addEventListener('abort', end, { signal: done.signal })
-    replicator.ready().then(end, end)
-  })
+/** Retries while the cluster is away, if the caller `waits`. What else `ready()` rejects with, the next try tells. */
+function insist<Result> (
+  replicator: Replicated, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
+): Promise<Result> {
+  const pause = (): Promise<unknown> => abortable(Promise.allSettled([replicator.ready()]), signal)
+  return retry(attempt, { when: error => waits && isPassing(error), pause, signal })
 }
 
 function abortedError (name: string, cause: unknown): Error {
@@ -181,7 +189,8 @@ async function stand (
     throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
   }
   assertOptions(options, lockOptions)
-  const { signal, queue = false } = options
+  const { queue = false } = options
+  const signal = options.signal ?? undefined
   assertSignal(signal)
   assertName(name, 'second')
   const lines = linesOf.get(replicator) ?? []
@@ -199,20 +208,16 @@ async function stand (
     if (isThere) lines.splice(lines.indexOf(name), 1)
     isThere = false
   }
-  for (;;) {
-    try {
-      const place = await Place.take(replicator, name, signal, forget)
+  try {
+    for (;;) {
+      const place = await insist(replicator, waits, signal, () => Place.take(replicator, name, signal, forget))
       const lock = await comeFirst(replicator, name, place, signal, waits)
       if (lock !== 'lost') return lock
-    } catch (error) {
-      if (waits && isPassing(error) && signal?.aborted !== true) {
-        await comeBack(replicator, signal)
-        continue
-      }
-      forget()
-      if (signal?.aborted === true) throw abortedError(name, signal.reason)
-      throw isClosed(error) ? new ReplicatorError(codes.closed, 'The database was closed', { cause: error }) : error
     }
+  } catch (error) {
+    forget()
+    if (signal?.aborted === true) throw abortedError(name, signal.reason)
+    throw isClosed(error) ? new ReplicatorError(codes.closed, 'The database was closed', { cause: error }) : error
   }
 }
 
@@ -220,9 +225,8 @@ async function stand (
 async function comeFirst (
   replicator: Replicated, name: string, place: Place, signal: AbortSignal | undefined, waits: boolean
 ): Promise<Lock | 'lost' | null> {
-  const never = new AbortController().signal
-  for (;;) {
-    try {
+  const attempt = async (): Promise<Lock | 'lost' | null> => {
+    for (;;) {
       assertPasses(replicator)
       const before = await place.before(signal)
       if (before === null) return 'lost'
@@ -233,22 +237,20 @@ async function comeFirst (
         const isStill = await place.before(signal) === '' && owning?.aborted === false
         if (isStill) return new Lock(replicator, name, place, token, owning)
       } else if (waits) {
-        await place.isGone(before, signal ?? never)
+        await place.isGone(before, signal)
       } else {
         await place.leave()
         return null
       }
-      if (signal?.aborted === true) throw abortedError(name, signal.reason)
-    } catch (error) {
-      if (waits && isPassing(error) && signal?.aborted !== true) {
-        await comeBack(replicator, signal)
-        continue
-      }
-      const left = place.leave().catch(() => {})
-      // Where the cluster is away, nobody waits for that.
-      if (signal?.aborted !== true && !isPassing(error)) await left
-      throw error
     }
+  }
+  try {
+    return await insist(replicator, waits, signal, attempt)
+  } catch (error) {
+    const left = place.leave().catch(() => {})
+    // Where the cluster is away, nobody waits for that.
+    if (signal?.aborted !== true && !isPassing(error)) await left
+    throw error
   }
 }
 

@@ -1,5 +1,7 @@
 import type { AnyLevel } from '../base/any-level.ts'
+import { environmentOf } from '../base/env.ts'
 import { codes } from '../base/errors.ts'
+import { backoff, nextTurnOf, onAbort, retry } from '../base/wait.ts'
 import type { OwnSublevel } from './own-sublevel.ts'
 import { ownSublevel } from './own-sublevel.ts'
 
@@ -11,19 +13,18 @@ export interface Replicated {
   owning(): Promise<AbortSignal>
   on(event: 'change' | 'ready', listener: () => void): unknown
   off(event: 'change' | 'ready', listener: () => void): unknown
+  task?<Result>(fn: (signal: AbortSignal) => Promise<Result>, options?: { readOnly?: boolean }): Promise<Result>
   stats(): { readonly applied: number, readonly lease: string, readonly members: readonly unknown[] }
   transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
   changes(options: {
     db: AnyLevel
     gte: string
     lte: string
-    signal: AbortSignal
+    signal: AbortSignal | undefined
   }): AsyncIterable<
     { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
   >
 }
-
-const RETRY_MS = 1000
 
 /** A place in the line for a lock: an entry that goes with this node. The first place holds the lock. */
 export class Place {
@@ -110,20 +111,19 @@ export class Place {
     )
     if (!isThere) return null
     const done = new AbortController()
-    const end = (): void => { done.abort() }
-    signal?.addEventListener('abort', end, { once: true })
+    const unlisten = signal && onAbort(signal, () => { done.abort() })
     try {
       const gone = this.isGone(this.key, done.signal).then(() => null)
       this.#owning = await Promise.race([this.#replicator.owning(), gone])
       return this.#owning
     } finally {
-      end()
-      signal?.removeEventListener('abort', end)
+      done.abort()
+      unlisten?.()
     }
   }
 
   /** Resolves when this entry is not there. */
-  async isGone (key: string, signal: AbortSignal): Promise<void> {
+  async isGone (key: string, signal: AbortSignal | undefined): Promise<void> {
     for await (const news of this.#replicator.changes({ db: this.#line, gte: key, lte: key, signal })) {
       if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
     }
@@ -145,57 +145,29 @@ export class Place {
 }
 
 /**
- * Tries again until it succeeds. Where this node closes, or the cluster does not hear of it for long, its entries go by
- * themselves.
+ * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
+ * are deleted anyway.
  */
 async function persist (replicator: Replicated, action: () => Promise<void>): Promise<void> {
-  for (;;) {
-    const owning = await replicator.owning()
-    try {
-      await action()
-      return
-    } catch (error) {
-      const { code } = error as { code?: unknown }
-      // A node that leaves its cluster refuses writes like one that closes, and may have to stay.
-      if (code === codes.closed && replicator.ownedMs > 0) {
-        await new Promise(resolve => { setTimeout(resolve, RETRY_MS) })
-        continue
-      }
-      if (isClosed(error)) return
-      // What was refused at once will be so again, until something happens.
-      if (code !== codes.timeout && !owning.aborted) await nextEvent(replicator, owning)
-    }
+  const attempt = async (): Promise<void> => {
+    if (await replicator.owning().then(() => true, () => false)) await action()
   }
+  await retry(attempt, { when: error => !isClosed(error) || isLeaving(error), pause: pauseOf(replicator) })
 }
 
-/** What all locks of a node wait for that cannot be released yet. */
-const nextEvents = new WeakMap<Replicated, Promise<void>>()
+export function pauseOf (replicator: Replicated): ReturnType<typeof backoff> {
+  return backoff(environmentOf(replicator), 20, 1000)
+}
 
-/** Where nobody writes, only `ready` tells that the cluster is back. */
-function nextEvent (replicator: Replicated, owning: AbortSignal): Promise<void> {
-  let next = nextEvents.get(replicator)
-  if (next === undefined) {
-    next = new Promise(resolve => {
-      const onEvent = (): void => {
-        nextEvents.delete(replicator)
-        replicator.off('change', onEvent)
-        replicator.off('ready', onEvent)
-        owning.removeEventListener('abort', onEvent)
-        resolve()
-      }
-      replicator.on('change', onEvent)
-      replicator.on('ready', onEvent)
-      owning.addEventListener('abort', onEvent)
-    })
-    nextEvents.set(replicator, next)
-  }
-  return next
+/** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
+export function isLeaving (error: unknown): boolean {
+  return isClosed(error) && (error as { reason?: unknown }).reason === 'leaving'
 }
 
 /** Null unless this node owns its keys already: it may never do so again. */
 async function ownsNow (replicator: Replicated): Promise<AbortSignal | null> {
   if (replicator.ownedMs === 0) return null
-  return await Promise.race([replicator.owning(), new Promise<null>(resolve => { setTimeout(resolve, 0, null) })])
+  return await Promise.race([replicator.owning(), nextTurnOf(environmentOf(replicator)).then(() => null)])
 }
 
 /** A program may close the database, and the replicator with it. */

@@ -3,6 +3,7 @@ import type { ErrorCode, ReplicatorError } from '../base/errors.ts'
 import { codes } from '../base/errors.ts'
 import type { Latency } from '../base/latency.ts'
 import { LatencyCounter } from '../base/latency.ts'
+import type { Ending } from './rejection.ts'
 import { rejectionError } from './rejection.ts'
 
 interface Caller {
@@ -67,7 +68,7 @@ export class Callers {
   }
 
   /** `waitingFor` tells what the write has waited for. */
-  settle (ticket: number, settlement: Settlement, failure: ReplicatorError | null, waitingFor: () => string): void {
+  settle (ticket: number, settlement: Settlement, ending: Ending, waitingFor: () => string): void {
     const caller = this.#callers.get(ticket)
     if (caller === undefined) return
     this.#callers.delete(ticket)
@@ -76,16 +77,16 @@ export class Callers {
       this.#committed.add(this.#now() - caller.since)
       caller.resolve(settlement.repeated === true)
     } else {
-      const error = rejectionError(settlement, failure, settlement.why === 'timeout' ? waitingFor() : '')
+      const error = rejectionError(settlement, ending, settlement.why === 'timeout' ? waitingFor() : '')
       if (error.code !== codes.conflict) this.count(error)
       caller.reject(error)
     }
   }
 
   /** Where there is no core that could settle them. */
-  rejectAll (outcome: 'aborted' | 'unknown', why: 'closed' | 'failed', failure: ReplicatorError | null): void {
+  rejectAll (outcome: 'aborted' | 'unknown', why: 'closed' | 'failed', ending: Ending): void {
     for (const ticket of [...this.#callers.keys()]) {
-      this.settle(ticket, { outcome, why, transaction: null }, failure, () => '')
+      this.settle(ticket, { outcome, why, transaction: null }, ending, () => '')
     }
   }
 

@@ -5,27 +5,28 @@ import { heirOf } from '../core/members/heirs.ts'
 import type { Denial } from '../core/model/messages.ts'
 import type { View } from '../core/model/view.ts'
 import { isLive, isQuorum, nameOf, sameMembers } from '../core/model/view.ts'
-import type { Environment, Timer } from '../base/env.ts'
+import type { Environment } from '../base/env.ts'
 import type { Outcome } from '../base/errors.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
+import { Conditions } from '../base/wait.ts'
 import { toHex } from '../wire/hex.ts'
 
 /** The node whose cluster is to change. */
 export interface ChangesHost {
   readonly id: MemberId
   readonly core: Core | null
-  readonly failure: ReplicatorError | null
   readonly stopping: boolean
+  /** For callers that come when the node stops. */
+  readonly stopError: ReplicatorError
   /** Writes that were called here are not settled. */
   readonly requests: { readonly callers: { readonly size: number } }
   /** What keeps this node from being ready, for people; empty if nothing does. */
   readonly waitingFor: string
 }
 
-interface Wish {
-  readonly resolve: () => void
-  readonly reject: (error: ReplicatorError) => void
-  readonly timer: Timer
+interface Removal {
+  callers: number
+  denial: ReplicatorError | null
 }
 
 /** Changes of the members that are called for here: what was asked, until it is done, denied, or has taken too long. */
@@ -38,36 +39,38 @@ export class Changes {
   readonly #env: Environment
   readonly #limitMs: number
   readonly #input: (input: Input) => void
-  readonly #removals = new Map<MemberId, Wish[]>()
-  #recovery: (Wish & { readonly members: readonly MemberId[], readonly from: string }) | null = null
-
-  /** Callers that wait until no write of this node is waiting, and the data that it brought along are written. */
-  #settled: Array<() => void> = []
+  readonly #removals = new Map<MemberId, Removal>()
+  /** The members of the newest call of `recover()`. */
+  #survivors: readonly MemberId[] = []
+  readonly #changed: Conditions
 
   constructor (host: ChangesHost, env: Environment, limitMs: number, input: (input: Input) => void) {
     this.#host = host
     this.#env = env
     this.#limitMs = limitMs
     this.#input = input
+    this.#changed = new Conditions(env)
   }
 
   /** This node is leaving. */
   get leaving (): boolean { return this.#leavers > 0 }
 
-  /**
-   * Leaves the cluster: takes no new writes, waits for those that were called before, and has itself removed. If that
-   * fails, it goes on as before.
-   */
-  async leave (force: boolean): Promise<void> {
+  /** Throws if leaving is out of the question. */
+  assertMayLeave (): void {
     const { core, id } = this.#host
     // Removed already, it stays until the others go on without it; and if they do, it has left.
     const isRemoved = core?.knownView?.members.includes(id) === false && core.joining === null
     if (!isRemoved && this.#member().knownView?.members.length === 1) {
       throw refused('This node is the last member of its cluster, and cannot leave it: close it instead')
     }
+  }
+
+  /** Waits for the writes that were called before, and has this node removed. If that fails, it goes on as before. */
+  async leave (force: boolean): Promise<void> {
+    this.assertMayLeave()
     this.#leavers++
     try {
-      if (this.#isWriting) await new Promise<void>(resolve => { this.#settled.push(resolve) })
+      if (this.#isWriting) await this.#changed.until(() => !this.#isWriting)
       // They also settle where this node stops.
       this.#assertRunning()
       if (!this.#isOut) await this.#remove(this.#host.id, force)
@@ -130,66 +133,50 @@ export class Changes {
   }
 
   /** What was asked for may be done: called after each step of the core. */
-  observe (): void {
-    if (!this.#isWriting) for (const resolve of this.#settled.splice(0)) resolve()
-    const { core } = this.#host
-    const knownView = core?.knownView ?? null
-    if (knownView === null) return
-    for (const id of [...this.#removals.keys()]) {
-      // A caller that hears that it is done deletes that disk: no member may need it any more, whichever of them is
-      // restarted.
-      if (id !== this.#host.id && !knownView.members.includes(id) && core?.agreement.isInstalled === true) {
-        for (const { resolve } of this.#take(id)) resolve()
-      }
-    }
-    const recovery = this.#recovery
-    if (recovery !== null && knownView.cluster !== recovery.from && sameMembers(knownView.members, recovery.members)) {
-      this.#recovery = null
-      recovery.timer.cancel()
-      recovery.resolve()
-    }
-  }
+  observe (): void { this.#changed.check() }
 
   /** This node is no member any more, and the others know it. Returns whether a caller here asked for it. */
   onRemoved (): boolean {
     this.#isOut = true
-    for (const { resolve } of this.#take(this.#host.id)) resolve()
+    this.observe()
     return this.leaving
   }
 
   /** Returns whether a caller has asked for this removal. */
   onDenied (id: MemberId, why: Denial): boolean {
-    const wishes = this.#take(id)
-    for (const { reject } of wishes) reject(why === 'down' ? this.#downError() : deniedError(why))
-    return wishes.length > 0
+    const removal = this.#removals.get(id)
+    if (removal === undefined) return false
+    this.#removals.delete(id)
+    removal.denial = why === 'down' ? this.#downError() : deniedError(why)
+    this.observe()
+    return true
   }
 
-  rejectAll (error: ReplicatorError): void {
-    for (const id of [...this.#removals.keys()]) for (const { reject } of this.#take(id)) reject(error)
-    this.#recovery?.timer.cancel()
-    this.#recovery?.reject(error)
-    this.#recovery = null
-  }
+  end (error: ReplicatorError): void { this.#changed.end(error) }
 
-  #remove (id: MemberId, force: boolean): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const wish: Wish = {
-        resolve,
-        reject,
-        timer: this.#env.setTimer(() => {
-          const error = this.#lateError(id, force)
-          const others = (this.#removals.get(id) ?? []).filter(other => other !== wish)
-          if (others.length > 0) this.#removals.set(id, others)
-          else {
-            this.#removals.delete(id)
-            this.#input({ type: 'remove', id, force, wanted: false })
-          }
-          reject(error)
-        }, this.#limitMs)
+  async #remove (id: MemberId, force: boolean): Promise<void> {
+    const removal = this.#removals.get(id) ?? { callers: 0, denial: null }
+    this.#removals.set(id, removal)
+    removal.callers++
+    this.#input({ type: 'remove', id, force, wanted: true })
+    try {
+      const isDone = (): boolean => {
+        if (removal.denial !== null) throw removal.denial
+        return this.#isRemoved(id)
       }
-      this.#removals.set(id, [...this.#removals.get(id) ?? [], wish])
-      this.#input({ type: 'remove', id, force, wanted: true })
-    })
+      if (await this.#changed.until(isDone, { timeoutMs: this.#limitMs })) return
+      const error = this.#lateError(id, force)
+      if (removal.callers === 1) this.#input({ type: 'remove', id, force, wanted: false })
+      throw error
+    } finally {
+      if (--removal.callers === 0 && this.#removals.get(id) === removal) this.#removals.delete(id)
+    }
+  }
+
+  /** A caller that hears this deletes that disk: no member may need it any more, whichever of them is restarted. */
+  #isRemoved (id: MemberId): boolean {
+    const { core, id: self } = this.#host
+    return id === self ? this.#isOut : core?.knownView?.members.includes(id) === false && core.agreement.isInstalled
   }
 
   /** The error for a caller that has waited too long for this removal. */
@@ -246,26 +233,23 @@ export class Changes {
     return away.length === 0 ? '' : ` (not connected: ${away.join(', ')})`
   }
 
-  #recover (members: readonly MemberId[], from: string): Promise<void> {
-    this.#recovery?.timer.cancel()
-    this.#recovery?.reject(refused('recover() was called again'))
-    return new Promise((resolve, reject) => {
-      const timer = this.#env.setTimer(() => {
-        const { waitingFor } = this.#host
-        this.#recovery = null
-        this.#input({ type: 'recover', members: [], cluster: '' })
-        reject(
-          new ReplicatorError(
-            codes.timeout,
-            'The survivors have not met within ' +
-              `${secondsOf(this.#limitMs)}${waitingFor === '' ? '' : ` (${waitingFor})`}: ` +
-              'call recover() on each of them, with the same members'
-          )
-        )
-      }, this.#limitMs)
-      this.#recovery = { members, from, resolve, reject, timer }
-      this.#input({ type: 'recover', members, cluster: heirOf(from, toHex(this.#env.randomBytes(5))) })
-    })
+  async #recover (members: readonly MemberId[], from: string): Promise<void> {
+    this.#survivors = members
+    this.observe()
+    this.#input({ type: 'recover', members, cluster: heirOf(from, toHex(this.#env.randomBytes(5))) })
+    const haveMet = (): boolean => {
+      if (this.#survivors !== members) throw refused('recover() was called again')
+      const view = this.#host.core?.knownView ?? null
+      return view !== null && view.cluster !== from && sameMembers(view.members, members)
+    }
+    if (await this.#changed.until(haveMet, { timeoutMs: this.#limitMs })) return
+    const { waitingFor } = this.#host
+    this.#input({ type: 'recover', members: [], cluster: '' })
+    throw new ReplicatorError(
+      codes.timeout,
+      `The survivors have not met within ${secondsOf(this.#limitMs)}${waitingFor === '' ? '' : ` (${waitingFor})`}: ` +
+        'call recover() on each of them, with the same members'
+    )
   }
 
   #member (): Core {
@@ -281,16 +265,7 @@ export class Changes {
   }
 
   #assertRunning (): void {
-    const { failure, stopping } = this.#host
-    if (failure !== null) throw failure
-    if (stopping) throw new ReplicatorError(codes.closed, 'The replicator is closed')
-  }
-
-  #take (id: MemberId): Wish[] {
-    const wishes = this.#removals.get(id) ?? []
-    this.#removals.delete(id)
-    for (const { timer } of wishes) timer.cancel()
-    return wishes
+    if (this.#host.stopping) throw this.#host.stopError
   }
 }
 

@@ -37,8 +37,6 @@ export interface DiskHost {
   fail (error: ReplicatorError): void
   /** Something was left undone that the next start does. */
   neglect (error: Error): void
-  /** The database is closing, which cuts short what was being read. */
-  isClosing (): boolean
 }
 
 /** An effect that is carried out here. */
@@ -156,9 +154,6 @@ export class Disk {
   /** Keys of an owner that has ended are to be deleted. */
   get sweeps (): boolean { return this.#going.ownersEnd }
 
-  /** Some keys go by themselves. */
-  get waits (): boolean { return this.#expiry.some }
-
   /** Called when the core can take inputs. */
   begin (): void {
     this.#learnGoing()
@@ -172,7 +167,7 @@ export class Disk {
         break
       case 'apply':
         if (this.#going.isWorn) {
-          this.#readAside(
+          this.#read(
             'The keys that go by themselves could not be read',
             this.#going.renew(this.#store, () => this.#ending),
             () => {}
@@ -193,14 +188,14 @@ export class Disk {
         })
         break
       case 'chunk':
-        this.#readAside(
+        this.#read(
           'The data could not be read for a copy',
           readChunk(this.#store, effect.after, CHUNK_BYTES),
           chunk => { this.#host.input({ type: 'chunk', to: effect.to, after: effect.after, ...chunk }) }
         )
         break
       case 'digest':
-        this.#readAside(
+        this.#read(
           'The data could not be read to compare them',
           verificationDigest(this.#store, () => this.#ending),
           digest => {
@@ -212,7 +207,7 @@ export class Disk {
 
   onTick (core: Core): void {
     const looking = this.#expiry.look(core)
-    if (looking !== null) this.#readAside('The keys whose time has come could not be read', looking, () => {})
+    if (looking !== null) this.#read('The keys whose time has come could not be read', looking, () => {})
   }
 
   /** Groups of the log, beginning with the one that starts at or after a position, that take about so many bytes. */
@@ -283,7 +278,7 @@ export class Disk {
 
   #learnGoing (): void {
     const learning = this.#going.learn(this.#store, () => this.#ending)
-    this.#readAside('The keys that go by themselves could not be read', learning, () => {
+    this.#read('The keys that go by themselves could not be read', learning, () => {
       this.#going.ownersEnd = true
       this.#going.soonest = 0
     })
@@ -304,14 +299,8 @@ export class Disk {
     )
   }
 
-  /** No caller waits for this: if the database closes meanwhile, earlier writes settle all the same. */
-  #readAside<T> (what: string, result: Promise<T>, then: (result: T) => void): void {
-    this.#read(what, result, then, () => this.#host.isClosing())
-  }
-
-  #read<T> (what: string, result: Promise<T>, then: (result: T) => void, isDispensable = () => false): void {
+  #read<T> (what: string, result: Promise<T>, then: (result: T) => void): void {
     const reading = result.then(then, (error: unknown) => {
-      if (isDispensable()) return
       this.#host.fail(error instanceof WireError ? damageError(error) : storeError(what, error))
     }).finally(() => { this.#reading.delete(reading) })
     this.#reading.add(reading)

@@ -1,11 +1,11 @@
 import createDebug from 'debug'
 import type { Effect } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
-import type { ReplicatorError } from '../base/errors.ts'
 import type { Links } from '../links/links.ts'
 import { describe } from '../wire/describe.ts'
 import { describeDelay } from './describe.ts'
 import type { LogWatcher } from './log-watcher.ts'
+import type { Ending } from './rejection.ts'
 import type { Requests } from './requests.ts'
 import type { Standing } from './standing.ts'
 import type { Tracer } from './tracer.ts'
@@ -14,8 +14,7 @@ import type { Verdicts } from './verdicts.ts'
 const debug = createDebug('quorum-level:node')
 const debugWrite = createDebug('quorum-level:write')
 
-interface EffectsHost {
-  readonly failure: ReplicatorError | null
+interface EffectsHost extends Ending {
   readonly requests: Requests
   /** What keeps this node from being ready, for people. */
   readonly waitingFor: string
@@ -67,7 +66,7 @@ export class Effects {
         disk?.execute(effect)
         break
       case 'settle':
-        this.#host.requests.callers.settle(effect.ticket, effect.settlement, this.#host.failure, () =>
+        this.#host.requests.callers.settle(effect.ticket, effect.settlement, this.#host, () =>
           describeDelay(core, this.#host.waitingFor, this.#links)
         )
         break

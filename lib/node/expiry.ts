@@ -28,11 +28,6 @@ export class Expiry {
     this.#input = input
   }
 
-  /** There is something to wait for. What is being read may tell of it. */
-  get some (): boolean {
-    return this.#looking || this.#going.isLearning || this.#going.soonest < Infinity
-  }
-
   /** Null if it is not time to look. */
   look (core: Core): Promise<void> | null {
     const { age } = core.clock

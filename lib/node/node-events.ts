@@ -1,6 +1,6 @@
 import type { Progress } from '../core/catch-up/catch-up.ts'
 import type { View } from '../core/model/view.ts'
-import type { ReplicatorError } from '../base/errors.ts'
+import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import type { LinkEvents } from '../links/owner.ts'
 
 /** What a node tells its replicator. */
@@ -17,6 +17,12 @@ export interface NodeEvents extends Omit<
   onSync(progress: Progress): void
   /** This node has stopped taking part. */
   onFailed(error: ReplicatorError): void
-  /** The database is closing, or closed. */
-  isClosing(): boolean
+}
+
+/** What a node needs to know of its life cycle. */
+export interface NodeLife {
+  /** It takes nothing new, and will not run again. */
+  readonly stopping: boolean
+  /** Why it takes no writes; null if it does. */
+  readonly refusal: CloseReason | null
 }

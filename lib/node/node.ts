@@ -5,9 +5,11 @@ import type { Input } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { View } from '../core/model/view.ts'
 import type { Environment } from '../base/env.ts'
-import type { ReplicatorError } from '../base/errors.ts'
-import { codes } from '../base/errors.ts'
+import type { CloseReason, ReplicatorError } from '../base/errors.ts'
+import { closedError, codes } from '../base/errors.ts'
+import { Conditions } from '../base/wait.ts'
 import { Links } from '../links/links.ts'
+import { staleIdentityError } from '../links/sightings.ts'
 import type { Address, Network } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
 import type { Settings } from '../options/options.ts'
@@ -23,15 +25,13 @@ import { describeWaiting } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
 import type { LogWatcher } from './log-watcher.ts'
-import type { NodeEvents } from './node-events.ts'
+import type { NodeEvents, NodeLife } from './node-events.ts'
 import { OwnerSession } from './owner-session.ts'
 import { areEnough, Readiness } from './readiness.ts'
-import { closedError } from './refusal.ts'
 import { Requests } from './requests.ts'
 import { Seeding } from './seeding.ts'
 import { Standing } from './standing.ts'
 import { Steps } from './steps.ts'
-import { Stopping } from './stopping.ts'
 import { Ticker } from './ticker.ts'
 import type { DiskPace } from './tracer.ts'
 import { Tracer } from './tracer.ts'
@@ -50,6 +50,7 @@ export class Node {
   readonly #settings: Settings
   readonly #env: Environment
   readonly #events: NodeEvents
+  readonly #life: NodeLife
 
   /** Who it is, and what it may do now. */
   readonly standing: Standing
@@ -61,14 +62,17 @@ export class Node {
   readonly #notes: NoteWriter
   readonly #effects: Effects
   readonly #steps: Steps
-  readonly #stopping: Stopping
+  /** Those who wait until nothing is left to do. */
+  readonly #settling: Conditions
   readonly #ticker: Ticker
   readonly #readiness: Readiness
   readonly #tracer: Tracer
   readonly #seeding: Seeding
 
   #starting: Promise<void> = Promise.resolve()
-  #started = false
+  /** Set when nothing is decided here any more. Resolves when the store is not used any more. */
+  #ending: Promise<void> | null = null
+  #failure: ReplicatorError | null = null
   #wasView: View | null = null
   #progress: Progress | null = null
   #wasComplete = true
@@ -82,6 +86,7 @@ export class Node {
     env: Environment,
     trace: Trace,
     events: NodeEvents,
+    life: NodeLife,
     resolver?: Resolver
   ) {
     this.#store = store
@@ -90,8 +95,10 @@ export class Node {
     this.#settings = settings
     this.#env = env
     this.#events = events
+    this.#life = life
+    this.#settling = new Conditions(env, () => { this.#armTimer() })
     this.standing = new Standing(settings, env)
-    this.session = new OwnerSession(() => this.standing.ownedMs, () => { this.#armTimer() })
+    this.session = new OwnerSession(env, () => this.standing.ownedMs, () => { this.#armTimer() })
     this.#tracer = new Tracer(trace)
     this.#ticker = new Ticker(env, settings.failureTimeoutMs / 5, (now, lateMs) => {
       this.#onTick(now, lateMs)
@@ -145,7 +152,6 @@ export class Node {
     })
     this.#effects = new Effects(this, this.standing, this.#links, verdicts, this.#tracer)
     this.#steps = new Steps(this, this.standing, env, this.#effects, this.#links, this.#tracer)
-    this.#stopping = new Stopping(this, this.standing, this.#steps, env, settings.writeTimeoutMs, this.#tracer, events)
     this.#seeding = new Seeding(this, store)
     for (const peer of settings.peers) this.#links.addConfigured(peer, false)
   }
@@ -153,15 +159,8 @@ export class Node {
   // Starting and stopping.
 
   /** Recovers from disk and starts to connect. If the disk is not as it should be, changes nothing and fails. */
-  run (): Promise<void> {
-    this.#starting = this.#open()
-      .catch((error: unknown) => {
-        this.fail(error as ReplicatorError)
-      })
-      .then(() => {
-        this.#started = true
-      })
-    return this.#starting
+  run (): void {
+    this.#starting = this.#open().catch((error: unknown) => { this.fail(error as ReplicatorError) })
   }
 
   async #open (): Promise<void> {
@@ -179,8 +178,7 @@ export class Node {
         },
         neglect: error => {
           this.#events.onError(error)
-        },
-        isClosing: () => this.#events.isClosing()
+        }
       },
       () => this.stopping
     ))
@@ -209,40 +207,89 @@ export class Node {
     this.#links.start(found)
   }
 
-  /** Closes it in order. Resolves when the store is not used any more. */
-  stop (): Promise<void> { return this.#stopping.stop() }
+  /**
+   * While the node is ready, waits until earlier writes have settled and the log is applied, for as long as a write may
+   * take. `isBusy`: more to wait for.
+   */
+  settle (isBusy = (): boolean => false): Promise<unknown> {
+    const isDone = (): boolean => this.stopped || this.core?.ready !== true || (this.#isAtRest && !isBusy())
+    return this.#settling.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
+  }
 
-  /** Ends all parts, even if callers still wait for them. */
-  async end (why: 'closed' | 'failed'): Promise<void> {
+  /** Settles what it can, and rejects the rest. Resolves when the store is not used any more. */
+  async stop (): Promise<void> {
+    this.#steps.flush(false)
+    await this.settle()
+    const { core, disk } = this.standing
+    if (core?.ownership.some === true) {
+      // If its puts were rejected or repeated, no session ends.
+      const resigns = core.owns
+      // Callers that rely on its keys have to know before other nodes do.
+      this.session.end(this.stopError)
+      this.input({ type: 'resign' })
+      await this.settle(() => resigns && (core.owns || disk?.sweeps === true))
+    }
+    await this.#starting
+    // What was decided last is told before the connections end.
+    this.#steps.flush(true)
+    await this.#end('closed')
+    if (this.core?.intact === true && this.#failure === null) await this.standing.disk?.markIntact()
+  }
+
+  /** This node cannot go on. */
+  fail (error: ReplicatorError): void {
+    if (this.#failure !== null) return
+    this.#failure = error
+    this.#tracer.onFailed(error)
+    debug('%s failed: %s', this.standing.label, error.message)
+    this.#events.onFailed(error)
+    void this.#end('failed')
+  }
+
+  /** Another node has seen more of this one than it knows itself. */
+  onStale (): void {
+    if (this.stopping) return
+    this.standing.disk?.markStale()
+    this.fail(staleIdentityError())
+  }
+
+  /** Ends all parts, once, even if callers still wait for them. */
+  #end (why: 'closed' | 'failed'): Promise<void> {
+    if (this.#ending !== null) return this.#ending
+    // In a later microtask: what follows calls listeners, which have to find the node stopped.
+    this.#ending = Promise.resolve().then(() => this.#release())
     this.#tracer.onStop(why)
     this.input({ type: 'stop', why })
     // Tells the others that it stops: so none waits for it.
     this.#links.flush()
-    if (this.core === null) this.requests.callers.rejectAll('aborted', why, this.failure)
-    this.#stopping.rest.begin()
+    if (this.core === null) this.requests.callers.rejectAll('aborted', why, this)
+    this.#settling.check()
     this.#ticker.cancel()
-    this.#effects.watcher?.onStopped(this.failure ?? closedError())
+    this.#effects.watcher?.onStopped(this.stopError)
     this.#links.stop()
-    this.requests.waiters.rejectAll(() => this.failure ?? closedError())
-    this.session.end(this.failure ?? closedError())
-    this.changes.rejectAll(this.failure ?? closedError())
-    await this.#network.close()
-    await Promise.all([this.#seeding.ended, this.#notes.stop()])
-    await this.standing.disk?.end(this.#stopping.isSound)
+    for (const part of [this.requests, this.session, this.changes]) part.end(this.stopError)
+    return this.#ending
   }
 
-  /** This node cannot go on. */
-  fail (error: ReplicatorError): void { this.#stopping.fail(error) }
+  async #release (): Promise<void> {
+    await this.#network.close()
+    await Promise.all([this.#seeding.ended, this.#notes.stop()])
+    await this.standing.disk?.end(this.#failure === null)
+  }
 
-  /** Another node has seen more of this one than it knows itself. */
-  onStale (): void { this.#stopping.onStale() }
+  get failure (): ReplicatorError | null { return this.#failure }
 
-  get failure (): ReplicatorError | null { return this.#stopping.failure }
-
-  get stopping (): boolean { return this.#stopping.begun }
+  /** It takes nothing new. */
+  get stopping (): boolean { return this.#life.stopping || this.#failure !== null }
 
   /** Nothing is decided here any more. */
-  get stopped (): boolean { return this.#stopping.done }
+  get stopped (): boolean { return this.#ending !== null }
+
+  /** Why it takes no writes; null if it does. */
+  get refusal (): CloseReason | null { return this.#life.refusal ?? (this.changes.leaving ? 'leaving' : null) }
+
+  /** For callers that come when it stops. */
+  get stopError (): ReplicatorError { return this.#failure ?? closedError(this.refusal ?? 'database') }
 
   // How it is, and what it waits for.
 
@@ -253,12 +300,12 @@ export class Node {
   get starting (): Promise<void> { return this.#starting }
 
   /** The recovery from the disk has ended. */
-  get started (): boolean { return this.#started }
-
-  /** It still does what there is to do. */
-  get isAwake (): boolean { return !this.stopping || this.#stopping.rest.isWanted }
+  get started (): boolean { return this.core !== null || this.stopped }
 
   get ready (): boolean { return this.core?.ready === true && !this.stopping }
+
+  /** What the last of the events `ready` and `notready` said. */
+  get isAnnouncedReady (): boolean { return this.#readiness.told }
 
   /** Too few others are connected: nothing commits here. */
   get lacksOthers (): boolean { return this.#links.missing.length > 0 && this.core !== null && !areEnough(this.core) }
@@ -287,7 +334,7 @@ export class Node {
   /** `watcher` is told what is applied; null: none any more. */
   watch (watcher: LogWatcher | null): void {
     this.#effects.watcher = watcher
-    if (this.stopped) watcher?.onStopped(this.failure ?? closedError())
+    if (this.stopped) watcher?.onStopped(this.stopError)
     this.#armTimer()
   }
 
@@ -323,7 +370,7 @@ export class Node {
     const { core } = this
     if (core === null) return
 
-    this.requests.waiters.onChange()
+    this.requests.onChange(core)
     this.session.observe()
     if (core.intact) this.standing.disk?.onIntact()
     const { complete } = this.standing
@@ -343,43 +390,32 @@ export class Node {
     const { ready } = this
     this.#tracer.observe(core, ready)
     this.#readiness.update(ready, this.stopping ? null : core)
-    if (this.#stopping.isAtRest) this.#stopping.rest.begin()
+    this.#settling.check()
     if (core.mustSeed) this.#seeding.begin()
     this.#armTimer()
   }
 
-  /**
-   * Ticks only while a caller waits, there are peers to hear or miss, or it can be ready by itself: otherwise a node
-   * that is alone shall let its process end.
-   */
+  /** A node ticks until it stops. One that is alone and idle does so slowly, and lets its process end. */
   #armTimer (): void {
-    if (this.failure !== null || this.stopped) return
+    if (this.stopped) return
     // What it may decide by itself, it may have to wait for.
     const { core } = this
     const isAlone =
       this.#links.size === 0 &&
       (core === null || (this.ready ? this.standing.lease === 'free' && core.applied === core.end : !areEnough(core)))
-    const isWanted =
-      !isAlone ||
-      this.#stopping.rest.isWanted ||
-      this.requests.size > 0 ||
-      this.#effects.watcher !== null ||
-      this.session.isWaited
-    // Who holds something keeps the process alive by what it does with it.
-    if (isWanted || this.session.some || this.standing.disk?.waits === true) this.#ticker.arm(this.#isIdle, isWanted)
+    const isWaitedFor = this.requests.size + this.#settling.size > 0
+    const isIdle = this.ready && !isWaitedFor && this.#isAtRest && core?.progress === null
+    this.#ticker.arm(isIdle, !isAlone || isWaitedFor || this.#effects.watcher !== null || this.session.waiting.size > 0)
   }
 
   #onTick (now: number, lateMs: number): void {
     this.#tracer.onTick(this.standing.lease, now, lateMs)
-    this.requests.waiters.onTick(now, this.waitingFor)
+    this.requests.reads.onTick()
     if (this.core !== null) this.input({ type: 'tick', receiving: this.#links.receiving() })
     if (this.core !== null && !this.stopped) this.standing.disk?.onTick(this.core)
-    this.session.observe()
     this.#armTimer()
   }
 
-  /** All that this node has to do is to tell the others that it is there. */
-  get #isIdle (): boolean {
-    return this.ready && this.#stopping.isAtRest && this.requests.waiters.size === 0 && this.core?.progress === null
-  }
+  /** No write of this node is under way, and all of its log is applied. */
+  get #isAtRest (): boolean { return this.requests.callers.size === 0 && this.core?.applied === this.core?.end }
 }

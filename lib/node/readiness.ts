@@ -24,6 +24,8 @@ export class Readiness {
     this.#tell = tell
   }
 
+  get told (): boolean { return this.#told }
+
   /** `core`: null where the node stops. */
   update (ready: boolean, core: Standing | null): void {
     if (ready === this.#told) this.#cancel()

@@ -3,8 +3,9 @@ import { touches } from '../core/model/operations.ts'
 import type { Part } from '../core/model/part.ts'
 import { isInPart } from '../core/model/part.ts'
 import type { Environment } from '../base/env.ts'
-import type { ErrorCode } from '../base/errors.ts'
-import { codes, ReplicatorError } from '../base/errors.ts'
+import type { CloseReason, ErrorCode } from '../base/errors.ts'
+import { closedError, codes, ReplicatorError } from '../base/errors.ts'
+import { nextTurnOf } from '../base/wait.ts'
 import type { Settings } from '../options/options.ts'
 import { witnessError } from './changes.ts'
 import type { Standing } from './standing.ts'
@@ -12,24 +13,20 @@ import type { Standing } from './standing.ts'
 export interface Refusing {
   readonly failure: ReplicatorError | null
   readonly stopping: boolean
-  readonly changes: { readonly leaving: boolean }
+  /** Why it takes no writes; null if it does. */
+  readonly refusal: CloseReason | null
   readonly standing: Pick<Standing, 'isWitness'>
 }
 
 /** Why this node takes no such write at all; null if it does. */
 export function refusalOf (
-  { failure, stopping, changes, standing }: Refusing,
+  { failure, stopping, refusal: reason, standing }: Refusing,
   { body, kind }: SubmittedWrite,
   { part }: { readonly part: Part | null }
 ): ReplicatorError | null {
   if (failure !== null) return refusal(failure.code, failure.message)
   // The data that this founder has brought along are not the cluster's before all of them are written.
-  if (stopping || (changes.leaving && kind === 'write')) {
-    return refusal(
-      codes.closed,
-      stopping ? 'The replicator is closed' : 'This node is leaving its cluster, and takes no writes'
-    )
-  }
+  if (reason !== null && (stopping || kind === 'write')) return closedError(reason, 'aborted')
   if (standing.isWitness) return witnessError('aborted')
   if (part === null || !touches(body, key => !isInPart(part, key))) return null
   return refusal(
@@ -56,30 +53,13 @@ export function unreachableError (missing: readonly string[]): ReplicatorError {
   return refusal(codes.unreachable, `Too few peers can be reached for a write: ${missing.join(', ')}`)
 }
 
-/** `outcome`: for writes. */
-export function closedError (outcome?: 'aborted'): ReplicatorError {
-  return new ReplicatorError(codes.closed, 'The replicator is closed', outcome === undefined ? {} : { outcome })
-}
-
-const nextTurns = new WeakMap<Environment, Promise<void>>()
-
 /**
- * For what is refused in the next turn: a program that tries again at once, in a loop, must not keep the node from
- * closing, or from reaching others. Calls of one turn reject in one turn, so that it may wait for one after the other.
+ * Rejects in the next turn: a program that retries at once, in a loop, must not keep the node from closing, or from
+ * reaching others.
  */
-export async function nextTurnOf (env: Environment): Promise<void> {
-  let nextTurn = nextTurns.get(env)
-  if (nextTurn === undefined) {
-    nextTurn = new Promise(resolve => { env.nextTurn(resolve) })
-    nextTurns.set(env, nextTurn)
-    void nextTurn.then(() => nextTurns.delete(env))
-  }
-  await nextTurn
-}
-
-export async function refuseClosed (env: Environment, outcome?: 'aborted'): Promise<never> {
+export async function refuse (env: Environment, error: Error): Promise<never> {
   await nextTurnOf(env)
-  throw closedError(outcome)
+  throw error
 }
 
 function refusal (code: ErrorCode, message: string): ReplicatorError {

@@ -1,5 +1,5 @@
 import type { Rejection, Settlement } from '../core/model/effects.ts'
-import type { ErrorCode } from '../base/errors.ts'
+import type { CloseReason, ErrorCode } from '../base/errors.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 
 const codeOf = {
@@ -32,13 +32,16 @@ const reasonOf = {
   failed: 'this node has stopped'
 } as const satisfies Record<Rejection, string>
 
-/**
- * The error for the caller of a rejected write. `failure` is why this node has stopped taking part, if it has;
- * `waitingFor`, what the write has waited for in vain.
- */
+export interface Ending {
+  /** Why this node has stopped taking part, if it has. */
+  readonly failure: ReplicatorError | null
+  readonly refusal: CloseReason | null
+}
+
+/** The error for the caller of a rejected write. `waitingFor`: what the write has waited for in vain. */
 export function rejectionError (
   settlement: Settlement & { outcome: 'aborted' | 'unknown' },
-  failure: ReplicatorError | null,
+  { failure, refusal }: Ending,
   waitingFor: string
 ): ReplicatorError {
   const { outcome, why, transaction } = settlement
@@ -47,6 +50,7 @@ export function rejectionError (
   const cause = why === 'failed' ? failure : null
   return new ReplicatorError(cause?.code ?? codeOf[why], `${verdict}: ${cause?.message ?? reasonOf[why]}${hint}`, {
     outcome,
+    ...refusal === null ? {} : { reason: refusal },
     ...cause === null ? {} : { cause },
     ...transaction === null ? {} : { transaction }
   })

@@ -6,23 +6,30 @@ import type { ReadSet } from '../core/model/read-set.ts'
 import { readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { nextTurnOf, Positions } from '../base/wait.ts'
 import type { Settings } from '../options/options.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
 import { Callers } from './callers.ts'
 import { witnessError } from './changes.ts'
 import type { WriteOutcome } from './outcomes.ts'
+import { outcomeIn } from './outcomes.ts'
+import { Reads } from './reads.ts'
 import type { Refusing } from './refusal.ts'
-import { closedError, fullError, nextTurnOf, refusalOf, refuseClosed, unreachableError } from './refusal.ts'
+import { fullError, refusalOf, refuse, unreachableError } from './refusal.ts'
 import type { Standing } from './standing.ts'
-import { Waiters } from './waiters.ts'
 
 /** A node that owns keys is missed for at least so long before they go. */
 const SESSION_MS_MIN = 10_000
+/** How often the outcome of a write is asked for: the coordinator may have changed. */
+const ASK_MS = 50
 
 interface RequestHost extends Refusing {
   readonly standing: Standing
-  /** Nothing is decided here any more. */
+  readonly core: Core | null
+  readonly waitingFor: string
+  /** For callers that come when the node stops. */
+  readonly stopError: ReplicatorError
   readonly stopped: boolean
   /** The peers without which nothing commits, if these have failed for good. */
   readonly hopeless: readonly string[] | null
@@ -37,7 +44,12 @@ interface RequestHost extends Refusing {
  */
 export class Requests {
   readonly callers: Callers
-  readonly waiters: Waiters
+  readonly reads: Reads
+  /** Callers of `outcome()`, by log position. */
+  readonly #asking: Positions
+  /** Callers of `sync()` on an observer, by their numbers. */
+  readonly #syncs: Positions
+  #lastSync = 0
   readonly #host: RequestHost
   readonly #env: Environment
   readonly #settings: Settings
@@ -47,10 +59,24 @@ export class Requests {
     this.#env = env
     this.#settings = settings
     this.callers = new Callers(() => env.now(), onRejected)
-    this.waiters = new Waiters(env, settings.readTimeoutMs, () => host.standing.core, input => { host.input(input) })
+    this.reads = new Reads(host, env, settings.readTimeoutMs)
+    this.#asking = new Positions(env)
+    this.#syncs = new Positions(env, () => { host.onWaiting() })
   }
 
-  get size (): number { return this.callers.size + this.waiters.size }
+  get size (): number { return this.callers.size + this.reads.queue.size + this.#asking.size + this.#syncs.size }
+
+  /** Something may have been applied, or have become readable. */
+  onChange (core: Core): void {
+    this.reads.onChange()
+    this.#asking.advance(core.applied)
+    this.#syncs.advance(core.synced)
+  }
+
+  /** Rejects all that wait for something other than a write. */
+  end (error: Error): void {
+    for (const queue of [this.reads.queue, this.#asking, this.#syncs]) queue.end(error)
+  }
 
   /** `owns`: some of its keys go with this node. */
   write (body: Uint8Array, key: string, owns = false): Promise<void> {
@@ -86,22 +112,37 @@ export class Requests {
   async outcome (origin: number, number: number): Promise<WriteOutcome> {
     // Skips, too, which touch no key.
     await (this.#host.standing.isObserver ? this.sync() : this.waitForAll())
-    const { failure, stopped } = this.#host
-    if (failure !== null || stopped) throw failure ?? closedError()
-    const outcome = this.waiters.outcomes.ask(origin, number)
-    this.#host.onWaiting()
-    return await outcome
+    const deadline = this.#env.now() + this.#settings.readTimeoutMs
+    for (let askAt = 0; ;) {
+      const { core, stopped } = this.#host
+      if (core === null || stopped) throw this.#host.stopError
+      const [outcome, now] = [outcomeIn(core, origin, number), this.#env.now()]
+      if (outcome !== null || now >= deadline) return outcome ?? 'pending'
+      const changed = this.#asking.reach(core.applied + 1, undefined, { timeoutMs: ASK_MS })
+      if (now >= askAt) {
+        // The coordinator settles it with a skip in its place.
+        this.#host.input({ type: 'question', origin, number })
+        askAt = now + ASK_MS
+      }
+      await changed
+    }
   }
 
   /** A read that begins afterwards sees all that was acknowledged before the call, on any node. */
   sync (): Promise<void> {
-    const { standing, failure, stopping } = this.#host
-    if (!standing.isObserver) return this.waitForRange({}) ?? Promise.resolve()
-    if (failure !== null) return Promise.reject(failure)
-    if (stopping) return refuseClosed(this.#env)
-    const synced = this.waiters.syncs.wait()
-    this.#host.onWaiting()
-    return synced
+    return this.#host.standing.isObserver ? this.#syncObserver() : this.waitForRange({}) ?? Promise.resolve()
+  }
+
+  async #syncObserver (): Promise<void> {
+    if (this.#host.stopping) await refuse(this.#env, this.#host.stopError)
+    const number = ++this.#lastSync
+    const synced = this.#syncs.reach(number, undefined, { timeoutMs: this.#settings.readTimeoutMs })
+    this.#host.input({ type: 'sync', number })
+    if (await synced) return
+    throw new ReplicatorError(
+      codes.timeout,
+      'No live member has told this observer in time what is committed: try again once it is connected'
+    )
   }
 
   /** Null if they may be read now; else resolves in the turn in which they may. */
@@ -127,20 +168,13 @@ export class Requests {
 
   #waitFor (positionOf: (core: Core) => number, isRough = false): Promise<void> | null {
     const { failure, standing, stopping } = this.#host
-    const { reads } = this.waiters
-    if (failure !== null) return nextTurnOf(this.#env).then(() => { throw failure })
+    if (failure !== null) return refuse(this.#env, failure)
     if (standing.isWitness) return Promise.reject(witnessError())
-    if (stopping && !standing.readable) return refuseClosed(this.#env)
-    if (reads.size >= this.#settings.queueMax) {
-      const error = new ReplicatorError(
-        codes.queueFull,
-        `${reads.size} reads wait on this node: wait for some of them first, or raise queueMax`
-      )
-      return nextTurnOf(this.#env).then(() => { throw error })
-    }
-    const wait = reads.wait(positionOf, isRough)
-    this.#host.onWaiting()
-    return wait
+    if (stopping && !standing.readable) return refuse(this.#env, this.#host.stopError)
+    const { size } = this.reads.queue
+    if (size < this.#settings.queueMax) return this.reads.wait(positionOf, isRough)
+    const message = `${size} reads wait on this node: wait for some of them first, or raise queueMax`
+    return refuse(this.#env, new ReplicatorError(codes.queueFull, message))
   }
 
   /** For how long the cluster waits for a node that owns keys. */

@@ -4,17 +4,17 @@ import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Links } from '../links/links.ts'
 import type { Effects } from './effects.ts'
+import type { Ending } from './rejection.ts'
 import type { Requests } from './requests.ts'
 import type { Standing } from './standing.ts'
 import type { Tracer } from './tracer.ts'
 
-interface StepsHost {
-  readonly failure: ReplicatorError | null
+interface StepsHost extends Ending {
   readonly requests: Requests
   /** This node cannot go on. */
   fail (error: ReplicatorError): void
-  /** It still does what there is to do. */
-  readonly isAwake: boolean
+  /** Nothing is decided here any more. */
+  readonly stopped: boolean
   /** The core may be in another state. */
   observe (): void
 }
@@ -76,7 +76,7 @@ export class Steps {
     if (this.#turnScheduled) return
     this.#turnScheduled = true
     this.#env.nextTurn(() => {
-      if (this.#host.isAwake) this.take({ type: 'flush', last: false })
+      if (!this.#host.stopped) this.take({ type: 'flush', last: false })
       this.#turnScheduled = false
       this.#links.flush()
     })
@@ -88,10 +88,10 @@ export class Steps {
     try {
       for (const effect of core.step(input, now, this.#env.wall())) this.#effects.execute(effect)
       // Nobody is left, unless something went wrong before.
-      if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', input.why, this.#host.failure)
+      if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', input.why, this.#host)
     } catch (error) {
       // Whatever it is, the core may be in any state.
-      if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', 'failed', this.#host.failure)
+      if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', 'failed', this.#host)
       this.#host.fail(
         new ReplicatorError(
           codes.internal,

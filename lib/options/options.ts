@@ -57,6 +57,8 @@ export interface ReplicatorOptions {
   writeTimeoutMs?: number | undefined
   /** After this many milliseconds a read that waits rejects. Default 10,000. */
   readTimeoutMs?: number | undefined
+  /** For this many milliseconds a graceful shutdown waits for tasks and hooks. Default 10,000. */
+  drainTimeoutMs?: number | undefined
   /**
    * A peer that is silent for this long, in milliseconds, is disconnected, and the cluster goes on without it. Default
    * 5,000.
@@ -166,6 +168,7 @@ export interface Settings {
   readonly reads: 'consistent' | 'local'
   readonly writeTimeoutMs: number
   readonly readTimeoutMs: number
+  readonly drainTimeoutMs: number
   readonly failureTimeoutMs: number
   readonly queueMax: number
   readonly queueBytesMax: number

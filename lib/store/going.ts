@@ -42,8 +42,6 @@ export class GoingKeys {
   #later = 0
   /** There may be others in the store. */
   #isWhole = true
-  /** How often they are being read from there. */
-  #learning = 0
   /**
    * The age of the log at which the first key expires, of those stored since this was set. The search for them begins
    * then, or before.
@@ -69,10 +67,6 @@ export class GoingKeys {
   /** False if no write has to know them. */
   get some (): boolean {
     return this.#bits !== null || !this.#isWhole
-  }
-
-  get isLearning (): boolean {
-    return this.#learning > 0
   }
 
   /** The keys of an owner have to go, once this is in the store. */
@@ -104,18 +98,13 @@ export class GoingKeys {
   async learn (store: Store, isStopping: () => boolean): Promise<void> {
     this.forget()
     const { swept } = this
-    this.#learning++
-    try {
-      for await (const chunk of store.keys({ gte: goingStart, lt: goingEnd })) {
-        if (isStopping()) return
-        for (const key of chunk) this.#add(userKeyOf(key))
-      }
-      if (swept === this.swept) this.#isWhole = true
-      this.#first += this.#later
-      this.#later = 0
-    } finally {
-      this.#learning--
+    for await (const chunk of store.keys({ gte: goingStart, lt: goingEnd })) {
+      if (isStopping()) return
+      for (const key of chunk) this.#add(userKeyOf(key))
     }
+    if (swept === this.swept) this.#isWhole = true
+    this.#first += this.#later
+    this.#later = 0
   }
 
   /** Most keys of the filter may be gone. */

@@ -57,9 +57,9 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a node that closes, and says so before whoever holds a lock there knows it',
-    file: 'lib/node/stopping.ts',
-    find: 'this.#host.session.end(closedError())\n      this.#steps.take(',
-    replace: 'this.#steps.take(',
+    file: 'lib/node/node.ts',
+    find: 'this.session.end(this.stopError)\n      this.input(',
+    replace: 'this.input(',
     with: [{ file: 'lib/core/client/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
     focus: {
       ...competing,

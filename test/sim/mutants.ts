@@ -232,8 +232,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'read without waiting',
     file: 'lib/node/reads.ts',
-    find: 'position !== null && position <= core.applied) return null',
-    replace: 'position !== null) return null'
+    find: 'core !== null && position <= core.applied) return null',
+    replace: 'core !== null) return null'
   },
   {
     name: 'read while not readable',

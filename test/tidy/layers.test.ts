@@ -39,7 +39,8 @@ const rooms: Record<string, string[]> = {
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
   'lib/browser/': ['lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
-  'lib/': ['lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
+  'lib/life/': ['lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
+  'lib/': ['lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
   'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
   ...Object.fromEntries(kernel.map((room, i) => [
     room, [...kernel.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]

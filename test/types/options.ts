@@ -28,6 +28,7 @@ export const all: Required<ReplicatorOptions> = {
   durability: 'memory',
   reads: 'local',
   writeTimeoutMs: 1,
+  drainTimeoutMs: 5000,
   readTimeoutMs: undefined,
   failureTimeoutMs: undefined,
   queueMax: undefined,

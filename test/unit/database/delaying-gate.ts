@@ -36,7 +36,7 @@ export class DelayingGate implements Gate {
   /** Fails the next writes with this error. */
   failure: Error | null = null
   /** What to do when the store closes, before it is drained. */
-  onClosing: () => Promise<void> = async () => {}
+  beforeDrain: () => Promise<void> = async () => {}
 
   constructor ({ always = false, hold = false }: DelayingGateOptions = {}) {
     this.#always = always
@@ -45,7 +45,10 @@ export class DelayingGate implements Gate {
 
   assertComplete (): void {}
   onUnknownOption (): void {}
-  onCloseCalled (): void {}
+  onCloseCalled (): null { return null }
+  onCloseRefused (): void {}
+  onClosing (): void {}
+  readonly drained = null
 
   get passes (): boolean {
     return this.#isStarted && !this.#always && this.#pending.length === 0
@@ -113,7 +116,7 @@ export class DelayingGate implements Gate {
 
   async onStoreClosing (): Promise<void> {
     this.calls.push('closing')
-    await this.onClosing()
+    await this.beforeDrain()
     this.release()
     while (this.#pending.length > 0) await Promise.allSettled(this.#pending.map((pending) => pending.done))
     this.#isStarted = false

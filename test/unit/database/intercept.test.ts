@@ -341,7 +341,7 @@ test('the storage works while the database closes', timeout, async (t) => {
     const gate = new DelayingGate()
     const { store } = intercept(db, gate)
     gate.store = store
-    gate.onClosing = async () => {
+    gate.beforeDrain = async () => {
       await store.batch([{ type: 'put', key: reservedKey(1), value: RESERVED }], { sync: true })
       t.same(Uint8Array.from(await store.get(reservedKey(1)) as Uint8Array), RESERVED)
       for await (const chunk of store.entries({})) t.is(chunk.length, 1)

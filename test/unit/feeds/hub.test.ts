@@ -1,4 +1,5 @@
 import test from 'tape'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import { Hub } from '../../../lib/feeds/hub.ts'
 import type { Node } from '../../../lib/node/node.ts'
@@ -16,7 +17,7 @@ test('what is not applied yet may be cut: nobody keeps it', { timeout }, async (
   const core = { applied: 1, base: { position: 0 }, lineageApplied: { stamp: { time: 1001, age: 1 }, lines: [] } }
   let log = [groupAt(1, 'one'), groupAt(2, 'cut')]
   const node = { core, watch: () => {}, readLog: async (from: number) => log.filter(({ first }) => first >= from) }
-  const hub = new Hub(node as unknown as Node, 0, 1000)
+  const hub = new Hub(node as unknown as Node, realEnvironment, 0, 1000)
   t.equal(await hub.group(1), log[0])
 
   log = [groupAt(1, 'one'), groupAt(2, 'two'), groupAt(3, 'three')]
@@ -29,7 +30,7 @@ test('what is not applied yet may be cut: nobody keeps it', { timeout }, async (
 
 test('the time is that of what is applied, also while more is being applied', { timeout }, async (t) => {
   const core = { applied: 1, base: { position: 0 }, lineageApplied: { stamp: { time: 1001, age: 1 }, lines: [] } }
-  const hub = new Hub({ core, watch: () => {} } as unknown as Node, 0, 1000)
+  const hub = new Hub({ core, watch: () => {} } as unknown as Node, realEnvironment, 0, 1000)
   t.equal(hub.time, 1001)
   core.applied = 2
   core.lineageApplied = { ...core.lineageApplied, stamp: { time: 1003, age: 3 } }

@@ -1,4 +1,5 @@
 import test from 'tape'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import type { Lineage } from '../../../lib/core/model/lineage.ts'
 import { lineAt } from '../../../lib/core/model/lineage.ts'
@@ -39,7 +40,7 @@ class Replaceable {
     }
     const entries = (): unknown => [[...this.data].sort().map(([key, value]) => [bytes(key), bytes(value)])]
     this.followed = {
-      hub: new Hub(node as unknown as Node, 0, 1e9),
+      hub: new Hub(node as unknown as Node, realEnvironment, 0, 1e9),
       store: { entries } as unknown as Store,
       pieceBytes: 1e6,
       sync: async () => {},

@@ -37,7 +37,6 @@ tape('a key goes at its time, also if others are looked for while it is being st
   await expiry.look(core as unknown as Core)
   goOn()
   await applying
-  t.ok(expiry.some)
   core.clock.age = 111
   await expiry.look(core as unknown as Core)
   t.deepEqual(due, ['a'])

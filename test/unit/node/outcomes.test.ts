@@ -1,21 +1,25 @@
 import test from 'tape'
-import type { Core } from '../../../lib/core/core.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
-import { Outcomes } from '../../../lib/node/outcomes.ts'
+import { Requests } from '../../../lib/node/requests.ts'
+import { readOptions } from '../../../lib/options/read-options.ts'
 
 test('many questions that cannot be answered yet do not keep a node busy', { timeout: 10_000 }, async (t) => {
   let looks = 0
   let fate = 'pending'
   const table = { fate: () => { looks++; return fate }, get: () => ({ node: 'b', start: 1 }) }
-  const core = { applied: 1, self: 'a', start: 1, isUp: () => false, table }
+  const core: any = { applied: 1, synced: 0, self: 'a', start: 1, isUp: () => false, table }
   // As a node does after each input.
-  const outcomes: Outcomes = new Outcomes(realEnvironment, 1000, () => core as unknown as Core, () => { outcomes.onChange() })
-  const answers = Array.from({ length: 1000 }, (_, i) => outcomes.ask(1, i))
-  for (let i = 0; i < 5; i++) outcomes.onTick(realEnvironment.now())
-  t.ok(looks < 10_000, `${looks} looks`)
+  const host: any = { core, standing: {}, input: () => { requests.onChange(core) } }
+  const env = { ...realEnvironment, setTimer: () => ({ cancel () {} }) }
+  const requests: Requests = Object.assign(new Requests(host, env, readOptions({}), () => {}), { waitForAll: () => null })
+  const answers = Array.from({ length: 1000 }, (_, i) => requests.outcome(1, i))
+  await new Promise(setImmediate)
+  for (let i = 0; i < 5; i++) requests.onChange(core)
+  await new Promise(setImmediate)
+  t.equal(looks, 1000)
 
   fate = 'committed'
   core.applied++
-  outcomes.onChange()
-  t.deepEqual([new Set(await Promise.all(answers)), outcomes.size], [new Set(['committed']), 0], 'at once when something is applied')
+  requests.onChange(core)
+  t.deepEqual([new Set(await Promise.all(answers)), requests.size], [new Set(['committed']), 0], 'at once when something is applied')
 })

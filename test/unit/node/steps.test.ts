@@ -15,7 +15,7 @@ test('as many inputs as can wait for a start are taken at once, in order', { tim
   const taken: number[] = []
   const core = { step: (input: Input) => { taken.push((input as { number: number }).number); return [] } }
   const standing = { core: null as Core | null }
-  const host = { failure: null, requests: {} as Requests, fail: unexpected, isAwake: false, observe: () => {} }
+  const host = { failure: null, requests: {} as Requests, fail: unexpected, stopped: true, refusal: null, observe: () => {} }
   const tracer = new Tracer(new Trace(realEnvironment, 0, () => {}))
   const links = { flush: () => {} } as unknown as Links
   const steps = new Steps(host, standing as Standing, realEnvironment, {} as Effects, links, tracer)

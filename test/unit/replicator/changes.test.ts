@@ -5,7 +5,7 @@ import type { Input } from '../../../lib/core/model/effects.ts'
 import type { Joining } from '../../../lib/core/model/messages.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import type { Environment } from '../../../lib/base/env.ts'
-import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
+import { closedError, codes, ReplicatorError } from '../../../lib/base/errors.ts'
 import { joiningOf, viewOf as plainViewOf } from '../../support/core-parts.ts'
 import { rejection, verdict } from './trio.ts'
 
@@ -19,7 +19,7 @@ const timeout = 30_000
 class FakeHost {
   readonly id = 'a'
   failure: ReplicatorError | null = null
-  stopping = false
+  isClosing = false
   waiting = 0
   waitingFor = ''
   knownView: View | null = viewOf({ names: ['one', 'two', ''] })
@@ -51,6 +51,10 @@ class FakeHost {
     }
     this.changes = new Changes(this, env, 300, input => { this.#inputs.push(input) })
   }
+
+  get stopping (): boolean { return this.isClosing || this.failure !== null }
+
+  get stopError (): ReplicatorError { return this.failure ?? closedError('replicator') }
 
   get requests (): { callers: { size: number } } { return { callers: { size: this.waiting } } }
 
@@ -223,7 +227,7 @@ test('what is denied rejects, with why', { timeout }, async (t) => {
   t.equal(await verdict(one), 'LEVEL_CHANGE_REFUSED -')
   t.equal(host.timers.size, 1, 'b is still asked for')
   t.notOk(host.changes.onDenied('c', 'consensus'), 'nobody waits for it any more')
-  host.changes.rejectAll(new ReplicatorError(codes.closed, 'closed'))
+  host.changes.end(new ReplicatorError(codes.closed, 'closed'))
   t.same([await verdict(other), host.timers.size], ['LEVEL_REPLICATOR_CLOSED -', 0])
 })
 
@@ -289,13 +293,13 @@ test('a node that cannot leave goes on', { timeout }, async (t) => {
 })
 
 test('a node that is closed or fails while it waits to leave does not ask any more', { timeout }, async (t) => {
-  for (const change of [{ stopping: true }, { failure: new ReplicatorError(codes.storeFailed, 'failed') }]) {
+  for (const change of [{ isClosing: true }, { failure: new ReplicatorError(codes.storeFailed, 'failed') }]) {
     const host = new FakeHost()
     host.waiting = 1
     const leave = host.changes.leave(false)
     Object.assign(host, change, { waiting: 0 })
     host.changes.observe()
-    host.changes.rejectAll(new ReplicatorError(codes.closed, 'closed'))
+    host.changes.end(host.stopError)
     t.equal(await verdict(leave), 'failure' in change ? 'LEVEL_STORE_FAILED -' : 'LEVEL_REPLICATOR_CLOSED -')
     t.same([host.told(), host.timers.size, host.changes.leaving], [[], 0, false])
   }
@@ -311,7 +315,7 @@ test('only members change a cluster', { timeout }, async (t) => {
   t.same(await all(), new Array(3).fill('LEVEL_NOT_MEMBER -'), 'it joins')
   host.knownView = null
   t.same(await all(), new Array(3).fill('LEVEL_NOT_MEMBER -'), 'it has none')
-  host.stopping = true
+  host.isClosing = true
   t.same(await all(), new Array(3).fill('LEVEL_REPLICATOR_CLOSED -'))
   host.failure = new ReplicatorError(codes.storeFailed, 'failed')
   t.same(await all(), new Array(3).fill('LEVEL_STORE_FAILED -'))
@@ -367,7 +371,7 @@ test('a recovery that takes too long, is said anew, or ends with the node', { ti
   t.equal(await verdict(second), 'LEVEL_TIMEOUT -')
   t.same(host.told(), ['recover '], 'it is taken back')
   const third = host.changes.recover(['a'])
-  host.changes.rejectAll(new ReplicatorError(codes.closed, 'closed'))
+  host.changes.end(new ReplicatorError(codes.closed, 'closed'))
   t.same([await verdict(third), host.timers.size], ['LEVEL_REPLICATOR_CLOSED -', 0])
 })
 

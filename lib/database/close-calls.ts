@@ -1,0 +1,46 @@
+import type { Gate } from './gate.ts'
+import { OwnProperties } from './own-properties.ts'
+import type { PrivateLevel } from './private-api.ts'
+
+type Closer = Pick<Gate, 'onCloseCalled' | 'onCloseRefused' | 'drained'>
+
+/** Several sublevels of one database may be wrapped. */
+const watched = new WeakMap<PrivateLevel, { readonly gates: Set<Closer>, readonly properties: OwnProperties }>()
+
+/**
+ * abstract-level refuses all calls from the moment of `close()`, and tasks need the database to finish. So `close()` of
+ * `level`, and of each database that contains it, asks `gate` first. Returns a function that undoes this.
+ */
+export function interceptCloseCalls (level: PrivateLevel, gate: Closer): () => void {
+  const undoParent = level.parent == null ? null : interceptCloseCalls(level.parent, gate)
+  const { gates, properties } = watched.get(level) ?? watch(level)
+  gates.add(gate)
+  return () => {
+    undoParent?.()
+    if (!gates.delete(gate) || gates.size > 0) return
+    properties.restore()
+    watched.delete(level)
+  }
+}
+
+function watch (level: PrivateLevel): NonNullable<ReturnType<typeof watched.get>> {
+  const { open, close } = level
+  const [gates, properties] = [new Set<Closer>(), new OwnProperties(level)]
+  /** Calls that wait do so in the same way, and so keep their order. */
+  const after = (waits: Array<Promise<unknown> | null>, call: () => Promise<void>): Promise<void> =>
+    waits.some(wait => wait !== null) ? Promise.all(waits).then(call) : call()
+
+  properties.define('close', async () => {
+    try {
+      await after([...gates].map(gate => gate.onCloseCalled()), () => close.call(level))
+    } catch (error) {
+      for (const gate of gates) gate.onCloseRefused()
+      throw error
+    }
+  })
+  properties.define('open', (options?: { passive?: boolean }) =>
+    after(options?.passive === true ? [] : [...gates].map(gate => gate.drained), () => open.call(level, options))
+  )
+  watched.set(level, { gates, properties })
+  return { gates, properties }
+}

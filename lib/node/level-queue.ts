@@ -1,0 +1,39 @@
+import type { Environment } from '../base/env.ts'
+import { notWritten } from '../base/errors.ts'
+import type { Settings } from '../options/options.ts'
+import type { Node } from './node.ts'
+import { reachLevel } from './reach-level.ts'
+import { fullError, refuse } from './refusal.ts'
+
+/** Holds back writes until the cluster is known to have the level that they need, and later writes behind them. */
+export class LevelQueue {
+  readonly #settings: Settings
+  readonly #env: Environment
+  readonly #held = { size: 0, bytes: 0 }
+  /** Resolves when the last held write has been submitted or refused. */
+  #last: Promise<unknown> = Promise.resolve()
+
+  constructor (settings: Settings, env: Environment) {
+    this.#settings = settings
+    this.#env = env
+  }
+
+  write (node: Node, body: Uint8Array, key: string, level: number, owns: boolean): Promise<void> {
+    const held = this.#held
+    const suffices = level === 1 || node.standing.knownView?.level === level
+    if (suffices && held.size === 0) return node.requests.write(body, key, owns)
+    const refusal = fullError(held, body.length, this.#settings)
+    if (refusal !== null) return refuse(this.#env, refusal)
+    held.size++
+    held.bytes += body.length
+    // All wait at the same time: where the cluster is away, their timeouts would else add up.
+    const reached = Promise.resolve().then(() => suffices ? null : reachLevel(node, 'Keys that go by themselves'))
+    const turn = Promise.allSettled([this.#last, reached]).then(() => reached)
+    const written = turn.then(() => node.requests.write(body, key, owns), error => { throw notWritten(error) })
+    this.#last = Promise.allSettled([turn]).then(() => {
+      held.size--
+      held.bytes -= body.length
+    })
+    return written
+  }
+}
