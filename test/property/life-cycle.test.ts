@@ -8,6 +8,7 @@ import { onAbort } from '../../lib/base/wait.ts'
 import { acquire, runOnOne } from '../../lib/lock/index.ts'
 import { Random } from '../support/check/random.ts'
 import { injected, LifeScene } from '../support/life-scene.ts'
+import { scaled } from '../support/tier.ts'
 
 const patienceMs = 20_000
 
@@ -209,7 +210,7 @@ async function play (seed: number): Promise<string[]> {
 }
 
 test('through any life cycle, every call settles and no handle stays open', { timeout: 900_000 }, async (t) => {
-  const { LIFE_SEED: only, LIFE_SEEDS: count = '400' } = process.env
+  const { LIFE_SEED: only, LIFE_SEEDS: count = scaled(400) } = process.env
   const seeds = only === undefined ? Array.from({ length: Number(count) }, (_, i) => i + 1) : only.split(',').map(Number)
   // Several at a time: most of each is waiting.
   await Promise.all(Array.from({ length: 6 }, async () => {

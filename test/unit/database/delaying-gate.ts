@@ -111,7 +111,8 @@ export class DelayingGate implements Gate {
   }
 
   async onStoreUnopened (): Promise<void> {
-    this.calls.push('unopened')
+    // Like the life cycle, it minds that only while it waits for the first opening.
+    if (this.calls.length === 0) this.calls.push('unopened')
   }
 
   async onStoreClosing (): Promise<void> {

@@ -20,10 +20,12 @@ const shutdowns: Record<string, [(member: Member) => Promise<unknown>, reason: s
 
 for (const [name, [shutDown, reason]] of Object.entries(shutdowns)) {
   test(`${name} keeps the lock until the job has ended, and the job can still write`, { timeout }, async (t) => {
-    const trio = createTrio(t, { minConsensus: 1, drainTimeoutMs })
-    await allReady(trio)
+    // Locks need three members, also after one has left.
+    const [board, ports] = [new Switchboard(), [1, 2, 3, 4]]
+    const members = ports.map(port => createMember(t, board, port, ports.filter(other => other !== port), { minConsensus: 1, drainTimeoutMs }))
+    await allReady(members)
     const events: string[] = []
-    const [first, second] = trio
+    const [first, second] = members as [Member, Member]
     const leading = rejection(runOnOne(first.replicator, 'job', async signal => {
       await first.db.put('step', 'begun')
       await aborted(signal)
