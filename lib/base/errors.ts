@@ -86,6 +86,8 @@ export const codes = {
   archiveGap: 'LEVEL_ARCHIVE_GAP',
   /** The archive has several histories, and the caller must choose one. */
   archiveForked: 'LEVEL_ARCHIVE_FORKED',
+  /** A time is ambiguous, incomplete or impossible. */
+  invalidTime: 'LEVEL_INVALID_TIME',
   /** A witness holds no data: it can be neither read nor written. */
   witness: 'LEVEL_WITNESS'
 } as const
