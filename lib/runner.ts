@@ -209,7 +209,7 @@ export class Runner {
         return this.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
       },
       get drained () { return runner.#run.drained },
-      onCloseRefused: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
+      onCloseSettled: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
       onClosing: () => {
         const run = this.#run
         if (!this.interception.isOpen) void this.#unopened(null)

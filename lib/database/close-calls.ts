@@ -2,7 +2,7 @@ import type { Gate } from './gate.ts'
 import { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 
-type Closer = Pick<Gate, 'onCloseCalled' | 'onCloseRefused' | 'drained'>
+type Closer = Pick<Gate, 'onCloseCalled' | 'onCloseSettled' | 'drained'>
 
 /** Several sublevels of one database may be wrapped. */
 const watched = new WeakMap<PrivateLevel, { readonly gates: Set<Closer>, readonly properties: OwnProperties }>()
@@ -30,14 +30,14 @@ function watch (level: PrivateLevel): NonNullable<ReturnType<typeof watched.get>
   const after = (waits: Array<Promise<unknown> | null>, call: () => Promise<void>): Promise<void> =>
     waits.some(wait => wait !== null) ? Promise.all(waits).then(call) : call()
 
-  properties.define('close', async () => {
-    try {
-      await after([...gates].map(gate => gate.onCloseCalled()), () => close.call(level))
-    } catch (error) {
-      for (const gate of gates) gate.onCloseRefused()
-      throw error
-    }
-  })
+  const closeNow = (): Promise<void> => {
+    // It is returned as it is: any later, and its caller would find that a queued `open()` has begun.
+    const closed = close.call(level)
+    const onSettled = (): void => { for (const gate of gates) gate.onCloseSettled() }
+    open.call(level, { passive: true }).then(onSettled, onSettled)
+    return closed
+  }
+  properties.define('close', () => after([...gates].map(gate => gate.onCloseCalled()), closeNow))
   properties.define('open', (options?: { passive?: boolean }) =>
     after(options?.passive === true ? [] : [...gates].map(gate => gate.drained), () => open.call(level, options))
   )

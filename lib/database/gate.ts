@@ -38,8 +38,8 @@ export interface Gate {
   onCloseCalled (): Promise<unknown> | null
   /** The same promise for a `close()` that waits; null if none does. */
   readonly drained: Promise<unknown> | null
-  /** `close()` has rejected: the database may still be open. */
-  onCloseRefused (): void
+  /** `close()` has settled. If it was refused, the database is still open. */
+  onCloseSettled (): void
   /**
    * The database begins to close. Before `onStoreClosing()`, it waits for its user's iterators and chained batches, and
    * some of these for writes.

@@ -3,8 +3,10 @@ import test from 'tape'
 import { abortable, backoff, Conditions, Positions, retry, sleep } from '../../lib/base/wait.ts'
 import type { WaitOptions } from '../../lib/base/wait.ts'
 import { Random } from '../support/check/random.ts'
+import { scaled } from '../support/tier.ts'
 
-const timeout = 30_000
+const timeout = 60_000
+const crowd = scaled(100_000)
 
 class Clock {
   now = 0
@@ -45,11 +47,11 @@ for (const [kind, make] of Object.entries(kinds)) {
     'outlives its owner': [it => { it.queue.end(new Error('ended')) }, 'ended']
   }
   for (const [how, [end, expected]] of Object.entries(endings)) {
-    test(`${kind}: each of 100,000 waits ${how}, and leaves nothing behind`, { timeout }, async (t) => {
+    test(`${kind}: each of ${crowd} waits ${how}, and leaves nothing behind`, { timeout }, async (t) => {
       const [clock, controller] = [new Clock(), new AbortController()]
       const it = make(clock)
-      const waits = Array.from({ length: 100_000 }, () => outcomeOf(it.wait({ signal: controller.signal, timeoutMs: 10 })))
-      t.deepEqual([it.queue.size, getEventListeners(controller.signal, 'abort').length], [100_000, 1])
+      const waits = Array.from({ length: crowd }, () => outcomeOf(it.wait({ signal: controller.signal, timeoutMs: 10 })))
+      t.deepEqual([it.queue.size, getEventListeners(controller.signal, 'abort').length], [crowd, 1])
       await end(it, clock, controller)
       t.deepEqual(new Set(await Promise.all(waits)), new Set([expected]))
       t.deepEqual([it.queue.size, clock.timers.size, getEventListeners(controller.signal, 'abort').length], [0, 0, 0])

@@ -46,7 +46,7 @@ export class DelayingGate implements Gate {
   assertComplete (): void {}
   onUnknownOption (): void {}
   onCloseCalled (): null { return null }
-  onCloseRefused (): void {}
+  onCloseSettled (): void {}
   onClosing (): void {}
   readonly drained = null
 
