@@ -1,5 +1,6 @@
 import { asyncDispose } from '../base/async-dispose.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { abortable, onAbort, Positions } from '../base/wait.ts'
 import { runOnOne } from '../lock/index.ts'
 import { assertName } from '../lock/name.ts'
 import { assertOptions } from '../base/read-flags.ts'
@@ -43,8 +44,10 @@ export class Archive {
   #running = false
   #isOver = false
   #spool: Spool | null = null
-  /** The calls of `flush()` that wait, and what ends the pause for them. */
-  readonly #waiters: Array<{ readonly resolve: () => void, readonly reject: (error: Error) => void }> = []
+  /** The calls of `flush()` that wait, by their numbers, and what ends the pause for them. */
+  readonly #flushes: Positions
+  #asked = 0
+  #taken = 0
   #hurry = new AbortController()
   /** Since when the folder has no state with which a restore could begin; null if it has one. */
   #missingSince: number | null = null
@@ -84,6 +87,7 @@ export class Archive {
     const secret = readKey(key)
     this.#reader = new Reader(this.#folder, secret)
     this.#keeper = new Keeper(this.#folder, secret, clock, onError)
+    this.#flushes = new Positions(this.#keeper.timers, () => { this.#hurry.abort() })
     this.#delayMs = delayMs
     this.#stateEveryMs = stateEveryMs
     this.#prune = keepMs === undefined ? null : { keepMs, key }
@@ -119,10 +123,7 @@ export class Archive {
   /** Resolves when all earlier writes here are in the folder. Waits until this node writes the archive. */
   async flush (): Promise<void> {
     if (this.#isOver || this.#isShut) throw closedError()
-    await new Promise<void>((resolve, reject) => {
-      this.#waiters.push({ resolve, reject })
-      this.#hurry.abort()
-    })
+    await this.#flushes.reach(++this.#asked)
   }
 
   /**
@@ -139,15 +140,12 @@ export class Archive {
 
   async #run (): Promise<void> {
     const { signal } = this.#controller
-    const ended = new Promise<void>(resolve => { signal.addEventListener('abort', () => { resolve() }) })
-    // Whoever waits hears the same of a database that closes as of a replicator; the next call tells them apart.
-    const ready = (): Promise<void> => this.#replicator.ready().catch(() => this.#replicator.ready())
     await this.#keeper
       .insist(async () => {
-        const isClosed = await Promise.race([ready(), ended]).then(
+        const isClosed = await abortable(this.#replicator.ready(), signal).then(
           () => false,
-          (error: { code?: unknown }) => {
-            if (error.code === codes.closed) return true
+          (error: { reason?: unknown }) => {
+            if (signal.aborted || error.reason === 'replicator') return true
             throw error
           }
         )
@@ -161,7 +159,7 @@ export class Archive {
   /** The database is closed, and may be opened again. */
   get #isShut (): boolean { return ['closing', 'closed'].includes(this.#replicator.db.status) }
 
-  #refuse (): void { for (const { reject } of this.#waiters.splice(0)) reject(closedError()) }
+  #refuse (): void { this.#flushes.rejectAll(closedError()) }
 
   /** Files may overlap: the lock saves work, and nothing rests on it. */
   async #onOne (signal: AbortSignal): Promise<void> {
@@ -362,7 +360,9 @@ export class Archive {
         // An error that was there before it began may have passed without a write.
         if (!spool.isBusy && !aside.isBusy) this.#keeper.error = null
         // Meanwhile, it goes on: the folder may take long, and the log does not wait.
-        if (begun.waiters > 0 || !spool.isBusy) void this.#flush(spool, begun.waiters, isLate || this.#ahead.length > 0)
+        if (begun.asked > this.#taken || !spool.isBusy) {
+          void this.#flush(spool, begun.asked, isLate || this.#ahead.length > 0)
+        }
         if (begun.isLast) return
         isLate = await this.#rest(news.late, signal)
         begun = this.#begin(signal)
@@ -376,35 +376,32 @@ export class Archive {
     }
   }
 
-  async #flush (spool: Spool, count: number, isLate: boolean): Promise<void> {
-    const waiters = this.#waiters.splice(0, count)
-    try {
-      await spool.flush(isLate)
-      for (const { resolve } of waiters) resolve()
-    } catch {
-      // The end of this archive tells why, or it is tried again.
-      this.#waiters.unshift(...waiters)
-    }
+  async #flush (spool: Spool, asked: number, isLate: boolean): Promise<void> {
+    this.#taken = asked
+    // The end of this archive tells why it has failed, or it is tried again.
+    await spool.flush(isLate).then(() => { this.#flushes.advance(asked) }, () => { this.#taken = 0 })
   }
 
   /** Begins a round, which has all writes that these calls wait for. */
-  #begin (signal: AbortSignal): { waiters: number, isLast: boolean } {
+  #begin (signal: AbortSignal): { asked: number, isLast: boolean } {
     const { applied, members } = this.#replicator.stats()
     this.#seen = { number: applied, time: this.#keeper.clock.wall() }
     if (members.length > 1) this.#alone?.abort()
-    return { waiters: this.#waiters.length, isLast: signal.aborted }
+    return { asked: this.#asked, isLast: signal.aborted }
   }
 
   /** Until it is time to go on. Resolves to true if that is because the log would leave this archive behind. */
   async #rest (late: Promise<void>, signal: AbortSignal): Promise<boolean> {
     const hurry = this.#hurry = new AbortController()
-    if (this.#waiters.length > 0) return false
+    if (this.#asked > this.#taken) return false
     let isLate = false
     void late.then(() => {
       isLate = true
       hurry.abort()
     })
-    await this.#keeper.pause(this.#delayMs, signal, hurry.signal)
+    const unlisten = onAbort(signal, () => { hurry.abort() })
+    await this.#keeper.pause(this.#delayMs, hurry.signal)
+    unlisten()
     return isLate
   }
 }

@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto'
+import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { abortable, onAbort, retry, sleep } from '../base/wait.ts'
 import type { Folder } from './folder.ts'
 import type { ArchiveFile, Unnamed } from './names.ts'
 import { nameFile } from './names.ts'
@@ -32,6 +34,7 @@ export class Keeper {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
   readonly clock: Clock
+  readonly timers: Pick<Environment, 'setTimer'>
   readonly #onError: (error: Error) => void
   /** Why the last try failed; null if it did not. */
   error: Error | null = null
@@ -40,6 +43,7 @@ export class Keeper {
     this.#folder = folder
     this.#key = key
     this.clock = clock
+    this.timers = { setTimer: (fn, delayMs) => ({ cancel: clock.setTimer(fn, delayMs) }) }
     this.#onError = onError
   }
 
@@ -53,20 +57,17 @@ export class Keeper {
 
   /** Calls `fn` until it does not reject, and `onFailure` each time that it does. */
   async insist<Result> (fn: () => Promise<Result>, signal: AbortSignal, onFailure = (): void => {}): Promise<Result> {
-    for (let delayMs = RETRY_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MS_MAX)) {
-      try {
-        const result = await fn()
-        this.error = null
-        return result
-      } catch (error) {
-        // The folder has answered since the last one.
-        if (this.error === null) delayMs = RETRY_MS
-        this.report(error as Error)
-        onFailure()
-        if (signal.aborted) throw error
-      }
-      await this.pause(delayMs, signal)
+    let delayMs = RETRY_MS
+    const when = (error: Error): boolean => {
+      // Without an error, the folder has answered since the last one.
+      delayMs = this.error === null ? RETRY_MS : Math.min(delayMs * 2, RETRY_MS_MAX)
+      this.report(error)
+      onFailure()
+      return !signal.aborted
     }
+    const result = await retry(fn, { when, pause: () => this.pause(delayMs, signal) })
+    this.error = null
+    return result
   }
 
   /** The same for what the folder has to answer. */
@@ -88,37 +89,23 @@ export class Keeper {
     }
   }
 
-  /** Ends early when one of `signals` aborts. */
-  async pause (delayMs: number, ...signals: AbortSignal[]): Promise<void> {
-    if (signals.some(({ aborted }) => aborted)) return
-    await new Promise<void>(resolve => {
-      const cancel = this.clock.setTimer(() => { end() }, delayMs)
-      const end = (): void => {
-        cancel()
-        for (const signal of signals) signal.removeEventListener('abort', end)
-        resolve()
-      }
-      for (const signal of signals) signal.addEventListener('abort', end)
-    })
+  /** Ends early when `signal` aborts. */
+  async pause (delayMs: number, signal: AbortSignal): Promise<void> {
+    await Promise.allSettled([sleep(this.timers, delayMs, signal)])
   }
 
   /** From when `signal` aborts, the folder has 10 s to answer. */
   async inTime<Result> (promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
+    const late = new AbortController()
     let cancel = (): void => {}
-    let begin = (): void => {}
-    const late = new Promise<never>((resolve, reject) => {
-      begin = () => {
-        cancel = this.clock.setTimer(() => {
-          reject(new ReplicatorError(codes.timeout, `The folder ${this.#folder.toString()} did not answer within 10 s`))
-        }, LAST_TRY_MS)
-      }
-    })
-    if (signal.aborted) begin()
-    else signal.addEventListener('abort', begin)
+    const unlisten = onAbort(signal, () => { cancel = this.clock.setTimer(() => { late.abort() }, LAST_TRY_MS) })
     try {
-      return await Promise.race([promise, late])
+      return await abortable(promise, late.signal)
+    } catch (error) {
+      if (!late.signal.aborted) throw error
+      throw new ReplicatorError(codes.timeout, `The folder ${this.#folder.toString()} did not answer within 10 s`)
     } finally {
-      signal.removeEventListener('abort', begin)
+      unlisten()
       cancel()
     }
   }
