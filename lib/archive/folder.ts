@@ -8,6 +8,11 @@ export interface Folder {
   toString (): string
   /** The names of its files, in any order; new ones may be missing for a while. */
   list (): Promise<string[]>
+  /**
+   * Like `list()`, but may leave out the names that sort before `first` (S3's `start-after`). With it, checking a
+   * running archive costs the same however old that is.
+   */
+  listFrom? (first: string): Promise<string[]>
   read (name: string): Promise<Uint8Array>
   /** Resolves when the file is stored. If that is not certain, it is called again with the same name and bytes. */
   create (name: string, bytes: Uint8Array): Promise<void>
