@@ -16,9 +16,10 @@ import type { Clock } from './keeper.ts'
 import { Keeper, randomId, realClock } from './keeper.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import { nowhere } from './names.ts'
+import { forgetOrigin, originsOf } from './origin.ts'
 import { ownKeysOf } from './own-keys.ts'
 import type { PruneOptions } from './prune.ts'
-import { prune } from './prune.ts'
+import { pruneBeside } from './prune.ts'
 import { Reach } from './reach.ts'
 import { isUnread, Reader, UNREAD_MAX } from './reader.ts'
 import type { Replicated } from './replicated.ts'
@@ -296,8 +297,13 @@ export class Archive {
       if (!isLast && content.length < FILE_BYTES) continue
       const end = { line: item.line, number: item.number }
       const file = { kind: 'state', time: item.time, end, id, part: part++, isLast } as const
+      for (const after of isLast ? originsOf(this.#replicator.db, this.#folder, this.#history) : []) {
+        const origin = { kind: 'origin', time: item.time, after, end, id: randomId() } as const
+        await this.#keeper.create(origin, new ContentWriter().finish({}), signal)
+      }
       await this.#keeper.create(file, content.finish(isLast ? { next: item.position } : {}), signal)
       if (isLast) {
+        forgetOrigin(this.#replicator.db, this.#folder)
         this.#stateTime = item.time
         this.#missingSince = null
         await this.#link(
@@ -337,7 +343,7 @@ export class Archive {
           aside.isBusy = false
           if (this.#prune === null) return
           // If that fails, it has time until the next copy.
-          const pruning = prune(this.#folder, this.#prune)
+          const pruning = pruneBeside(this.#history, this.#folder, this.#prune)
           await this.#keeper.inTime(pruning, signal).catch((error: Error) => { this.#keeper.report(error) })
         })
         .catch((error: Error) => { aside.error ??= error })

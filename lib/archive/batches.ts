@@ -8,13 +8,17 @@ export type Operations = Array<AbstractBatchOperation<AnyLevel, any, any>>
 const BYTES = 2 ** 19
 const OPERATIONS = 5000
 
+interface Writable {
+  batch (operations: Operations): Promise<void>
+}
+
 /** Writes operations in their order, many at once. */
 export class Batches {
-  readonly #db: AnyLevel
+  readonly #db: Writable
   #operations: Operations = []
   #size = 0
 
-  constructor (db: AnyLevel) {
+  constructor (db: Writable) {
     this.#db = db
   }
 

@@ -29,8 +29,10 @@ export interface Stretch {
  */
 export class Catalog {
   readonly files: readonly ArchiveFile[]
-  readonly #logs: readonly ArchiveFile[]
-  readonly #states: readonly State[]
+  /** The logs, the complete states, and all files that prove a point, by the line of that point. */
+  readonly #logs = new Map<string, ArchiveFile[]>()
+  readonly #states = new Map<string, State[]>()
+  readonly #proofs = new Map<string, ArchiveFile[]>()
   /** The files that begin a line, by its name. */
   readonly #beginnings = new Map<string, ArchiveFile[]>()
 
@@ -38,17 +40,20 @@ export class Catalog {
     this.files = [...new Set(files)]
       .map(file => typeof file === 'string' ? readName(file) : file)
       .filter(file => file !== null)
-    this.#logs = this.files.filter(({ kind }) => kind === 'log').sort((a, b) => a.after.number - b.after.number)
     const states = new Map<string, ArchiveFile[]>()
     for (const file of this.files) {
-      if (file.kind === 'state') put(states, file.id, file)
-      if (file.after.line !== file.end.line) put(this.#beginnings, file.end.line, file)
+      const { kind, after, end } = file
+      if (kind === 'log') put(this.#logs, end.line, file)
+      if (kind === 'state') put(states, file.id, file)
+      if (kind !== 'origin' && after.line !== end.line) put(this.#beginnings, end.line, file)
+      const point = provenBy(file)
+      if (point !== null) put(this.#proofs, point.line, file)
     }
-    this.#states = [...states.values()].flatMap(parts => {
+    for (const parts of states.values()) {
       parts.sort((a, b) => a.part - b.part)
-      const last = parts[parts.length - 1] as ArchiveFile
-      return last.isLast && last.part === parts.length - 1 ? [{ parts, time: last.time, end: last.end }] : []
-    }).sort((a, b) => a.end.number - b.end.number)
+      const { isLast, part, time, end } = parts[parts.length - 1] as ArchiveFile
+      if (isLast && part === parts.length - 1) put(this.#states, end.line, { parts, time, end })
+    }
   }
 
   /** The same in pieces: after a year, there may be millions of names, and a node has to answer others meanwhile. */
@@ -70,17 +75,27 @@ export class Catalog {
     return new Catalog(this.files.filter(({ name }) => !names.has(name)))
   }
 
-  /** The end of each history that none of the others goes on. There are several after `recover()`. */
+  /** The end of each history that none of the others goes on, for a writer to link: also of an unfinished state. */
   get heads (): Point[] {
+    return this.#headsBy(file => file.kind === 'state' ? file.end : provenBy(file))
+  }
+
+  /** The same, as far as a file proves it. There are several after `recover()`, or where a file is missing. */
+  get provenHeads (): Point[] {
+    return this.#headsBy(provenBy)
+  }
+
+  #headsBy (pointOf: (file: ArchiveFile) => Point | null): Point[] {
     const reached = new Map<string, number>()
     const continued = new Map<string, number>()
     const raise = (map: Map<string, number>, line: string, number: number): void => {
       map.set(line, Math.max(map.get(line) ?? 0, number))
     }
-    for (const { kind, after, until, end } of this.files) {
-      if (kind === 'log' || kind === 'state') raise(reached, end.line, end.number)
-      if (after.line !== end.line) raise(continued, after.line, until)
+    for (const file of this.files) {
+      const point = pointOf(file)
+      if (point !== null) raise(reached, point.line, point.number)
     }
+    for (const { after, until } of [...this.#beginnings.values()].flat()) raise(continued, after.line, until)
     return [...reached]
       .filter(([line, number]) => number > (continued.get(line) ?? -1))
       .map(([line, number]) => ({ line, number }))
@@ -98,11 +113,9 @@ export class Catalog {
     return history
   }
 
-  /** Up to where there are files of a history that has this name, whatever is missing before them. */
-  newestOf (branch: string): number {
-    const histories = this.heads.map(({ line }) => this.historyOf(line)).filter(history => history.has(branch))
-    const ends = [...this.#logs, ...this.#states].filter(({ end }) => histories.some(history => isIn(history, end)))
-    return ends.reduce((newest, { end }) => Math.max(newest, end.number), 0)
+  /** The files that prove a point of this history, whatever is missing between them. */
+  proofsIn (history: History): ArchiveFile[] {
+    return within(history, this.#proofs, file => provenBy(file) as Point)
   }
 
   /**
@@ -112,7 +125,7 @@ export class Catalog {
   endOf (history: History, logStart: number): { readonly stateTime: number, readonly last: ArchiveFile | null } {
     const stretches = this.stretches(history)
     const ends = stretches.map(({ last }) => last)
-    if (ends.length === 0) ends.push(...newest(this.#logs.filter(({ end }) => isIn(history, end))))
+    if (ends.length === 0) ends.push(...newest(within(history, this.#logs, ({ end }) => end)))
     const last = ends.find(({ end }) => end.number + 1 >= logStart) ?? ends.at(-1) ?? null
     return { stateTime: stretches.at(-1)?.state.time ?? 0, last }
   }
@@ -122,9 +135,9 @@ export class Catalog {
    * another do not count: the writer of the history began again before them.
    */
   stretches (history: History): Stretch[] {
-    const logs = this.#logs.filter(({ end }) => isIn(history, end))
+    const logs = within(history, this.#logs, ({ end }) => end).sort((a, b) => a.after.number - b.after.number)
     const runs = runsOf(logs)
-    return this.#states.filter(({ end }) => isIn(history, end)).map(state => {
+    return within(history, this.#states, ({ end }) => end).sort((a, b) => a.end.number - b.end.number).map(state => {
       const { number } = state.end
       const run = runs.find(({ first, last }) => first <= number && number < last.end.number)
       return {
@@ -138,6 +151,20 @@ export class Catalog {
 
 export function isIn (history: History, { line, number }: Point): boolean {
   return number <= (history.get(line) ?? -1)
+}
+
+/**
+ * The point that the database is known to have reached because this file is there. Null for the first parts of a state:
+ * their writer may have died before the last.
+ */
+export function provenBy ({ kind, isLast, after, end }: ArchiveFile): Point | null {
+  if (kind === 'gone' || (kind === 'state' && !isLast)) return null
+  // It is written before the state at its end.
+  return kind === 'origin' ? after : end
+}
+
+function within<Item> (history: History, byLine: ReadonlyMap<string, Item[]>, pointOf: (item: Item) => Point): Item[] {
+  return [...history.keys()].flatMap(line => byLine.get(line) ?? []).filter(item => isIn(history, pointOf(item)))
 }
 
 /** Those that end last: one, or none if there are none. */
@@ -173,7 +200,7 @@ function follow (number: number, logs: readonly ArchiveFile[]): ArchiveFile[] {
   return best === null ? followed : [...followed, best]
 }
 
-function put<K, V> (lists: Map<K, V[]>, key: K, value: V): void {
+export function put<K, V> (lists: Map<K, V[]>, key: K, value: V): void {
   const list = lists.get(key)
   if (list === undefined) lists.set(key, [value])
   else list.push(value)

@@ -9,9 +9,10 @@ export const nowhere: Point = { line: '0'.repeat(16), number: 0 }
 /**
  * The content of a file. `log`: the writes after a point, up to another. `state`: a part of all data at a point.
  * `mark`: the name of a point. `link`: only its name, which says that a history went on like that. `gone`: which files
- * no restore needs any more.
+ * no restore needs any more. `origin`: only its name, which says that a history began with a restore, in the place of
+ * another.
  */
-export type Kind = 'log' | 'state' | 'mark' | 'link' | 'gone'
+export type Kind = 'log' | 'state' | 'mark' | 'link' | 'gone' | 'origin'
 
 /** What the name of a file says. No two files have the same one, and none is ever replaced. */
 export interface ArchiveFile {
@@ -19,7 +20,7 @@ export interface ArchiveFile {
   readonly kind: Kind
   /** At its end, by the time of the log, in milliseconds since 1970. */
   readonly time: number
-  /** Of a log, what it follows; of a link, what went on. */
+  /** Of a log, what it follows; of a link, what went on; of an origin, the end of the history that it replaces. */
   readonly after: Point
   /** Up to this number, the history of this file has the line of *after*. */
   readonly until: number
@@ -36,7 +37,7 @@ export type Unnamed = Pick<ArchiveFile, 'kind' | 'time' | 'id'> & Partial<Archiv
 
 const PATTERN = new RegExp([
   /^(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d)-(\d\d)-(\d{3})Z/,
-  /(log|state|mark|link|gone)/,
+  /(log|state|mark|link|gone|origin)/,
   /([0-9a-f]{16})-(\d{1,16})-(\d{1,16})/,
   /([0-9a-f]{16})-(\d{1,16})/,
   /([0-9a-f]{16})(?:-(\d{1,9})(-last)?)?/,

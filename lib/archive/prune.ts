@@ -1,15 +1,17 @@
-import type { Catalog, History, State } from './catalog.ts'
-import { isIn } from './catalog.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import type { Catalog, History } from './catalog.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from './folder.ts'
-import { assertOptions } from '../base/read-flags.ts'
 import { folderOf } from './folder.ts'
 import { randomId } from './keeper.ts'
 import type { ArchiveFile } from './names.ts'
 import { nameFile } from './names.ts'
-import { Reader } from './reader.ts'
+import { Fault, Reader } from './reader.ts'
+import type { Policy, Retention } from './retention.ts'
+import { DAY_MS, retain } from './retention.ts'
 import type { Key } from './seal.ts'
-import { readKey, seal, unlessDamaged } from './seal.ts'
+import { readKey, seal } from './seal.ts'
+import { timelinesOf } from './timelines.ts'
 
 export interface PruneOptions {
   /**
@@ -24,14 +26,22 @@ export interface PruneOptions {
 }
 
 /** A restore may be under way. */
-const GRACE_MS = 86_400_000
-const GAP_MS_MAX = 86_400_000
+const GRACE_MS = DAY_MS
 
 /**
  * Deletes files that no kept moment needs, in two steps. First it marks them, and no new restore uses them. When it is
  * called a day later, it deletes them. Resolves with the numbers of files marked and deleted.
  */
 export async function prune (
+  folder: Folder | string,
+  options: PruneOptions
+): Promise<{ marked: number, deleted: number }> {
+  return await pruneBeside(undefined, folder, options)
+}
+
+/** The same for a writer. `own`: the history of its log, which stays whatever the clocks say. */
+export async function pruneBeside (
+  own: History | undefined,
   folder: Folder | string,
   options: PruneOptions
 ): Promise<{ marked: number, deleted: number }> {
@@ -46,92 +56,56 @@ export async function prune (
   const place = folderOf(folder)
   const secret = readKey(key)
   const reader = new Reader(place, secret)
-  const { catalog, gone } = await reader.catalogs()
-  // The archive's own time: the clock of this machine may be wrong, and an archive that stands still loses nothing.
-  const written = catalog.files.filter(({ kind }) => kind !== 'gone').sort((a, b) => b.time - a.time)
-  const [newest] = written
-  const now = newest?.time ?? 0
+  const { all, gone } = await reader.listing()
   // With another key, nobody could read what it marks.
-  if (newest !== undefined) await reader.read(newest).catch(unlessDamaged)
-  let deleted = 0
-  for (const { file, names } of gone) {
-    if (file.time > now - GRACE_MS) continue
-    for (const name of [...names, file.name]) await place.delete(name)
-    deleted += names.length
-  }
-  const spanMs = Math.max(keepMs, GRACE_MS)
-  const since = agedBy(spanMs, written)
-  // The clock of a history that was given up may have been ahead: another one is not over for that.
-  const least = Math.min(since, Date.now() - spanMs)
-  const kept: Array<{ history: History, first: number }> = []
-  for (const { line } of catalog.heads) {
-    const history = catalog.historyOf(line)
-    const own = agedBy(spanMs, written.filter(({ end }) => isIn(history, end)))
-    const first = await firstKept(reader, catalog, history, Math.max(own, least), keepStates)
-    kept.push({ history, first })
-  }
-  // All ended long ago: what they have is all that there is.
-  const isAll = kept.every(({ first }) => first === Infinity)
-  const needed = new Set<string>()
-  // Writes go on while a state is copied: its first parts may end long before it does, and are needed all the same.
-  const states = new Map(catalog.files.filter(({ isLast }) => isLast).map(({ id, end }) => [id, end]))
-  for (const { history, first } of kept) {
-    for (const { name, id, end: own } of catalog.files) {
-      const end = states.get(id) ?? own
-      if ((isAll || end.number >= first) && isIn(history, end)) needed.add(name)
-    }
-  }
-  const readable = new Set(gone.map(({ file }) => file.name))
-  const isOver = ({ name, time }: ArchiveFile): boolean => time <= since && !needed.has(name) && !readable.has(name)
-  const files = catalog.files.filter(isOver).map(({ name }) => name)
+  await isDamaged(reader, timelinesOf(all).at(-1)?.files.at(-1) ?? all.files[0] as ArchiveFile)
+
+  // Marked files are judged again, for a file may have come late. Not if their deletion has begun.
+  const listed = new Set(all.files.map(({ name }) => name))
+  const begun = new Set(gone.flatMap(({ names }) => names.every(name => listed.has(name)) ? [] : names))
+  const catalog = all.without(new Set([...begun, ...gone.map(({ file }) => file.name)]))
+  const policy = { keepMs: Math.max(keepMs, GRACE_MS), keepStates, wall: Date.now(), own }
+  const { over, now } = await retainSound(reader, catalog, policy)
+  const unneeded = new Set([...over.map(({ name }) => name), ...begun])
+
+  // A list with a time to come was made by a fast clock, and would never be due.
+  const valid = gone.filter(({ file, names }) => file.time <= now && names.every(name => unneeded.has(name)))
+  const marked = new Set(valid.flatMap(({ names }) => names))
+  const files = [...unneeded].filter(name => !marked.has(name))
   if (files.length > 0) {
     const { name } = nameFile({ kind: 'gone', time: now, id: randomId() })
     await place.create(name, await seal(name, new ContentWriter().finish({ files }), secret))
   }
+  let deleted = 0
+  for (const list of gone) {
+    if (valid.includes(list)) {
+      if (list.file.time > now - GRACE_MS) continue
+      for (const name of list.names) await place.delete(name)
+      deleted += list.names.length
+    }
+    await place.delete(list.file.name)
+  }
   return { marked: files.length, deleted }
 }
 
-/**
- * The time of the first of these files, from the newest on, that is so much older. Between two of them, a day passes at
- * most: the clocks may have been ahead for a moment, and what was written before is not old for that.
- */
-function agedBy (ms: number, files: readonly ArchiveFile[]): number {
-  let age = 0
-  let before = files[0]?.time ?? 0
-  for (const { time } of files) {
-    age += Math.min(before - time, GAP_MS_MAX)
-    if (age >= ms) return time
-    before = time
+/** Reads the oldest states that stay, one file at a time: the threads of libuv are those of the database, too. */
+async function retainSound (reader: Reader, catalog: Catalog, policy: Policy): Promise<Retention> {
+  const read = new Set<ArchiveFile>()
+  const damaged = new Set<string>()
+  for (;;) {
+    const retention = retain(catalog, damaged.size === 0 ? catalog : catalog.without(damaged), policy)
+    const { size } = damaged
+    for (const part of retention.anchors.flatMap(({ parts }) => parts)) {
+      if (!read.has(part) && await isDamaged(reader, part)) damaged.add(part.name)
+      read.add(part)
+    }
+    if (damaged.size === size) return retention
   }
-  return -Infinity
 }
 
-/**
- * The first position of a history that is needed: that of the last state that is old enough, and whole. Infinity: none
- * is needed.
- */
-async function firstKept (
-  reader: Reader,
-  catalog: Catalog,
-  history: History,
-  since: number,
-  keepStates: number
-): Promise<number> {
-  const stretches = catalog.stretches(history)
-  // Behind the last stretch, a file may be missing: the history goes on all the same.
-  const isOver = catalog.files.every(({ kind, time, end }) => !isIn(history, end) || kind === 'mark' || time <= since)
-  if (stretches.length === 0 || isOver) return Infinity
-  const older = stretches.filter(({ state }, i) => state.time <= since && i <= stretches.length - keepStates)
-  for (const { state } of older.reverse()) if (await isWhole(reader, state)) return state.end.number
-  return 0
-}
-
-async function isWhole (reader: Reader, { parts }: State): Promise<boolean> {
-  try {
-    for await (const part of reader.readAll(parts)) void part
-    return true
-  } catch (error) {
-    unlessDamaged(error as Error)
-    return false
-  }
+/** Rejects if that cannot be told. */
+async function isDamaged (reader: Reader, file: ArchiveFile): Promise<boolean> {
+  const content = await reader.tryRead(file)
+  if (content instanceof Fault && content.kind !== 'damaged') throw content.error
+  return content instanceof Fault
 }

@@ -4,12 +4,41 @@ import type { Content } from './content.ts'
 import { readContent } from './content.ts'
 import type { Folder } from './folder.ts'
 import type { ArchiveFile } from './names.ts'
-import { damagedError, unseal } from './seal.ts'
+import { damagedError, isEncrypted, KeyError, unseal } from './seal.ts'
 
 /** So many files are read at once. */
 const AHEAD = 4
 /** That the disk cannot read so many is less likely than that the folder is away, and only its list is still known. */
 export const UNREAD_MAX = 3
+
+export interface Opened extends Content {
+  /** There is a key, and the file was written without one: anybody who can write the folder may have made it. */
+  readonly isUnencrypted: boolean
+}
+
+/** Why a file cannot be used. */
+export class Fault {
+  /** `damaged`: it is not what was written. With the others it may be: the folder does not give it, or the key. */
+  readonly kind: 'damaged' | 'unavailable' | 'key'
+  readonly error: Error
+
+  constructor (kind: Fault['kind'], error: Error) {
+    this.kind = kind
+    this.error = error
+  }
+
+  /** The cause may be the same for all files. */
+  get mayBeGeneral (): boolean { return this.kind !== 'damaged' || isUnread(this.error) }
+}
+
+type Read = readonly [ArchiveFile, Opened | Fault]
+
+export interface Listing {
+  /** All files, and those that restores use: the ones that `prune()` has not marked. */
+  readonly all: Catalog
+  readonly catalog: Catalog
+  readonly gone: ReadonlyArray<{ readonly file: ArchiveFile, readonly names: readonly string[] }>
+}
 
 /** Reads the files of an archive. */
 export class Reader {
@@ -22,78 +51,66 @@ export class Reader {
   }
 
   async catalog (): Promise<Catalog> {
-    return (await this.catalogs()).catalog
+    return (await this.listing()).catalog
   }
 
-  /** The files for restores, and the pruned ones, with the marks that name them. */
-  async catalogs (): Promise<{ catalog: Catalog, gone: Array<{ file: ArchiveFile, names: readonly string[] }> }> {
-    const whole = await Catalog.of(await this.#folder.list())
-    if (whole.files.length === 0) {
+  async listing (): Promise<Listing> {
+    const all = await Catalog.of(await this.#folder.list())
+    if (all.files.length === 0) {
       throw new ReplicatorError(codes.archiveGap, `There is no archive in ${this.#folder.toString()}`)
     }
-    const gone: Array<{ file: ArchiveFile, names: readonly string[] }> = []
-    const marks = whole.files.filter(({ kind }) => kind === 'gone')
-    for await (const [file, content] of this.readEach(marks)) {
+    const gone: Array<Listing['gone'][number]> = []
+    for await (const [file, content] of this.readEach(all.files.filter(({ kind }) => kind === 'gone'), 1)) {
       // Without it, files are looked at that nobody needs: that is no reason to do without the others.
-      if (!(content instanceof Error)) gone.push({ file, names: content.head.files ?? [] })
+      if (!(content instanceof Fault)) gone.push({ file, names: content.head.files ?? [] })
     }
-    return { catalog: gone.length === 0 ? whole : whole.without(new Set(gone.flatMap(({ names }) => names))), gone }
+    return { all, catalog: gone.length === 0 ? all : all.without(new Set(gone.flatMap(({ names }) => names))), gone }
   }
 
-  /** Rejects with LEVEL_ARCHIVE_DAMAGED if the file was changed, or its content does not fit its name. */
-  async read ({ name, kind, after, end }: ArchiveFile): Promise<Content> {
-    const bytes = await this.#folder.read(name).catch((error: Error) => {
-      // A bad sector, or a file system with checksums: the other files may do.
-      throw isUnreadable(error) ? damagedError(name, 'the disk cannot read it', error) : error
-    })
-    const content = readContent(name, await unseal(name, bytes, this.#key))
-    const [first, last] = [content.writes[0], content.writes[content.writes.length - 1]]
-    const isInside = first === undefined || last === undefined ||
-      (last.number <= end.number && (kind !== 'log' || first.number > after.number))
-    if (!isInside) throw damagedError(name, 'its content is that of another file')
+  /** Rejects with LEVEL_ARCHIVE_DAMAGED if the file was changed, and with the error of a folder that fails. */
+  async read (file: ArchiveFile): Promise<Opened> {
+    const content = await this.tryRead(file)
+    if (content instanceof Fault) throw content.error
     return content
   }
 
-  /** In this order. Rejects like `read()`. */
-  async * readAll (files: readonly ArchiveFile[]): AsyncGenerator<readonly [ArchiveFile, Content]> {
-    for await (const [file, content] of this.readEach(files)) {
-      if (content instanceof Error) throw content
-      yield [file, content]
+  async tryRead ({ name, kind, after, end }: ArchiveFile): Promise<Opened | Fault> {
+    let bytes: Uint8Array
+    try {
+      bytes = await this.#folder.read(name)
+    } catch (error) {
+      // A bad sector, or a file system with checksums: the other files may do.
+      return isUnreadable(error)
+        ? new Fault('damaged', damagedError(name, 'the disk cannot read it', error))
+        : new Fault('unavailable', error as Error)
+    }
+    try {
+      const content = readContent(name, await unseal(name, bytes, this.#key))
+      const [first, last] = [content.writes[0], content.writes[content.writes.length - 1]]
+      const isInside = first === undefined || last === undefined ||
+        (last.number <= end.number && (kind !== 'log' || first.number > after.number))
+      if (!isInside) throw damagedError(name, 'its content is that of another file')
+      return { ...content, isUnencrypted: this.#key !== null && !isEncrypted(bytes) }
+    } catch (error) {
+      if ((error as { code?: unknown }).code !== codes.archiveDamaged) throw error
+      return new Fault(error instanceof KeyError ? 'key' : 'damaged', error as Error)
     }
   }
 
-  /** The same, with the error in place of what is damaged. Some are read ahead. */
-  async * readEach (files: readonly ArchiveFile[]): AsyncGenerator<readonly [ArchiveFile, Content | Error]> {
-    const ahead: Array<Promise<Content | Error>> = []
-    for (const [i, file] of files.entries()) {
-      while (ahead.length < AHEAD && i + ahead.length < files.length) {
-        const content = this.read(files[i + ahead.length] as ArchiveFile).catch((error: Error & { code?: unknown }) => {
-          if (error.code !== codes.archiveDamaged) throw error
-          return error
-        })
-        // The `await` below gets the error.
-        content.catch(() => {})
-        ahead.push(content)
-      }
-      yield [file, await (ahead.shift() as Promise<Content | Error>)]
+  /** In this order. At most `atOnce` files are being read, or wait in memory. */
+  async * readEach (files: Iterable<ArchiveFile>, atOnce = AHEAD): AsyncGenerator<Read> {
+    const ahead: Array<Promise<Read>> = []
+    for (const file of files) {
+      const read = this.tryRead(file).then((content): Read => [file, content])
+      // An `await` below gets the error.
+      read.catch(() => {})
+      if (ahead.push(read) >= atOnce) yield await (ahead.shift() as Promise<Read>)
     }
-  }
-
-  /** Where the newest checkpoint of this name is. */
-  async checkpoint (catalog: Catalog, name: string): Promise<ArchiveFile['end']> {
-    const marks = catalog.files.filter(({ kind }) => kind === 'mark').sort((a, b) => b.time - a.time)
-    let damage: Error | null = null
-    for await (const [{ end }, content] of this.readEach(marks)) {
-      if (content instanceof Error) damage ??= content
-      else if (content.head.checkpoint === name) return end
-    }
-    // It may be the one.
-    if (damage !== null) throw damage
-    throw new ReplicatorError(codes.archiveGap, `The archive has no checkpoint ${JSON.stringify(name)}`)
+    for (const read of ahead) yield await read
   }
 }
 
-/** Whether that is why `read()` has rejected. */
+/** Whether `read()` has rejected because of an I/O error. */
 export function isUnread ({ cause }: Error): boolean {
   return isUnreadable(cause)
 }

@@ -88,6 +88,11 @@ export async function unseal (name: string, bytes: Uint8Array, key: Uint8Array |
   }
 }
 
+/** Of bytes that `unseal()` has accepted. */
+export function isEncrypted (bytes: Uint8Array): boolean {
+  return bytes[HEAD_BYTES - 1] === ENCRYPTED
+}
+
 export function damagedError (name: string, why: string, cause?: unknown): ReplicatorError {
   return new ReplicatorError(codes.archiveDamaged, damageOf(name, why), { cause })
 }

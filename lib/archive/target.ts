@@ -47,6 +47,14 @@ export class Target {
     this.#own = ownKeysOf(this.#db)
   }
 
+  get db (): AnyLevel { return this.#db }
+
+  /** Whether it has data that are not those of an interrupted restore. */
+  async isInUse (): Promise<boolean> {
+    await this.#replicator?.ready()
+    return await this.#own.get(PROGRESS) === undefined && (await this.#db.keys({ limit: 1 }).all()).length > 0
+  }
+
   /**
    * How far this restore came before; null if it has not begun. Rejects with LEVEL_HAS_DATA if there is anything else.
    */
@@ -69,7 +77,7 @@ export class Target {
         'A node uses this database: restore into its replicator, or begin with an empty database'
       )
     }
-    if (progress === undefined && (await this.#db.keys({ limit: 1 }).all()).length > 0) {
+    if (await this.isInUse()) {
       throw new ReplicatorError(codes.hasData, 'The database has data, and only an empty one can be restored into')
     }
     return progress ?? null
@@ -136,7 +144,7 @@ function unlessRefused (error: { code?: unknown }): void {
 }
 
 /** An expiring key keeps the time it had left. An ephemeral one goes: its node is gone. */
-function age (operation: Operation, written: number, now: number): Operation {
+export function age (operation: Operation, written: number, now: number): Operation {
   if (operation.type === 'del' || operation.lasts === undefined) return operation
   const { key, value, lasts } = operation
   return lasts === 'owned'
@@ -149,7 +157,7 @@ function isOwned (operation: Operation): boolean {
 }
 
 /** With its encodings: abstract-level takes twice as long for a batch that has them as options. */
-function toBatch (operation: Operation): Operations[number] {
+export function toBatch (operation: Operation): Operations[number] {
   if (operation.type === 'del') return { type: 'del', key: operation.key, keyEncoding: 'view' }
   const { key, value, lasts } = operation
   const put = { type: 'put', key, value, keyEncoding: 'view', valueEncoding: 'view' } as const

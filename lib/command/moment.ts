@@ -1,7 +1,8 @@
 import type { Folder, Key } from '../archive/index.ts'
 import { folderOf } from '../archive/folder.ts'
-import { Reader } from '../archive/reader.ts'
+import { Fault, Reader } from '../archive/reader.ts'
 import { readKey } from '../archive/seal.ts'
+import { findCheckpoint } from '../archive/source.ts'
 
 /**
  * How a person says a moment of an archive: the name of a checkpoint, a time, or a position. A checkpoint may be called
@@ -17,8 +18,9 @@ export async function momentOf (
   if (text === undefined || typeof moment === 'string') return moment
   const reader = new Reader(folderOf(folder), readKey(key))
   try {
-    await reader.checkpoint(await reader.catalog(), text)
-    return text
+    const found = await findCheckpoint(reader, await reader.catalog(), text)
+    if (found instanceof Fault) throw found.error
+    return found === null ? moment : text
   } catch (error) {
     const { code } = error as { code?: unknown }
     if (code === 'LEVEL_ARCHIVE_DAMAGED') onDoubt(error as Error)

@@ -1,11 +1,11 @@
 import test from 'tape'
 import { Catalog } from '../../../lib/archive/catalog.ts'
-import type { Choice } from '../../../lib/archive/choice.ts'
 import { choose } from '../../../lib/archive/choice.ts'
 import { ContentWriter } from '../../../lib/archive/content.ts'
 import { branches, prune } from '../../../lib/archive/index.ts'
 import type { ArchiveFile, Point } from '../../../lib/archive/names.ts'
 import { nameFile, nowhere } from '../../../lib/archive/names.ts'
+import type { Plan } from '../../../lib/archive/plan.ts'
 import { seal } from '../../../lib/archive/seal.ts'
 import { rejection, verdict } from '../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
@@ -34,14 +34,14 @@ async function fill (folder: MemoryFolder, line: string, first: number, last: nu
   }
 }
 
-const textOf = ({ state, logs }: Choice): string => [...state.parts, ...logs].map(({ name }) => name).join()
+const textOf = ([{ state, logs }]: [Plan, ...Plan[]]): string => [...state.parts, ...logs].map(({ name }) => name).join()
 
 test('what is kept can be restored as before; the rest goes a day later', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   await fill(folder, lineA, 0, 240)
   const moments = Array.from({ length: 45 }, (_, i) => start + (240 - i) * HOUR - 5)
   const whole = new Catalog(await folder.list())
-  const before = moments.map(time => textOf(choose(whole, { time }, undefined)))
+  const before = moments.map(time => textOf(choose(whole, { time })))
   const options = { keepMs: 3 * DAY - HOUR }
   const { marked, deleted } = await prune(folder, options)
   t.ok(marked > 140 && marked < 200, `${marked} marked`)
@@ -55,7 +55,7 @@ test('what is kept can be restored as before; the rest goes a day later', { time
   t.equal(later.deleted, marked)
   t.ok(folder.files.size < count)
   const left = new Catalog(await folder.list())
-  t.deepEqual(moments.map(time => textOf(choose(left, { time }, undefined))), before)
+  t.deepEqual(moments.map(time => textOf(choose(left, { time }))), before)
 })
 
 test('a copy that took long stays whole: writes went on while its parts were made', { timeout }, async (t) => {
@@ -129,15 +129,14 @@ test('the only copy stays, also if files behind it are missing, or its history e
   // Of another history, only logs have come so far.
   await add(folder, { kind: 'log', time: start + 200 * HOUR, after: { line: lineB, number: 5 }, end: { line: lineB, number: 6 } })
   await prune(folder, { keepMs: DAY })
-  t.deepEqual(await branches(folder), before)
+  t.deepEqual((await branches(folder)).filter(({ moments }) => moments.length > 0), before)
 })
 
 test('with another key, nothing is marked', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   const key = Buffer.alloc(32, 1)
-  // There is nothing but a history to forget, whose files need not be read.
   await add(folder, { kind: 'state', time: start - 9 * DAY, after: nowhere, end: { line: lineB, number: 1 } }, key)
-  await fill(folder, lineA, 0, 20, { line: lineA, number: 0 }, key)
+  await fill(folder, lineA, 0, 30, { line: lineA, number: 0 }, key)
   const count = folder.files.size
   for (const other of [undefined, Buffer.alloc(32, 2)]) t.equal(await verdict(prune(folder, { keepMs: DAY, key: other })), 'LEVEL_ARCHIVE_DAMAGED -')
   t.equal(folder.files.size, count)
@@ -159,10 +158,10 @@ test('a damaged list of files to delete is no obstacle, and goes like what is no
 test('a branch keeps its name when its log gets another one', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   await fill(folder, lineA, 0, 30)
-  const before = textOf(choose(new Catalog(await folder.list()), { number: 2000 }, lineA))
+  const before = textOf(choose(new Catalog(await folder.list()), { number: 2000, branch: lineA }))
   await fill(folder, lineB, 30, 40, { line: lineA, number: 3000 })
   const after = new Catalog(await folder.list())
-  t.equal(textOf(choose(after, { number: 2000 }, lineA)), before)
-  t.equal(choose(after, {}, lineA).branch, lineB)
-  t.throws(() => choose(after, {}, 'c'.repeat(16)), /does not have that moment|missing/)
+  t.equal(textOf(choose(after, { number: 2000, branch: lineA })), before)
+  t.equal(choose(after, { branch: lineA })[0].timeline.branch, lineB)
+  t.throws(() => choose(after, { branch: 'c'.repeat(16) }), /does not have that moment|missing/)
 })

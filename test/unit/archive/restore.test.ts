@@ -150,6 +150,8 @@ test('the damaged mark of one checkpoint does not hide another', { timeout }, as
   const [last = ''] = folder.names('mark').slice(-1)
   folder.files.set(last, new Uint8Array(9))
   t.equal(await restored(folder, { to: 'one' }), 'a=1')
+  t.equal(await restored(folder, { to: 'two' }), 'a=2', 'the log has its name, too')
+  for (const name of folder.names('log')) folder.files.set(name, new Uint8Array(9))
   t.equal(await verdict(restored(folder, { to: 'two' })), 'LEVEL_ARCHIVE_DAMAGED -')
 })
 

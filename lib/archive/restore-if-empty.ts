@@ -1,0 +1,51 @@
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import { Catalog } from './catalog.ts'
+import type { Folder } from './folder.ts'
+import { DirectoryFolder } from './folder.ts'
+import type { Restored, RestoreOptions } from './restore.ts'
+import { restore, restoreOptions } from './restore.ts'
+import { Source } from './source.ts'
+import { Target } from './target.ts'
+import { timelinesOf } from './timelines.ts'
+
+/** An empty directory looks like the mount point of a disk that is away. A file of this name says that it is not. */
+const MOUNTED = 'ARCHIVE'
+
+/**
+ * For each start of a process that may have lost its disk: restores into an empty database if the folder has a backup.
+ * Resolves with null if the database is in use, or the folder certainly has no backup. In any doubt, it rejects.
+ */
+export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored | null> {
+  assertOptions(options, restoreOptions)
+  const { folder } = new Source(options)
+  if (await new Target(options.into).isInUse()) return null
+  const names = await folder.list()
+  const catalog = await Catalog.of(names)
+  const timelines = timelinesOf(catalog)
+  // The backup is that of this very cluster: it is empty because its keys were deleted.
+  const lineage = (options.into as { lineage?: () => Array<{ line: string }> }).lineage?.() ?? []
+  if (lineage.some(({ line }) => timelines.some(({ history }) => history.has(line)))) return null
+  // Parts of a first snapshot whose writer died are no backup.
+  if (catalog.files.some(({ kind, isLast }) => kind !== 'state' || isLast)) return await restore({ ...options, folder })
+  assertUnused(folder, names, catalog)
+  return null
+}
+
+function assertUnused (folder: Folder, names: readonly string[], { files }: Catalog): void {
+  const known = new Set(files.map(({ name }) => name))
+  const unknown = names.find(name => name.endsWith('.qla') && !known.has(name))
+  if (unknown !== undefined) {
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `${folder.toString()} has files of an archive that cannot be used under their names, such as ${unknown}`
+    )
+  }
+  if (folder instanceof DirectoryFolder && files.length === 0 && !names.includes(MOUNTED)) {
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `There is no archive in ${folder.toString()}, and its disk may not be mounted. If this is the first start, ` +
+        `create an empty file named ${MOUNTED} in that directory`
+    )
+  }
+}

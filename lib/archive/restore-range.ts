@@ -1,0 +1,233 @@
+import type { AnyLevel } from '../base/any-level.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import type { Operation } from '../wire/operations.ts'
+import type { Operations } from './batches.ts'
+import { Batches } from './batches.ts'
+import type { ArchiveFile } from './names.ts'
+import { isOwnKey } from './own-keys.ts'
+import type { Restored } from './restore.ts'
+import { restoredBy } from './restore.ts'
+import type { Checked, SourceOptions } from './source.ts'
+import { assertFlag, Source, sourceOptions } from './source.ts'
+import { age, toBatch } from './target.ts'
+
+/** The part of a replicator that this uses. */
+interface Running {
+  readonly db: unknown
+  sync (): Promise<void>
+  transaction<Result> (fn: (tx: any) => Promise<Result>): Promise<Result | undefined>
+}
+
+interface Transaction {
+  hasMany (keys: unknown[], options: object): Promise<boolean[]>
+  batch (operations: Operations): unknown
+}
+
+export interface RestoreRangeOptions extends SourceOptions {
+  /** The replicator of any node of the running cluster. */
+  into: Running
+  /** A sublevel of its database. Default: all of the database. */
+  db?: AnyLevel<any, any> | undefined
+  /** Bounds of the keys, as `db.iterator()` takes them. */
+  gt?: unknown
+  gte?: unknown
+  lt?: unknown
+  lte?: unknown
+  /** Also writes the keys that have another value now. Default: only those that are missing. */
+  overwrite?: boolean | undefined
+  /** Counts, and writes nothing. */
+  dryRun?: boolean | undefined
+  /** About so many bytes of keys and values are held at once. A larger range takes several passes. Default: 64 MiB. */
+  memoryBytes?: number | undefined
+}
+
+/** Of the keys that the range had at that moment: how many the database lacked, had otherwise, and had the same. */
+export interface RestoredRange extends Restored {
+  missing: number
+  changed: number
+  same: number
+  /** How many were written; in a dry run, would be. */
+  written: number
+}
+
+type Put = Extract<Operation, { type: 'put' }>
+
+/** Keys are latin1 strings here, which sort like their bytes. `lt` null: there is no upper bound. */
+interface Span {
+  readonly gte: string
+  readonly lt: string | null
+}
+
+const known = new Set([
+  ...sourceOptions, 'into', 'db', 'gt', 'gte', 'lt', 'lte', 'overwrite', 'dryRun', 'memoryBytes'
+])
+const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
+/** What an entry costs beside its key and its value. */
+const ENTRY_BYTES = 400
+/** So many are compared with the database at once. */
+const COMPARED = 128
+
+/**
+ * Writes the entries that a range or sublevel had at some moment into the running cluster, byte for byte. It deletes
+ * nothing. It is not atomic: if it was interrupted, call it again.
+ */
+export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
+  assertOptions(options, known)
+  const { into, overwrite = false, dryRun = false, memoryBytes = 64 * 2 ** 20 } = options
+  if (typeof into?.transaction !== 'function') throw new TypeError("The option 'into' must be a replicator")
+  assertFlag('overwrite', overwrite)
+  assertFlag('dryRun', dryRun)
+  if (typeof memoryBytes !== 'number' || !(memoryBytes >= 1)) {
+    throw new RangeError("The option 'memoryBytes' must be a number, at least 1")
+  }
+  const root = into.db as AnyLevel
+  const span = spanOf(root, options)
+  const source = new Source(options)
+  const catalog = await source.reader.catalog()
+  const wish = await source.wish(catalog)
+  const checked = await source.check(catalog, wish)
+  await into.sync()
+
+  const counts = { missing: 0, changed: 0, same: 0, written: 0 }
+  const batches = new Batches({
+    async batch (operations) {
+      const written = dryRun ? operations.length : await write(into, operations, overwrite)
+      counts.written += written
+    }
+  })
+  for await (const puts of entriesIn(source, checked, span, wish.time ?? checked.time, memoryBytes)) {
+    const values = await root.getMany<Uint8Array, Uint8Array>(puts.map(({ key }) => key), bytes)
+    for (const [i, put] of puts.entries()) {
+      const value = values[i]
+      const found = value === undefined ? 'missing' : Buffer.compare(value, put.value) === 0 ? 'same' : 'changed'
+      counts[found]++
+      if (found === 'missing' || (found === 'changed' && overwrite)) {
+        await batches.add(toBatch(put), put.key.length + put.value.length)
+      }
+    }
+  }
+  await batches.flush()
+  return { ...restoredBy(checked), ...counts }
+}
+
+/** Resolves with the number of keys written. Without `overwrite`, what the application has written meanwhile stays. */
+async function write (into: Running, operations: Operations, overwrite: boolean): Promise<number> {
+  if (overwrite) {
+    await (into.db as AnyLevel).batch(operations)
+    return operations.length
+  }
+  return await into.transaction(async (tx: Transaction) => {
+    const isThere = await tx.hasMany(operations.map(({ key }) => key), { keyEncoding: 'view' })
+    const missing = operations.filter((operation, i) => isThere[i] !== true)
+    await tx.batch(missing)
+    return missing.length
+  }) ?? 0
+}
+
+/**
+ * The entries of a span at the moment of the plan, in order, some at a time. Only their last values may reach a running
+ * cluster, so each pass replays the files for as many of the next keys as fit into memory.
+ */
+async function * entriesIn (
+  source: Source, checked: Checked, span: Span, now: number, memoryBytes: number
+): AsyncGenerator<Put[]> {
+  /** For each file that was read, the lowest and highest key of the span that it has; null if none. */
+  const rests = new Map<ArchiveFile, readonly [string, string] | null>()
+  for (let gte: string | null = span.gte; gte !== null;) {
+    const pass: Pass = new Pass({ gte, lt: span.lt }, memoryBytes)
+    const isNeeded = (file: ArchiveFile): boolean => {
+      const rest = rests.get(file)
+      return rest === undefined || (rest !== null && rest[1] >= pass.gte && !pass.isBelow(rest[0]))
+    }
+    for await (const { file, writes } of source.writes(checked, isNeeded)) {
+      let rest: [string, string] | null = null
+      for (const { time, operations } of writes) {
+        for (const operation of operations) {
+          const key = textOf(operation.key)
+          if (key < pass.gte || (span.lt !== null && key >= span.lt) || isOwnKey(operation.key)) continue
+          rest ??= [key, key]
+          if (key < rest[0]) rest[0] = key
+          if (key > rest[1]) rest[1] = key
+          pass.apply(key, age(operation, time, now))
+        }
+      }
+      rests.set(file, rest)
+    }
+    const puts = pass.sorted().map(([, put]) => put)
+    for (let i = 0; i < puts.length; i += COMPARED) yield puts.slice(i, i + COMPARED)
+    gte = pass.lt === span.lt ? null : pass.lt
+  }
+}
+
+/** The lowest keys of a span. When they take too much memory, it lowers its upper bound. */
+class Pass {
+  readonly gte: string
+  lt: string | null
+  readonly #bytesMax: number
+  readonly #puts = new Map<string, Put>()
+  #bytes = 0
+
+  constructor ({ gte, lt }: Span, bytesMax: number) {
+    this.gte = gte
+    this.lt = lt
+    this.#bytesMax = bytesMax
+  }
+
+  /** Whether it ends before this key. */
+  isBelow (key: string): boolean {
+    return this.lt !== null && key >= this.lt
+  }
+
+  apply (key: string, operation: Operation): void {
+    if (this.isBelow(key)) return
+    this.#delete(key)
+    if (operation.type === 'del') return
+    // Copies: a view would keep all of its file in memory.
+    this.#puts.set(key, { ...operation, key: new Uint8Array(operation.key), value: new Uint8Array(operation.value) })
+    this.#bytes += sizeOf(operation)
+    if (this.#bytes <= this.#bytesMax) return
+    // The lowest stays, however large it is.
+    for (const [highest] of this.sorted().slice(1).reverse()) {
+      if (this.#bytes <= this.#bytesMax * 0.75) break
+      this.#delete(highest)
+      this.lt = highest
+    }
+  }
+
+  sorted (): Array<[string, Put]> {
+    return [...this.#puts].sort(([a], [b]) => a < b ? -1 : 1)
+  }
+
+  #delete (key: string): void {
+    const put = this.#puts.get(key)
+    if (put !== undefined && this.#puts.delete(key)) this.#bytes -= sizeOf(put)
+  }
+}
+
+function sizeOf ({ key, value }: Put): number {
+  return 2 * key.length + value.length + ENTRY_BYTES
+}
+
+function textOf (key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
+}
+
+/** The bounds of the options, as keys of the replicated database. */
+function spanOf (root: AnyLevel, { db = root, gt, gte, lt, lte }: RestoreRangeOptions): Span {
+  let prefix: Uint8Array = new Uint8Array(0)
+  for (let level: AnyLevel | null | undefined = db; level !== root; level = (level as { parent?: AnyLevel }).parent) {
+    if (typeof level?.prefixKey !== 'function') {
+      throw new TypeError("The option 'db' must be a sublevel of the replicated database")
+    }
+    prefix = level.prefixKey(prefix, 'view', true)
+  }
+  const start = textOf(prefix)
+  const encode = (key: unknown): string =>
+    start + textOf(key instanceof Uint8Array ? key : Buffer.from(db.keyEncoding().encode(key) as string))
+  // A prefix ends with its separator, which is ASCII.
+  const end = start === '' ? null : start.slice(0, -1) + String.fromCharCode(start.charCodeAt(start.length - 1) + 1)
+  return {
+    gte: gte !== undefined ? encode(gte) : gt !== undefined ? `${encode(gt)}\0` : start,
+    lt: lte !== undefined ? `${encode(lte)}\0` : lt !== undefined ? encode(lt) : end
+  }
+}

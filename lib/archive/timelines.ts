@@ -1,0 +1,104 @@
+import type { Catalog, History } from './catalog.ts'
+import { isIn, provenBy, put } from './catalog.ts'
+import type { ArchiveFile, Point } from './names.ts'
+
+/** What the names of the files prove of one history, whether or not it can be restored. */
+export interface Timeline {
+  /** The name of its log at the end. */
+  readonly branch: string
+  readonly history: History
+  /** Its logs and the last parts of its states, by position. */
+  readonly files: readonly ArchiveFile[]
+  /** The first position at which one of these ends, and the last that any file proves. */
+  readonly oldest: number
+  readonly newest: number
+  readonly firstTime: number
+  readonly lastTime: number
+  /** Those that began with a restore, in the place of this one. Without any, this one is current. */
+  readonly successors: Timeline[]
+  readonly predecessors: Timeline[]
+}
+
+const known = new WeakMap<Catalog, readonly Timeline[]>()
+
+/** By the time of their ends, but each before its successors, whatever their clocks said. */
+export function timelinesOf (catalog: Catalog): readonly Timeline[] {
+  const timelines = known.get(catalog) ?? find(catalog)
+  known.set(catalog, timelines)
+  return timelines
+}
+
+export function isCurrent ({ successors }: Timeline): boolean {
+  return successors.length === 0
+}
+
+/** Up to which position two histories are the same; 0 if they have nothing in common. */
+export function sharedUntil (a: Timeline, b: Timeline): number {
+  return Math.max(0, ...[...a.history].map(([line, until]) => Math.min(until, b.history.get(line) ?? 0)))
+}
+
+/** The ends of the current histories that a database replaces if it is restored from `branch`, and goes on. */
+export function replacedBy (catalog: Catalog, branch: string): Point[] {
+  const timelines = timelinesOf(catalog)
+  const origins = new Map<string, ArchiveFile[]>()
+  for (const file of catalog.files) if (file.kind === 'origin') put(origins, file.end.line, file)
+  const ancestry = (head: string): Set<string> => {
+    const lines = new Set(catalog.historyOf(head).keys())
+    // The loop also visits the lines that it adds.
+    for (const line of lines) {
+      for (const { after } of origins.get(line) ?? []) {
+        for (const earlier of catalog.historyOf(after.line).keys()) lines.add(earlier)
+      }
+    }
+    return lines
+  }
+  const own = ancestry(branch)
+  // Whoever has chosen between forks has decided. Another cluster that uses the folder stays what it is.
+  return timelines
+    .filter(isCurrent)
+    .filter(({ branch, history }) =>
+      [...ancestry(branch)].some(line => own.has(line)) || catalog.stretches(history).length === 0)
+    .map(({ branch, newest }) => ({ line: branch, number: newest }))
+}
+
+function find (catalog: Catalog): Timeline[] {
+  const timelines = catalog.provenHeads.map(head => timelineOf(catalog, head)).sort((a, b) => a.lastTime - b.lastTime)
+  const byLine = new Map<string, Timeline[]>()
+  for (const timeline of timelines) for (const line of timeline.history.keys()) put(byLine, line, timeline)
+  for (const { kind, after, end } of catalog.files) {
+    if (kind !== 'origin') continue
+    // One that has gone on since the restore has writes that the other lacks.
+    const old = byLine.get(after.line)?.find(({ branch, newest }) => branch === after.line && newest <= after.number)
+    if (old === undefined) continue
+    for (const next of byLine.get(end.line) ?? []) {
+      if (next === old || !isIn(next.history, end) || old.successors.includes(next)) continue
+      old.successors.push(next)
+      next.predecessors.push(old)
+    }
+  }
+  const generations = new Set(timelines.filter(isCurrent).reverse())
+  // The loop also visits those that it adds.
+  for (const { predecessors } of generations) for (const old of predecessors) generations.add(old)
+  return [...new Set([...generations, ...timelines])].reverse()
+}
+
+function timelineOf (catalog: Catalog, head: Point): Timeline {
+  const history = catalog.historyOf(head.line)
+  const proofs = catalog.proofsIn(history)
+  const files = proofs
+    .filter(({ kind }) => kind === 'log' || kind === 'state')
+    .sort((a, b) => a.end.number - b.end.number || a.time - b.time)
+  const newest = proofs.reduce((newest, file) => Math.max(newest, provenBy(file)?.number ?? 0), head.number)
+  const timed = files.length > 0 ? files : proofs
+  return {
+    branch: head.line,
+    history,
+    files,
+    oldest: files[0]?.end.number ?? newest,
+    newest,
+    firstTime: timed.reduce((first, { time }) => Math.min(first, time), Infinity),
+    lastTime: timed.reduce((last, { time }) => Math.max(last, time), 0),
+    successors: [],
+    predecessors: []
+  }
+}
