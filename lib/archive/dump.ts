@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
+import { assertOptions } from '../base/read-flags.ts'
 import { Batches } from './batches.ts'
 import type { Pieces } from './entries.ts'
 import { readEntries } from './entries.ts'
@@ -10,6 +11,8 @@ interface Replicated {
 }
 
 export interface Range {
+  /** Only this sublevel of the source. The keys and the bounds are without its prefix. */
+  db?: AnyLevel | undefined
   gt?: string | Uint8Array
   gte?: string | Uint8Array
   lt?: string | Uint8Array
@@ -21,6 +24,12 @@ const RESERVED = Buffer.alloc(8, 0xff)
 /** A place in the line for a lock. It would never go: the node that has it is not there where this is loaded. */
 const LOCK = /^!locks!.*\/\d{16}-[\da-f-]{36}$/
 
+/** Beside `db` and the range, those of an iterator. Encodings have no effect: a dump has the stored bytes. */
+const OPTIONS = new Set([
+  'db', 'gt', 'gte', 'lt', 'lte', 'limit', 'reverse', 'signal', 'snapshot', 'keys', 'values', 'keyEncoding',
+  'valueEncoding', 'fillCache', 'highWaterMarkBytes'
+])
+
 /**
  * All entries of a range in one snapshot, a line of JSON for each: `{"key":"a","value":"1"}`. Bytes that are no text
  * are `{"base64":"…"}`. Locks are left out. `source`: a database, a sublevel, or a replicator, whose snapshot has every
@@ -28,20 +37,30 @@ const LOCK = /^!locks!.*\/\d{16}-[\da-f-]{36}$/
  */
 export async function * dump (source: AnyLevel | Replicated, range: Range = {}): AsyncGenerator<string, void, void> {
   const isReplicated = typeof (source as Partial<Replicated>)?.consistentSnapshot === 'function'
-  const db = (isReplicated ? (source as Replicated).db : source) as AnyLevel
-  if (typeof db?.iterator !== 'function') {
+  const whole = (isReplicated ? (source as Replicated).db : source) as AnyLevel
+  if (typeof whole?.iterator !== 'function') {
     throw new TypeError("The first argument 'source' must be a database, or a replicator")
   }
+  if (typeof range !== 'object' || range === null || typeof (range as AnyLevel).iterator === 'function') {
+    throw new TypeError('The second argument must be an object of options, like { db: sublevel } or { gte, lt }')
+  }
+  // An option that is ignored would export more than was asked for.
+  assertOptions(range, OPTIONS)
+  const { db = whole, ...options } = range
+  if (!isPartOf(db, whole)) throw new TypeError("The option 'db' must be the source's database, or a sublevel of it")
   const bounds = Object.fromEntries(
-    Object.entries(range).map(([bound, key]) => [bound, typeof key === 'string' ? Buffer.from(key) : key])
+    Object.entries(options).map(([bound, key]) => [bound, typeof key === 'string' ? Buffer.from(key) : key])
   )
   const snapshot = isReplicated ? await (source as Replicated).consistentSnapshot() : undefined
   try {
     for await (const [key, value] of db.iterator<Uint8Array, Uint8Array>({
       ...bounds, ...bytes, ...snapshot === undefined ? {} : { snapshot: snapshot as never }
     })) {
-      // A database that is not wrapped may have records of a replicator.
-      if (RESERVED.equals(key.subarray(0, 8))) return
+      // A database that is not wrapped may have records of a replicator, after all other keys.
+      if (db === whole && RESERVED.equals(key.subarray(0, 8))) {
+        if (bounds['reverse']) continue
+        return
+      }
       const text = toJson(key)
       if (typeof text === 'string' && LOCK.test(text)) continue
       yield `${JSON.stringify({ key: text, value: toJson(value) })}\n`
@@ -67,6 +86,10 @@ export async function load (db: AnyLevel, text: Pieces): Promise<number> {
   }
   await batches.flush()
   return count
+}
+
+function isPartOf (db: unknown, whole: AnyLevel): boolean {
+  return db === whole || (typeof db === 'object' && db !== null && 'parent' in db && isPartOf(db.parent, whole))
 }
 
 type Json = string | { base64: string }

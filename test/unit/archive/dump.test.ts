@@ -92,3 +92,22 @@ test('a lock that is held is not dumped, and what looks like one is', { timeout 
   await db.sublevel('locks').put('front door', 'shut')
   t.equal(await textOf(dump(replicator)), '{"key":"!locks!front door","value":"shut"}\n')
 })
+
+test('dump() exports only the sublevel in `db`, and refuses options that it would ignore', { timeout }, async (t) => {
+  const db = new MemoryLevel<string, string>()
+  const replicator = Replicator(db)
+  t.teardown(async () => { await replicator.close(); await db.close() })
+  const [ann, bob] = [db.sublevel('ann'), db.sublevel('bob')]
+  await Promise.all([ann.put('a', '1'), ann.put('b', '2'), ann.sublevel('old').put('c', '3'), bob.put('a', '4')])
+  const keysOf = async (lines: AsyncIterable<string>): Promise<string> => [...(await textOf(lines)).matchAll(/"key":"(.*?)"/g)].map(([, key]) => key).join()
+  for (const source of [replicator, db]) {
+    t.equal(await keysOf(dump(source, { db: ann })), '!old!c,a,b')
+    t.equal(await keysOf(dump(source, { db: ann, gt: 'a' })), 'b')
+    t.equal(await keysOf(dump(source, { db: ann.sublevel('old') })), 'c')
+    t.equal(await keysOf(dump(source, { reverse: true, limit: 1 } as object)), '!bob!a')
+    for (const wrong of [{ db: new MemoryLevel().sublevel('ann') }, { db: 'ann' }, { db: null }, { sublevel: ann }, { prefix: 'a' }, ann, 'ann']) {
+      t.match(String(await rejection(textOf(dump(source, wrong as object)))), /^TypeError: .*option/)
+    }
+  }
+  t.match(String(await rejection(textOf(dump(ann, { db: bob })))), /a sublevel of it/)
+})
