@@ -1,6 +1,12 @@
+import { randomBytes } from 'node:crypto'
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { fileSlots } from './file-slots.ts'
+import { pathOf } from './location.ts'
+import { BucketFolder } from './s3-bucket.ts'
+import type { Variables } from './s3-url.ts'
+import { bucketOptionsOf } from './s3-url.ts'
 
 /** Where the files of an archive are. Names have letters, digits, dots and dashes. No file is ever replaced. */
 export interface Folder {
@@ -22,6 +28,11 @@ export interface Folder {
 
 const UNFINISHED = /^\.(.+\.qla)\.part$/
 const DAY_MS = 86_400_000
+/** The timeout of a write, to which its size adds. */
+const WRITE_MS = 60_000
+const SLOWEST_BYTES_PER_MS = 64
+/** The size of a file or a listing is not known beforehand, and a slow share must still be restorable. */
+const READ_MS = 600_000
 
 /**
  * A directory, which may be on another machine. It is created, but its parents are not: they may be on a disk that is
@@ -43,24 +54,43 @@ export class DirectoryFolder implements Folder {
   }
 
   async list (): Promise<string[]> {
-    try {
-      return await readdir(this.#path)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    return await fileSlots.run(this.#path, READ_MS, async () => {
+      const names = await readdir(this.#path).catch(unlessMissing)
       // Without its parent, the disk may be away, and the archive with it.
-      await stat(dirname(this.#path))
-      return []
-    }
+      if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
+      return names ?? []
+    })
+  }
+
+  /** A file system cannot begin in the middle: this only saves the caller's work on the older names. */
+  async listFrom (first: string): Promise<string[]> {
+    return (await this.list()).filter(name => name >= first)
   }
 
   async read (name: string): Promise<Uint8Array> {
-    return await readFile(join(this.#path, name))
+    return await fileSlots.run(this.#path, READ_MS, async () => await readFile(join(this.#path, name)))
+  }
+
+  async create (name: string, bytes: Uint8Array): Promise<void> {
+    if (!this.#isReady) await fileSlots.run(this.#path, READ_MS, async () => { await this.#prepare() })
+    try {
+      const timeoutMs = WRITE_MS + bytes.length / SLOWEST_BYTES_PER_MS
+      await fileSlots.run(this.#path, timeoutMs, async () => { await this.#write(name, bytes) })
+    } catch (error) {
+      // Somebody has removed the directory: the next call makes it again.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') this.#isReady = false
+      throw error
+    }
+  }
+
+  async delete (name: string): Promise<void> {
+    await fileSlots.run(this.#path, WRITE_MS, async () => await unlink(join(this.#path, name)).catch(unlessMissing))
   }
 
   /** Writes under another name first: a partial file must not become a file of the archive. */
-  async create (name: string, bytes: Uint8Array): Promise<void> {
-    await this.#prepare()
-    const unfinished = join(this.#path, `.${name}.part`)
+  async #write (name: string, bytes: Uint8Array): Promise<void> {
+    // An attempt that has timed out may go on beside the next one, so each has its own file.
+    const unfinished = join(this.#path, `.${randomBytes(4).toString('hex')}.${name}.part`)
     try {
       const file = await open(unfinished, 'w')
       try {
@@ -75,36 +105,46 @@ export class DirectoryFolder implements Folder {
       await unlink(unfinished).catch(() => {})
       throw error
     }
-    await this.#syncNames()
+    await syncDirectory(this.#path)
   }
 
-  async delete (name: string): Promise<void> {
-    await unlink(join(this.#path, name)).catch(unlessMissing)
-  }
-
-  /** Removes unfinished files of processes that died. */
+  /** Makes the directory durably, and removes unfinished files of processes that died. */
   async #prepare (): Promise<void> {
-    if (this.#isReady) return
-    await mkdir(this.#path).catch((error: NodeJS.ErrnoException) => { if (error.code !== 'EEXIST') throw error })
+    await mkdir(this.#path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw this.#withoutParent(error)
+    })
+    // Also if it exists: the process that made it may have crashed before this. The parent need not be readable.
+    await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
+      if (!['EACCES', 'EPERM', 'EROFS'].includes(error.code ?? '')) throw error
+    })
     for (const name of await readdir(this.#path)) {
       if (!UNFINISHED.test(name)) continue
-      const file = await stat(join(this.#path, name)).catch(unlessMissing)
-      if (file !== undefined && Date.now() - file.mtimeMs > DAY_MS) await this.delete(name)
+      const path = join(this.#path, name)
+      const file = await stat(path).catch(unlessMissing)
+      if (file !== undefined && Date.now() - file.mtimeMs > DAY_MS) await unlink(path).catch(unlessMissing)
     }
     this.#isReady = true
   }
 
-  async #syncNames (): Promise<void> {
-    // Windows cannot, and does not need it.
-    if (process.platform === 'win32') return
-    const directory = await open(this.#path, constants.O_RDONLY)
-    try {
-      await directory.sync().catch((error: NodeJS.ErrnoException) => {
-        if (!['EINVAL', 'ENOTSUP', 'EPERM'].includes(error.code ?? '')) throw error
-      })
-    } finally {
-      await directory.close()
+  #withoutParent (error: NodeJS.ErrnoException): Error {
+    if (error.code === 'ENOENT') {
+      error.message = `The parent of ${this.#path} is missing: mount its disk, or create it (${error.message})`
     }
+    return error
+  }
+}
+
+async function syncDirectory (path: string): Promise<void> {
+  // Windows cannot, and does not need it.
+  if (process.platform === 'win32') return
+  const directory = await open(path, constants.O_RDONLY)
+  try {
+    await directory.sync().catch((error: NodeJS.ErrnoException) => {
+      // Some network file systems have no fsync for directories.
+      if (!['EINVAL', 'ENOTSUP', 'EPERM'].includes(error.code ?? '')) throw error
+    })
+  } finally {
+    await directory.close()
   }
 }
 
@@ -112,15 +152,18 @@ function unlessMissing (error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error
 }
 
-/** A folder for `archive()` and the others: a path stands for a directory. */
-export function folderOf (folder: Folder | string): Folder {
-  if (typeof folder === 'string') return new DirectoryFolder(folder)
+/** A folder for `archive()` and the others: a text is the path of a directory, or `s3://bucket/prefix`. */
+export function folderOf (folder: Folder | string, env: Variables = process.env): Folder {
+  if (typeof folder === 'string') {
+    const isBucket = /^\s*s3:\/\//i.test(folder)
+    return isBucket ? new BucketFolder(bucketOptionsOf(folder.trim(), env)) : new DirectoryFolder(pathOf(folder))
+  }
   const methods = ['list', 'read', 'create', 'delete'] as const
   if (typeof folder === 'object' && folder !== null && methods.every(name => typeof folder[name] === 'function')) {
     return folder
   }
   throw new TypeError(
-    "The argument 'folder' must be the path of a directory, or an object with list(), read(), " +
+    "The argument 'folder' must be the path of a directory, an s3:// URL, or an object with list(), read(), " +
       'create() and delete()'
   )
 }

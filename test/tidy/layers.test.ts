@@ -31,9 +31,9 @@ const packages: Record<string, string[]> = {
 const rooms: Record<string, string[]> = {
   'bin/': ['lib/command/', 'examples/cluster/'],
   'index.ts': ['lib/'],
-  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'index.ts', 'node:', 'classic-level'],
+  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'lib/options/read-options.ts', 'index.ts', 'node:', 'classic-level'],
   'lib/monitor/': ['index.ts', 'node:'],
-  'lib/archive/': ['lib/lock/', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch'],
+  'lib/archive/': ['lib/lock/', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['abstract-level'],
   'lib/sim/': ['lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],

@@ -1,13 +1,14 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import type { IncomingMessage, Server } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { PassThrough } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import aws4 from 'aws4'
 import { AwsClient } from 'aws4fetch'
 import type { Test } from 'tape'
@@ -18,7 +19,7 @@ export const credentials = { accessKeyId: 'S3RVER', secretAccessKey: 'S3RVERS3RV
 export async function listen (t: Test, server: Server): Promise<string> {
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
-  t.teardown(() => { server.close() })
+  t.teardown(() => { server.close().closeAllConnections() })
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
@@ -28,7 +29,7 @@ export async function serveBucket (t: Test): Promise<string> {
   const minio = execFileSync(process.execPath, ['scripts/install-minio.js'], { encoding: 'utf8' }).trim()
   if (minio === '') return await serveImitation(t, directory)
   const { accessKeyId, secretAccessKey } = credentials
-  const env = { ...process.env, MINIO_ROOT_USER: accessKeyId, MINIO_ROOT_PASSWORD: secretAccessKey, MINIO_BROWSER: 'off' }
+  const env = { HOME: directory, MINIO_UPDATE: 'off', MINIO_ROOT_USER: accessKeyId, MINIO_ROOT_PASSWORD: secretAccessKey, MINIO_BROWSER: 'off' }
   const port = await start(t, directory, minio, ['server', directory, '--address', '127.0.0.1:0'], env)
   const endpoint = `http://127.0.0.1:${port}`
   const client = new AwsClient({ ...credentials, service: 's3', region: 'us-east-1' })
@@ -38,7 +39,7 @@ export async function serveBucket (t: Test): Promise<string> {
 }
 
 /** Runs a server until the test ends, and removes its directory then. Returns its port. */
-async function start (t: Test, directory: string, program: string, args: string[], env = process.env): Promise<number> {
+async function start (t: Test, directory: string, program: string, args: string[], env = {}): Promise<number> {
   const child = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
   t.teardown(async () => {
     child.kill()
@@ -86,4 +87,29 @@ function isSigned ({ method = '', url = '', headers }: IncomingMessage): boolean
     method, path: url, host: headers.host ?? '', service: 's3', region: 'us-east-1', headers: Object.fromEntries(signed.map(name => [name, headers[name] as string]))
   }, credentials)
   return again.headers?.Authorization === authorization
+}
+
+export interface Proxy {
+  endpoint: string
+  /** Every request so far. */
+  seen: IncomingMessage[]
+  /** Returns true if it has answered. Otherwise the request goes to the service, with `rewrite` for its answer. */
+  intercept: (incoming: IncomingMessage, response: ServerResponse) => boolean
+  rewrite: (answer: IncomingMessage) => void
+}
+
+/** A proxy in front of a service on this machine. It passes on the Host header, so signatures hold. */
+export async function proxyOf (t: Test, service: string): Promise<Proxy> {
+  const proxy: Proxy = { endpoint: '', seen: [], intercept: () => false, rewrite: () => {} }
+  proxy.endpoint = await listen(t, createServer(async (incoming, response) => {
+    const body = await buffer(incoming)
+    proxy.seen.push(incoming)
+    if (proxy.intercept(incoming, response)) return
+    const { method, url: path, headers } = incoming
+    request({ host: '127.0.0.1', port: new URL(service).port, method, path, headers }, answer => {
+      proxy.rewrite(answer)
+      answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers))
+    }).on('error', () => { response.destroy() }).end(body)
+  }))
+  return proxy
 }

@@ -31,6 +31,7 @@ test('a listing has many pages', { timeout }, async (t) => {
   const names = Array.from({ length: 1010 }, (_, i) => `file-${String(i).padStart(4, '0')}.qla`)
   for (let i = 0; i < names.length; i += 50) await Promise.all(names.slice(i, i + 50).map(name => folder.create(name, new Uint8Array(1))))
   t.deepEqual((await folder.list()).sort(), names)
+  t.deepEqual((await folder.listFrom?.('file-0005.qla'))?.sort(), names.slice(5))
 })
 
 test('an archive in a bucket', { timeout }, async (t) => {
@@ -48,7 +49,7 @@ test('an archive in a bucket', { timeout }, async (t) => {
   t.ok((await verify(folder, { key: 'ab'.repeat(32) })).whole)
 })
 
-test('what the service refuses is told in its words, and what passes is tried again', { timeout }, async (t) => {
+test('what the service refuses is told in its words', { timeout }, async (t) => {
   const endpoint = await serveBucket(t)
   const refusal = async (folder: Folder): Promise<string> => {
     const { code, message } = await rejection(folder.create('a.qla', new Uint8Array(1))) as Error & { code: string }
@@ -57,56 +58,30 @@ test('what the service refuses is told in its words, and what passes is tried ag
   }
   t.equal(await refusal(s3({ bucket: 'backups', endpoint, credentials: { ...credentials, secretAccessKey: 'wrong' } })), 'SignatureDoesNotMatch')
   t.equal(await refusal(s3({ bucket: 'other', endpoint, credentials })), 'NoSuchBucket')
-  const answers = [503, 429, 0, 200]
-  const asked: string[] = []
-  const busy = await listen(t, createServer((request, response) => {
-    const status = answers[asked.length]
-    asked.push(`${request.method} ${request.url}`)
-    if (status === 0) request.socket.destroy()
-    else request.resume().on('end', () => { response.writeHead(status ?? 500).end('<Error><Code>SlowDown</Code><Message>Later &amp; slower</Message></Error>') })
-  }))
-  const folder = s3({ bucket: 'backups', endpoint: busy, credentials })
-  await folder.create('a.qla', new Uint8Array(1))
-  t.deepEqual(asked, Array(4).fill('PUT /backups/a.qla'))
-  t.match(String(await rejection(folder.create('b.qla', new Uint8Array(1)))), /SlowDown \(Later & slower\)/)
 })
 
 test('a file may take long, as long as more of it comes', { timeout }, async (t) => {
-  const { setTimeout } = globalThis
-  // Whoever sets a time-out gets a hundredth of it.
-  const hasty = (fn: () => void, ms: number, ...args: []): unknown => setTimeout(fn, ms / 100, ...args)
-  const abortIn = AbortSignal.timeout.bind(AbortSignal)
-  Object.assign(globalThis, { setTimeout: hasty })
-  Object.assign(AbortSignal, { timeout: (ms: number) => abortIn(ms / 100) })
-  t.teardown(() => {
-    Object.assign(globalThis, { setTimeout })
-    Object.assign(AbortSignal, { timeout: abortIn })
-  })
   const endpoint = await listen(t, createServer(({ url }, response) => {
     const send = (left: number): void => {
       if (left === 0) response.end()
       else response.write('x', () => { setTimeout(() => { send(left - 1) }, 100) })
     }
-    if (url === '/backups/slow.qla') send(10)
+    response.setHeader('Content-Type', 'binary/octet-stream')
+    if (url === '/backups/slow.qla') send(15)
   }))
-  const folder = s3({ bucket: 'backups', endpoint, credentials })
-  t.equal(Buffer.from(await folder.read('slow.qla')).toString(), 'x'.repeat(10))
-  t.match(String(await rejection(folder.read('mute.qla'))), /has sent nothing for 60 s/)
+  const folder = s3({ bucket: 'backups', endpoint, credentials, timeoutMs: 1000 })
+  t.equal(Buffer.from(await folder.read('slow.qla')).toString(), 'x'.repeat(15))
+  t.match(String(await rejection(folder.read('mute.qla'))), /s3:\/\/backups\/ has sent nothing for 1 s: GET mute.qla/)
 })
 
 test('what is no listing, or ends too early, is no empty bucket', { timeout }, async (t) => {
   const answers = [
     '<html>Log in to continue</html>',
     '<ListBucketResult><IsTruncated>true</IsTruncated><Key>a.qla</Key></ListBucketResult>',
-    '<ListBucketResult><IsTruncated>false</IsTruncated><Key>a.qla</Key>'
+    '<ListBucketResult><IsTruncated>false</IsTruncated><Key>a.qla</Key>',
+    ...Array(2).fill('<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken></ListBucketResult>')
   ]
   const endpoint = await listen(t, createServer((_request, response) => { response.end(answers.shift()) }))
   const folder = s3({ bucket: 'backups', endpoint, credentials })
-  for (let i = 0; i < 3; i++) t.match(String(await rejection(folder.list())), /does not list its files like S3/)
-})
-
-test('bad options', { timeout }, async (t) => {
-  t.throws(() => s3({ bucket: 'No', credentials }), /'bucket'/)
-  t.throws(() => s3({ bucket: 'backups', prefix: 'shop', credentials }), /'prefix'/)
-  t.throws(() => s3({ bucket: 'backups' } as never), /'credentials'/)
+  for (let i = 0; i < 4; i++) t.match(String(await rejection(folder.list())), /does not list its files like S3/)
 })

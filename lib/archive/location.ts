@@ -1,0 +1,43 @@
+/** Reads the place of a directory as people write it in settings and on command lines. */
+import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const VIA_S3 = 'write s3://BUCKET/PREFIX, and set AWS_ENDPOINT_URL to'
+const ADVICE: ReadonlyArray<readonly [RegExp, string]> = [
+  [/^s3[an]?$/, 'a bucket is written s3://BUCKET/PREFIX, with two slashes, and can hold only an archive'],
+  [/^gc?s$/, `for Google Cloud Storage, ${VIA_S3} https://storage.googleapis.com, with an HMAC key`],
+  [/^(https?|b2|r2|oss|cos|minio)$/, `for a service that is compatible with S3, ${VIA_S3} its address`]
+]
+
+/**
+ * The path that `text` stands for: `file://` URLs and `~` are resolved, and whitespace around it is dropped. Throws a
+ * TypeError for other URLs, with their scheme only: the rest may hold a password.
+ */
+export function pathOf (text: string): string {
+  const trimmed = text.trim()
+  // One letter is a drive of Windows. `path.join()` leaves one slash of two.
+  const scheme = /^([a-z][a-z0-9+.-]+):[/\\]/i.exec(trimmed)?.[1]?.toLowerCase()
+  if (scheme === undefined && trimmed === text && text !== '' && !text.startsWith('~')) return text
+  // A directory that has exactly this name may hold an archive already.
+  if (existsSync(text)) return text
+  if (trimmed === '') throw new TypeError('The path of the directory is empty: is a variable not set?')
+  if (scheme === 'file') return filePathOf(trimmed)
+  if (scheme !== undefined) {
+    const advice = ADVICE.find(([schemes]) => schemes.test(scheme))?.[1] ?? 'mount it and give the path, or use s3://'
+    throw new TypeError(`A URL with ${scheme}: is not a directory: ${advice}`)
+  }
+  if (/^~[^/\\]+[/\\]/.test(trimmed)) {
+    throw new TypeError(`Only ~/ stands for a home directory: write out the path of '${trimmed}'`)
+  }
+  return /^~($|[/\\])/.test(trimmed) ? join(homedir(), trimmed.slice(1)) : trimmed
+}
+
+function filePathOf (url: string): string {
+  try {
+    return fileURLToPath(url)
+  } catch (cause) {
+    throw new TypeError('A file URL has three slashes and an absolute path, like file:///mnt/backup', { cause })
+  }
+}

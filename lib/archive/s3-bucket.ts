@@ -1,0 +1,125 @@
+/** A bucket as a folder. A status of 2xx proves nothing, since a proxy's login page has one: each answer is checked. */
+import { createHash, getFips } from 'node:crypto'
+import { md5 } from '@noble/hashes/legacy.js'
+import { checkAddress, keyPrefixOf } from './s3-address.ts'
+import type { Answer } from './s3-answer.ts'
+import { BucketError, valuesOf } from './s3-answer.ts'
+import type { BucketOptions } from './s3-client.ts'
+import { S3Client } from './s3-client.ts'
+
+export class BucketFolder {
+  readonly #name: string
+  readonly #prefix: string
+  readonly #client: S3Client
+
+  constructor (options: BucketOptions) {
+    const { bucket, prefix = '' } = options
+    checkAddress(options)
+    this.#prefix = keyPrefixOf(prefix)
+    this.#name = `s3://${bucket}/${prefix}`
+    this.#client = new S3Client(this.#name, options)
+  }
+
+  /** Part of a lock name that all versions share, so it has the prefix as it was given. */
+  toString (): string {
+    return this.#name
+  }
+
+  /** Rejects if a package or the credentials are missing. Sends nothing to the service. */
+  async check (): Promise<void> {
+    await this.#client.check()
+  }
+
+  async list (): Promise<string[]> {
+    return await this.#list('')
+  }
+
+  async listFrom (first: string): Promise<string[]> {
+    // `start-after` leaves out its own value.
+    return await this.#list('', first.slice(0, -1))
+  }
+
+  async read (name: string): Promise<Uint8Array> {
+    const answer = await this.#client.send('GET', this.#prefix + name)
+    if (!isObject(answer)) throw this.#unexpected('does not send its files', answer)
+    return answer.body
+  }
+
+  async create (name: string, bytes: Uint8Array): Promise<void> {
+    const digest = md5Of(bytes)
+    const answer = await this.#client.send('PUT', this.#prefix + name, { body: bytes, md5: digest.toString('base64') })
+    const etag = etagOf(answer)
+    if (etag === digest.toString('hex')) return
+    if (etag !== null && answer.body.length === 0) {
+      // The ETag of an encrypted object is not its MD5. Neither is that of some services, or of a web server.
+      if (answer.headers.has('x-amz-server-side-encryption')) return
+      const stored = await this.#client.send('GET', this.#prefix + name).catch(unlessMissing)
+      if (stored?.body.equals(bytes) === true) return
+    }
+    throw this.#unexpected('does not confirm an upload', answer)
+  }
+
+  async delete (name: string): Promise<void> {
+    // Google Cloud Storage answers 404 if the file is missing.
+    const answer = await this.#client.send('DELETE', this.#prefix + name).catch(unlessMissing)
+    if (answer === undefined || answer.status === 204) return
+    if (answer.body.length === 0 && !(await this.#list(name)).includes(name)) return
+    throw this.#unexpected('does not confirm a deletion', answer)
+  }
+
+  /** The names that begin with `start`, and sort behind `after`. */
+  async #list (start: string, after = ''): Promise<string[]> {
+    const names: string[] = []
+    const prefix = this.#prefix + start
+    const query = new URLSearchParams({ 'list-type': '2', delimiter: '/', prefix })
+    if (after !== '') query.set('start-after', this.#prefix + after)
+    for (;;) {
+      const answer = await this.#client.send('GET', `?${query.toString()}`)
+      const page = answer.body.toString()
+      const keys = valuesOf('Key', page)
+      const isTruncated = valuesOf('IsTruncated', page)[0] === 'true'
+      const [next = ''] = valuesOf('NextContinuationToken', page)
+      const isStuck = isTruncated && (next === '' || next === query.get('continuation-token'))
+      // A bucket that only seems to be empty, or to have no more, would be taken for one that has lost its files.
+      if (!page.includes('</ListBucketResult>') || isStuck || keys.some(key => !key.startsWith(prefix))) {
+        throw this.#unexpected('does not list its files', answer)
+      }
+      // Web consoles store a folder as an empty object with the name of the prefix.
+      for (const key of keys) if (key !== this.#prefix) names.push(key.slice(this.#prefix.length))
+      if (!isTruncated) return names
+      query.set('continuation-token', next)
+    }
+  }
+
+  #unexpected (what: string, { request, status, headers, body }: Answer): BucketError {
+    const got = `HTTP ${status} with ${body.length} bytes of ${headers.get('content-type') ?? 'no type'}`
+    return new BucketError(
+      'UnexpectedResponse',
+      `${this.#name} ${what} like S3: ${request} got ${got}${headers.has('etag') ? '' : ', and no ETag'}. ` +
+        'Is the endpoint that of the service, and does no proxy ask for a login?'
+    )
+  }
+}
+
+/** Whether this is a stored object rather than a page in its place, which would be taken for a damaged file. */
+function isObject (answer: Answer): boolean {
+  const type = answer.headers.get('content-type') ?? ''
+  if (answer.status !== 200) return false
+  if (type.endsWith('/octet-stream')) return true
+  const etag = etagOf(answer)
+  const isPage = /^text\/|html|json|xml/i.test(type) || /^\s*<[!?h]/i.test(answer.body.toString('utf8', 0, 64))
+  return etag !== null && (!isPage || etag === md5Of(answer.body).toString('hex'))
+}
+
+function etagOf ({ headers }: Answer): string | null {
+  return headers.get('etag')?.replace(/^W\/|"/g, '').toLowerCase() || null
+}
+
+/** In FIPS mode, OpenSSL has no MD5. */
+function md5Of (bytes: Uint8Array): Buffer {
+  return getFips() === 1 ? Buffer.from(md5(bytes)) : createHash('md5').update(bytes).digest()
+}
+
+function unlessMissing (error: BucketError): undefined {
+  if (error.code !== 'NoSuchKey') throw error
+}
