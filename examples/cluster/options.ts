@@ -1,7 +1,9 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { UsageError } from '../../lib/command/command.ts'
+import { directoryOf } from '../../lib/command/database-directory.ts'
 
-export class UsageError extends Error {}
+export { UsageError }
 
 export interface Options {
   data: string
@@ -33,7 +35,7 @@ export function parseOptions (args: string[]): Options {
   const timeout = (name: 'failure-timeout' | 'read-timeout' | 'write-timeout', min: number) => toNumber(`--${name}`, more[name], min, 3_600_000)
 
   return {
-    data: resolve(data),
+    data: resolve(directoryOf(data)),
     nodes: nodes === undefined ? null : toNumber('--nodes', nodes, 1, 9),
     minConsensus: minConsensus === undefined ? null : toNumber('--min-consensus', minConsensus, 0, 8),
     failureTimeoutMs: timeout('failure-timeout', 10),

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { checkDatabaseDirectory, checkNoForeignFiles } from '../../lib/command/database-directory.ts'
 import { freePorts, holdPort } from './free-ports.ts'
 import type { NodeOptions } from './messages.ts'
 import { CallError } from './node-process.ts'
@@ -9,6 +10,7 @@ import { UsageError, type Options } from './options.ts'
 
 const host = '127.0.0.1'
 const nodesDefault = 3
+const names = 'abcdefghi'
 
 interface PlannedNode {
   name: string
@@ -42,9 +44,14 @@ export class Plan {
     if (options.nodes !== null && options.nodes !== count) {
       throw new UsageError(`${options.data} has ${count} nodes, not ${options.nodes}: choose another folder with --data`)
     }
+    // Before cluster.json is written, and before any node starts.
+    for (const name of planned?.map(({ name }) => name) ?? names.slice(0, count)) {
+      await checkDatabaseDirectory(join(options.data, name))
+    }
     if (planned !== null) return new Plan(file, options, await Promise.all(planned.map(replacePort)))
 
-    const nodes = (await freePorts(count)).map((port, index) => ({ name: 'abcdefghi'.charAt(index), port }))
+    await checkNoForeignFiles(options.data, name => names.includes(name) && name.length === 1)
+    const nodes = (await freePorts(count)).map((port, index) => ({ name: names.charAt(index), port }))
     const plan = new Plan(file, options, nodes)
     await plan.keep(plan.nodes)
     return plan

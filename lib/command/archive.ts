@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { Replicator } from '../../index.ts'
 import { archive as keep } from '../archive/index.ts'
 import { command, interruption, UsageError } from './command.ts'
-import { environmentHelp, folderOf, keyOf } from './folder.ts'
+import { checkedFolderOf, environmentHelp, keyOf, secretOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 
 const DAY_MS = 86_400_000
@@ -30,19 +30,19 @@ export const archive = command({
     if (days !== undefined && !/^[1-9]\d{0,4}$/.test(days)) {
       throw new UsageError(`--keep takes a number of days, not '${days}'`)
     }
-    const [folder, key] = [folderOf(text), keyOf()]
+    const [key, secret, folder] = [keyOf(), secretOf(), await checkedFolderOf(text)]
     const stop = interruption()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const stopped = new Promise<void>(resolve => { stop.addEventListener('abort', () => { resolve() }) })
     const closing: Array<() => Promise<void>> = []
     try {
-      const db = await openDatabase(data)
+      const db = await openDatabase(data, folder)
       closing.unshift(async () => { await db.close() })
       const replicator = Replicator(db, {
         peers,
         role: 'observer',
-        secret: process.env.QUORUM_LEVEL_SECRET,
+        secret,
         // It takes values as they are, whatever the program has made of them.
         schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
       })

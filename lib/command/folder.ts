@@ -1,40 +1,35 @@
+import { folderOf } from '../archive/folder.ts'
 import type { Folder, Key } from '../archive/index.ts'
-import { s3 } from '../archive/index.ts'
+import { BucketFolder } from '../archive/s3-bucket.ts'
+import { readSecret } from '../options/read-options.ts'
 import { UsageError } from './command.ts'
 
 /** Secrets are in the environment, since a list of processes shows the command line. */
 export const environmentHelp =
-  'The key of the files is in QUORUM_LEVEL_KEY; of a bucket, the rest is in AWS_ACCESS_KEY_ID, ' +
-  'AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION and AWS_ENDPOINT_URL.'
+  'FOLDER is a directory or s3://BUCKET/PREFIX. A bucket uses AWS_REGION, AWS_ENDPOINT_URL, and AWS_ACCESS_KEY_ID ' +
+  'with AWS_SECRET_ACCESS_KEY, or a role. The encryption key of the archive is in QUORUM_LEVEL_KEY.'
 
-/** A directory, or a bucket: `s3://shop-backup/today/`. */
-export function folderOf (text: string, env = process.env): Folder | string {
-  if (!text.startsWith('s3://')) return text
-  const [bucket = '', ...rest] = text.slice('s3://'.length).split('/')
-  // What is empty is not set: files of settings have such lines.
-  const read = (name: string): string | undefined => env[name] === '' ? undefined : env[name]
-  const [accessKeyId, secretAccessKey] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]
-  if (accessKeyId === undefined || secretAccessKey === undefined) {
-    throw new UsageError('For a bucket, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
-  }
-  const endpoint = read('AWS_ENDPOINT_URL')
-  if (endpoint !== undefined && !/^https?:\/\/./.test(URL.canParse(endpoint) ? endpoint : '')) {
-    throw new UsageError(`AWS_ENDPOINT_URL is like https://s3.example.com, not '${endpoint}'`)
-  }
-  const prefix = rest.join('/').replace(/([^/])$/, '$1/')
-  return s3({
-    bucket,
-    region: read('AWS_REGION'),
-    endpoint,
-    prefix,
-    credentials: { accessKeyId, secretAccessKey, sessionToken: read('AWS_SESSION_TOKEN') }
-  })
+/** Rejects if a bucket lacks its credentials or a package, so that a command ends before it has changed anything. */
+export async function checkedFolderOf (text: string): Promise<Folder> {
+  const folder = folderOf(text)
+  if (folder instanceof BucketFolder) await folder.check()
+  return folder
 }
 
 /** An empty one is wrong, too: whoever sets it wants the files to be encrypted. */
-export function keyOf ({ QUORUM_LEVEL_KEY: key } = process.env): Key | undefined {
+export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefined {
+  const key = text?.trim()
   if (key !== undefined && !/^[0-9a-f]{64}$/i.test(key)) {
     throw new UsageError('QUORUM_LEVEL_KEY must have 64 hex digits')
   }
   return key
+}
+
+/** That of the cluster, checked before a database is made for the node that needs it. */
+export function secretOf ({ QUORUM_LEVEL_SECRET: secret } = process.env): Uint8Array | undefined {
+  try {
+    return readSecret(secret) ?? undefined
+  } catch (error) {
+    throw new UsageError(`QUORUM_LEVEL_SECRET is wrong: ${(error as Error).message}`)
+  }
 }

@@ -1,6 +1,7 @@
 import type { LogEntry } from '../log.ts'
 import { readLog } from '../log.ts'
 import { command, UsageError } from './command.ts'
+import { directoryOf } from './database-directory.ts'
 import { printableInLine } from './printable.ts'
 
 const OPERATIONS_SHOWN = 5
@@ -24,7 +25,7 @@ export const log = command({
     const tell = async (entry: LogEntry): Promise<void> => { await output.tell(forPrograms(entry), forPeople(entry)) }
     const kept: LogEntry[] = []
     let count = 0
-    for await (const entry of readLog(directory, { from: numberOf('from', options.from) ?? 1 })) {
+    for await (const entry of readLog(directoryOf(directory), { from: numberOf('from', options.from) ?? 1 })) {
       if (last === Infinity) await tell(entry)
       // Many at a time, since each time moves all that are kept.
       else if (kept.push(entry) >= 2 * last) kept.splice(0, last)

@@ -1,7 +1,16 @@
+import { resolve, sep } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
+import type { Folder } from '../archive/index.ts'
+import { UsageError } from './command.ts'
+import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
 
-/** Keys and values as they are. */
-export async function openDatabase (directory: string): Promise<ClassicLevel<Uint8Array, Uint8Array>> {
+/** Keys and values as they are. Refuses a directory that holds other files, or would hold the archive in `folder`. */
+export async function openDatabase (text: string, folder: Folder): Promise<ClassicLevel<Uint8Array, Uint8Array>> {
+  const directory = directoryOf(text)
+  await checkDatabaseDirectory(directory)
+  if ((folder.toString() + sep).startsWith(resolve(directory) + sep)) {
+    throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
+  }
   const { ClassicLevel } = await import('classic-level').catch(() => {
     throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
   })

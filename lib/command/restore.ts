@@ -1,9 +1,7 @@
-import { existsSync } from 'node:fs'
-import { readdir, rm } from 'node:fs/promises'
-import { restore as restoreArchive } from '../archive/index.ts'
-import { readName } from '../archive/names.ts'
-import { command, UsageError } from './command.ts'
-import { environmentHelp, folderOf, keyOf } from './folder.ts'
+import { branches, restore as restoreArchive } from '../archive/index.ts'
+import { command } from './command.ts'
+import { checkDatabaseDirectory, directoryOf, undoerOf } from './database-directory.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { momentOf } from './moment.ts'
 import { openDatabase } from './open-database.ts'
 
@@ -24,47 +22,35 @@ export const restore = command({
     ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'before somebody has deleted it'],
     ['restore s3://shop-backup/ ./shop', 'the newest, from a bucket']
   ],
-  async run ([text = '', directory = ''], { to, branch }, output) {
-    if (await hasArchive(directory)) {
-      throw new UsageError(`${directory} is an archive: that comes first, and then the directory of the new database`)
-    }
-    const [folder, key] = [folderOf(text), keyOf()]
+  async run ([text = '', typed = ''], { to, branch }, output) {
+    const directory = directoryOf(typed)
+    await checkDatabaseDirectory(directory)
+    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
+    // Rejects if there is no archive. Even opening a database changes its files.
+    await branches(folder, { key })
     const moment = await momentOf(to, folder, key, ({ message }) => {
       output.note(`There may be a checkpoint called ${to}, too: ${message}`)
     })
-    const isNew = !existsSync(directory)
-    const db = await openDatabase(directory)
+    const undo = await undoerOf(directory)
+    const db = await openDatabase(directory, folder)
     let isEmpty = false
     try {
       const onProgress = ({ files, of }: { files: number, of: number }): void => {
         output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
       }
-      const restored = await restoreArchive({
-        folder,
-        into: db,
-        to: moment,
-        branch,
-        key,
-        onProgress
-      })
+      const restored = await restoreArchive({ folder, into: db, to: moment, branch, key, onProgress })
       await output.tell(
         restored,
-        `${directory} has everything up to position ${restored.position}, ` +
-          `written at ${restored.time.toISOString()}`
+        `${typed} has everything up to position ${restored.position}, written at ${restored.time.toISOString()}`
       )
     } catch (error) {
-      isEmpty = isNew && (await db.keys({ limit: 1 }).all()).length === 0
+      isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
       throw error
     } finally {
       await db.close()
       // A service would begin with nothing there.
-      if (isEmpty) await rm(directory, { recursive: true })
+      if (isEmpty) await undo()
     }
     return true
   }
 })
-
-async function hasArchive (directory: string): Promise<boolean> {
-  if (directory.startsWith('s3://')) return true
-  return (await readdir(directory).catch(() => [])).some(name => readName(name) !== null)
-}

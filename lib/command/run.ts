@@ -10,17 +10,19 @@ const common: Options = {
   help: { what: 'this text' }
 }
 
+const HELP = ['--help', '-h', 'help']
+
 /** Runs a command line of `quorum-level`. Resolves with the exit code. */
 export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
-  const [name = '--help', ...rest] = typed
+  const [name = '--help', ...rest] = inOrder(typed)
   // As soon as the options are known, they say how the output is wanted.
   let output = new Output(false, streams)
   try {
-    if (name === '--help' || name === '-h' || name === 'help') {
+    if (HELP.includes(name)) {
       await output.tell(null, await overview(commands))
       return 0
     }
-    if (name === '--version') {
+    if (name === '--version' || name === '-v') {
       const { version } = createRequire(import.meta.url)('quorum-level/package.json') as { version: string }
       await output.tell(version, version)
       return 0
@@ -42,6 +44,14 @@ export async function run (commands: Commands, typed: readonly string[], streams
     output.note(`quorum-level: ${messageOf(error as Error)}`)
     return 2
   }
+}
+
+/** Puts the command first: `--json verify DIR` is `verify DIR --json`, and `help verify` is `verify --help`. */
+function inOrder (typed: readonly string[]): readonly string[] {
+  const at = typed.findIndex(word => word !== '--json' && !HELP.includes(word))
+  if (at === -1) return []
+  const [name = '', ...rest] = typed.slice(at)
+  return [name, ...typed.slice(0, at).map(word => HELP.includes(word) ? '--help' : word), ...rest]
 }
 
 function read (

@@ -1,7 +1,7 @@
 import { isWhole } from '../archive/choice.ts'
 import { branches, verify as verifyArchive } from '../archive/index.ts'
 import { command } from './command.ts'
-import { environmentHelp, folderOf, keyOf } from './folder.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 
 export const verify = command({
   summary: 'Which moments an archive has, and whether it is whole.',
@@ -13,7 +13,7 @@ export const verify = command({
     ['verify s3://shop-backup/ --quick', 'costs next to nothing']
   ],
   async run ([text = ''], { quick }, output) {
-    const folder = folderOf(text)
+    const folder = await checkedFolderOf(text)
     const options = { key: keyOf() }
     const found = quick
       ? { branches: await branches(folder, options), damaged: [] }

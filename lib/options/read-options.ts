@@ -212,7 +212,7 @@ function readSublevel (sublevel: unknown): Uint8Array | null {
   return new TextEncoder().encode(names.map(name => `!${String(name)}!`).join(''))
 }
 
-function readSecret (secret: unknown): Uint8Array | null {
+export function readSecret (secret: unknown): Uint8Array | null {
   if (secret === undefined) return null
   const bytes = typeof secret === 'string' ? new TextEncoder().encode(secret) : secret
   if (!(bytes instanceof Uint8Array) || bytes.length < SECRET_BYTES_MIN) {

@@ -10,6 +10,7 @@ export const fullTierOnly: readonly string[] = [
   'released',
   'interop/prometheus',
   'unit/archive/s3',
+  'unit/archive/s3-proxy',
 
   // These take more than a few seconds, and are no search that `test/support/tier.ts` could scale down.
   'fuzz/connection',
@@ -30,6 +31,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/check/random-histories',
   'unit/command/archive',
   'unit/command/check',
+  'unit/command/directories',
   'unit/command/log',
   'unit/examples',
   'unit/going/going',

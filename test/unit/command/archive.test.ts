@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -12,8 +13,9 @@ import test from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../index.ts'
 import { archive as keep } from '../../../lib/archive/index.ts'
-import { folderOf, keyOf } from '../../../lib/command/folder.ts'
+import { keyOf } from '../../../lib/command/folder.ts'
 import { runCommand } from '../../support/run-command.ts'
+import { listen } from '../archive/s3-server.ts'
 
 const timeout = 60_000
 
@@ -103,24 +105,24 @@ test('what is wrong is told before anything begins', { timeout }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
   t.teardown(async () => { await rm(directory, { recursive: true }) })
   const data = join(directory, 'archived')
+  const peer = new URL(await listen(t, createServer())).host
   const wrong: Array<[words: string[], message: RegExp]> = [
     [['db1:3000', 'db2:3000'], /The folder comes first/],
     [[join(directory, 'backup'), 'db2'], /A node is like db1:3000, not 'db2'/],
     [[join(directory, 'backup'), 'db2:70000'], /A node is like db1:3000, not 'db2:70000'/],
-    [['s3://Backup', 'db1:3000'], /AWS_ACCESS_KEY_ID|must be the name of a bucket/]
+    [['gs://backup', peer], /Google Cloud Storage/],
+    [[join(data, 'backup'), peer], /must not be inside/]
   ]
   for (const [words, message] of wrong) {
     const { code, stderr } = await runCommand(['archive', ...words, '--data', data])
     t.equal(code, 2)
     t.match(stderr, message)
   }
-  t.deepEqual(await readdir(directory), [], 'no database is there, or even open')
-
-  // Of a database that cannot be used: the process ends.
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', join(directory, 'backup'), '127.0.0.1:1', '--data', data], {
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', join(directory, 'backup'), peer, '--data', data], {
     stdio: 'ignore', env: { ...process.env, QUORUM_LEVEL_SECRET: 'short' }
   })
   t.equal((await once(child, 'exit'))[0], 2)
+  t.deepEqual(await readdir(directory), [], 'no database is there, or even open')
 })
 
 test('restore: a checkpoint may be called like a time, or a position', { timeout }, async (t) => {
@@ -164,13 +166,7 @@ test('restore: a checkpoint may be called like a time, or a position', { timeout
   t.deepEqual(await readdir(folder), files, 'nothing is put between the files of an archive')
 })
 
-test('folders and keys, as people set them', { timeout }, async (t) => {
-  t.equal(folderOf('/mnt/backup'), '/mnt/backup')
-  const env = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b', AWS_ENDPOINT_URL: '', AWS_REGION: '' }
-  t.equal(String(folderOf('s3://backups', env)), 's3://backups/')
-  t.equal(String(folderOf('s3://backups/shop/today', env)), 's3://backups/shop/today/')
-  t.throws(() => folderOf('s3://backups', {}), /AWS_ACCESS_KEY_ID/)
-  t.throws(() => folderOf('s3://backups', { ...env, AWS_ENDPOINT_URL: 'minio:9000' }), /AWS_ENDPOINT_URL is like https:/)
+test('keys, as people set them', { timeout }, async (t) => {
   t.equal(keyOf({}), undefined)
   for (const key of ['', 'ab'.repeat(31)]) t.throws(() => keyOf({ QUORUM_LEVEL_KEY: key }), /QUORUM_LEVEL_KEY must have 64 hex digits/)
 })

@@ -20,8 +20,9 @@ test('help: all commands, and each', { timeout }, async (t) => {
     t.ok(all.stdout.includes(`\n  ${name} `), `${name} is listed`)
     const one = await runCommand([name, '--help'])
     t.ok(one.code === 0 && one.stdout.includes(`npx quorum-level ${name}`) && one.stdout.includes('--json'), `${name} has help with an example`)
-    t.equal((await runCommand([name, '-h'])).stdout, one.stdout)
+    for (const words of [[name, '-h'], ['help', name], ['--json', name, '--help']]) t.equal((await runCommand(words)).stdout, one.stdout)
   }
+  t.deepEqual(await runCommand(['-v']), await runCommand(['--version']))
   t.match((await runCommand(['--version'])).stdout, /^\d+\.\d+\.\d+\n$/)
 })
 
