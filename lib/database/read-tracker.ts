@@ -68,12 +68,6 @@ export class ReadTracker {
     return read
   }
 
-  /** Whether one of these keys was looked up. */
-  touches (hashes: { has (hash: number): boolean }): boolean {
-    for (const hash of this.hashes) if (hashes.has(hash)) return true
-    return false
-  }
-
   get ranges (): KeyRange[] {
     return this.#ranges.map(({ read }) => read).filter(([from, to]) => compareBytes(from, to) < 0)
   }

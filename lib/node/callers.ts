@@ -11,6 +11,7 @@ interface Caller {
   readonly reject: (error: ReplicatorError) => void
   readonly bytes: number
   readonly since: number
+  readonly isCounted: boolean
 }
 
 /** The callers of writes that are not settled yet. */
@@ -58,10 +59,10 @@ export class Callers {
    * `submit` gets the ticket under which the promise is settled; with true, if the write had happened before, under the
    * same key.
    */
-  add (bytes: number, submit: (ticket: number) => void): Promise<boolean> {
+  add (bytes: number, isCounted: boolean, submit: (ticket: number) => void): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const ticket = ++this.#lastTicket
-      this.#callers.set(ticket, { resolve, reject, bytes, since: this.#now() })
+      this.#callers.set(ticket, { resolve, reject, bytes, isCounted, since: this.#now() })
       this.#bytes += bytes
       submit(ticket)
     })
@@ -74,11 +75,11 @@ export class Callers {
     this.#callers.delete(ticket)
     this.#bytes -= caller.bytes
     if (settlement.outcome === 'committed') {
-      this.#committed.add(this.#now() - caller.since)
+      if (caller.isCounted) this.#committed.add(this.#now() - caller.since)
       caller.resolve(settlement.repeated === true)
     } else {
       const error = rejectionError(settlement, ending, settlement.why === 'timeout' ? waitingFor() : '')
-      if (error.code !== codes.conflict) this.count(error)
+      if (caller.isCounted && error.code !== codes.conflict) this.count(error)
       caller.reject(error)
     }
   }

@@ -10,6 +10,7 @@ import { nextTurnOf, Positions } from '../base/wait.ts'
 import type { Settings } from '../options/options.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
+import { encodeOperations } from '../wire/operations.ts'
 import { Callers } from './callers.ts'
 import { witnessError } from './changes.ts'
 import type { WriteOutcome } from './outcomes.ts'
@@ -95,13 +96,19 @@ export class Requests {
     return this.submit({ body, kind: 'write', key, reads, ...this.#session(owns) }, deadline)
   }
 
+  /** Asks for a turn among transactions: no caller's write, and not counted as one. */
+  probe (reads: ReadSet, deadline: number): Promise<boolean> {
+    return this.submit({ body: encodeOperations([]), kind: 'write', key: '', reads }, deadline, false)
+  }
+
   /** `deadline`: null for a founder's own data. */
-  submit (write: SubmittedWrite, deadline: number | null): Promise<boolean> {
+  submit (write: SubmittedWrite, deadline: number | null, isCounted = true): Promise<boolean> {
     const bytes = write.body.length + readBytes(write.reads)
     const seed = deadline === null
     const refusal = refusalOf(this.#host, write, this.#settings) ?? (seed ? null : this.#fullError(bytes))
+    if (refusal !== null && !isCounted) return refuse(this.#env, refusal)
     if (refusal !== null) return nextTurnOf(this.#env).then(() => this.callers.refuse(refusal))
-    const settled = this.callers.add(bytes, ticket => {
+    const settled = this.callers.add(bytes, isCounted, ticket => {
       this.#host.input({ type: 'write', ticket, write, seed, deadline: deadline ?? Number.MAX_SAFE_INTEGER })
     })
     this.#host.onWaiting()

@@ -3,6 +3,7 @@ import { idempotencyKeyOf } from '../database/submission.ts'
 import type { Environment, Timer } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
+import { onAbort } from '../base/wait.ts'
 import type { Transaction } from './transaction.ts'
 
 /** What `transaction()` takes beside its function. */
@@ -29,24 +30,22 @@ export class Call {
   attempts = 0
   /** How often others were first, in a row. */
   conflicts = 0
-  /** How long the last attempt took, and of that its function. */
-  lastMs = 0
+  /** How long its function took the last time. */
   ranMs = 0
-  /** It may wait in line with others of this node. */
+  /** It may be submitted in a group with others. */
   joins = true
-  /** It is submitted by itself: it has a key, or a time-out, that is not that of others. */
-  readonly isSingle: boolean
   /** A write with its key is in the log already: its function does not run again. */
   isRepeated = false
-  readonly #env: Environment
   /** Made when the function asks for its signal: most do not. */
   #controller: AbortController | null = null
   /** Why it is over, whatever its function does. */
   #interruption: Error | null = null
   #interrupt: ((error: Error) => void) | null = null
+  /** Calls a function in the async context of the caller, once. */
+  #resume: (job: () => void) => void = () => {}
   readonly #timer: Timer
   readonly #waitingFor: () => string
-  readonly #unlisten: () => void
+  readonly #unlisten: (() => void) | null
 
   /** `waitingFor`: what keeps the node from being ready, for people. */
   constructor (
@@ -61,22 +60,19 @@ export class Call {
     if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || !(timeoutMs >= 1))) {
       throw new TypeError("The option 'timeoutMs' must be a number of milliseconds")
     }
-    this.#env = env
     this.fn = fn
     this.idempotencyKey = idempotencyKeyOf(options)
     this.deadline = env.now() + (timeoutMs ?? defaultTimeoutMs)
-    this.isSingle = this.idempotencyKey !== '' || timeoutMs !== undefined
     assertSignal(signal)
     this.#waitingFor = waitingFor
     this.#timer = env.setTimer(() => {
       this.end(this.#lateError())
     }, timeoutMs ?? defaultTimeoutMs)
-    const onAbort = (): void => {
-      this.end(abortError('The transaction was aborted by its signal, and not applied', signal?.reason))
-    }
-    signal?.addEventListener('abort', onAbort, { once: true })
-    this.#unlisten = () => { signal?.removeEventListener('abort', onAbort) }
-    if (signal?.aborted === true) onAbort()
+    this.#unlisten = signal == null
+      ? null
+      : onAbort(signal, () => {
+        this.end(abortError('The transaction was aborted by its signal, and not applied', signal.reason))
+      })
   }
 
   /** Of `tx`. */
@@ -86,10 +82,6 @@ export class Call {
       if (this.#interruption !== null) this.#controller.abort(this.#interruption)
     }
     return this.#controller.signal
-  }
-
-  get isLate (): boolean {
-    return this.#env.now() >= this.deadline
   }
 
   get isOver (): boolean {
@@ -117,9 +109,25 @@ export class Call {
     })
   }
 
+  /**
+   * Keeps the async context in which this is called, such as the stores of AsyncLocalStorage. A promise runs its
+   * callback in the context of `then()`, whoever resolves it: so this needs no module of Node.js.
+   */
+  captureContext (): void {
+    void new Promise<() => void>(resolve => { this.#resume = resolve }).then(job => {
+      this.captureContext()
+      job()
+    })
+  }
+
+  /** Calls `fn`, which must not throw, in the context that was captured. One call at a time. */
+  resume<T> (fn: () => T): Promise<T> {
+    return new Promise(resolve => { this.#resume(() => { resolve(fn()) }) })
+  }
+
   close (): void {
     this.#timer.cancel()
-    this.#unlisten()
+    this.#unlisten?.()
   }
 
   /** Ends it with this error, unless its writes are submitted. */

@@ -2,20 +2,18 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Core } from '../core/core.ts'
 import { lineAt } from '../core/model/lineage.ts'
-import { readBytes } from '../core/model/read-set.ts'
+import type { Deadline, ReadSet } from '../core/model/read-set.ts'
+import { NO_LINE, PROBE_POSITION, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { reachLevel } from '../node/reach-level.ts'
 import type { Node } from '../node/node.ts'
 import type { Settings } from '../options/options.ts'
 import { WRITE_ITEMS_MAX } from '../wire/bytes.ts'
-import type { Lasting } from '../wire/operations.ts'
+import type { Lasting, Operation } from '../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX } from '../wire/operations.ts'
 import type { Moment } from './run.ts'
 import { Transactions } from './transactions.ts'
-
-/** Before the first entry that names the log. No log has this name, so a transaction that reads there runs again. */
-const NO_LINE = '0'.repeat(16)
 
 /** The newest state, for all transactions that begin while it is that. */
 class SharedMoment implements Moment {
@@ -31,7 +29,7 @@ class SharedMoment implements Moment {
     this.#node = node
     this.core = core
     this.snapshot = snapshot
-    this.line = (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
+    this.line = lineOf(core)
     this.position = core?.applied ?? 0
   }
 
@@ -84,12 +82,23 @@ export function transactionsOf (db: AnyLevel, settings: Settings, env: Environme
     },
     hasKey: key => nodeOf().core?.hasKey(key) === true,
     waitingFor: () => nodeOf().waitingFor,
-    async submit (operations, idempotencyKey, reads, deadline) {
+    async probe ({ hashes, ranges }, favourMs, deadline) {
+      const node = nodeOf()
+      const line = lineOf(node.core)
+      const reads = { line, position: PROBE_POSITION, keys: [...hashes], ranges: [...ranges], favourMs }
+      // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
+      if (hashes.size + ranges.length > WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
+      const probed = node.requests.probe(reads, deadline)
+      return await probed.then(() => true, (error: ReplicatorError) => error.code !== codes.conflict)
+    },
+    async submit (operations, idempotencyKey, given, deadline) {
+      const reads = withDeadlines(given, operations)
       if (operations.length > OPERATIONS_MAX) {
         throw tooLarge(`writes ${operations.length} keys, and the limit is ${OPERATIONS_MAX}: split it`)
       }
       const read = reads.keys.length + reads.ranges.length
-      if (read + operations.length > WRITE_ITEMS_MAX) {
+      const extras = reads === given && reads.link === undefined ? 0 : 1 + (reads.deadlines?.length ?? 0)
+      if (read + extras + operations.length > WRITE_ITEMS_MAX) {
         throw tooLarge(
           `has read ${read} keys and ranges, and the limit is ${WRITE_ITEMS_MAX}, with what it writes: ` +
             'read a range instead of many keys'
@@ -113,6 +122,19 @@ export function transactionsOf (db: AnyLevel, settings: Settings, env: Environme
       )
     }
   })
+}
+
+/** Before the first entry that names the log, a transaction runs again. */
+function lineOf (core: Core | null): string {
+  return (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
+}
+
+function withDeadlines (reads: ReadSet, operations: readonly Operation[]): ReadSet {
+  const deadlines: Deadline[] = []
+  operations.forEach((operation, index) => {
+    if (operation.type === 'put' && operation.deadline !== undefined) deadlines.push({ index, age: operation.deadline })
+  })
+  return deadlines.length === 0 ? reads : { ...reads, deadlines }
 }
 
 function tooLarge (what: string): ReplicatorError {

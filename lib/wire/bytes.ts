@@ -230,3 +230,15 @@ export class ByteReader {
     throw new WireError(`${reason} at offset ${this.#at}`)
   }
 }
+
+export function readList<Item> (
+  reader: ByteReader,
+  itemBytesMin: number,
+  max: number,
+  what: string,
+  read: () => Item
+): Item[] {
+  const count = reader.count(itemBytesMin)
+  if (count > max) reader.fail(`too many ${what}`)
+  return Array.from({ length: count }, read)
+}

@@ -18,13 +18,13 @@ import { COPIED_KEYS_MAX } from '../core/model/idempotency.ts'
 import type { Lineage } from '../core/model/lineage.ts'
 import type { Schema } from '../core/model/level.ts'
 import type { OriginRow, Rejected } from '../core/model/origins.ts'
-import type { ReadSet } from '../core/model/read-set.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
-import { compareBytes, ITEMS_MAX } from './bytes.ts'
+import { compareBytes, ITEMS_MAX, readList } from './bytes.ts'
 import { decodeGroup, encodeGroup, KEY_BYTES_MAX, LINE_BYTES, readKey } from './group.ts'
 import { fromHex, toHex } from './hex.ts'
 import type { Address } from './identity.ts'
 import { checkOperations, OPERATIONS_MAX } from './operations.ts'
+import { readReads, writeReads } from './read-set.ts'
 import { NAME_BYTES_MAX, readId, readIds, readOptionalId, writeId, writeIds, writeOptionalId } from './view.ts'
 
 // What messages consist of. See `spec/wire.md`, "Messages".
@@ -363,34 +363,6 @@ export function readWrites (reader: ByteReader): SubmittedWrite[] {
   return writes
 }
 
-function writeReads (writer: ByteWriter, { line, position, keys, ranges, favourMs }: ReadSet): void {
-  writer.raw(fromHex(line))
-  writer.varint(position)
-  writer.varint(favourMs)
-  writer.varint(keys.length)
-  for (const key of keys) writer.u32(key)
-  writer.varint(ranges.length)
-  for (const [from, to] of ranges) {
-    writer.bytes(from)
-    writer.bytes(to)
-  }
-}
-
-function readReads (reader: ByteReader): ReadSet {
-  const line = toHex(reader.raw(LINE_BYTES))
-  const position = reader.varint()
-  const favourMs = reader.varint()
-  const keys = readList(reader, 4, ITEMS_MAX, 'keys', () => reader.u32())
-  const ranges = readList(reader, 2, ITEMS_MAX, 'ranges', () => [reader.bytes(), reader.bytes()] as const)
-  ranges.forEach(([from, to], i) => {
-    const [, before] = ranges[i - 1] ?? []
-    if (compareBytes(from, to) >= 0 || (before !== undefined && compareBytes(before, from) >= 0)) {
-      reader.fail('ranges out of order')
-    }
-  })
-  return { line, position, keys, ranges, favourMs }
-}
-
 function kindOf (reader: ByteReader, code: number): SubmissionKind {
   for (const kind of Object.keys(submissionKinds) as SubmissionKind[]) {
     if (submissionKinds[kind] === code) return kind
@@ -417,16 +389,4 @@ export function readAddresses (reader: ByteReader): Address[] {
     addresses.push({ host, port })
   }
   return addresses
-}
-
-function readList<Item> (
-  reader: ByteReader,
-  itemBytesMin: number,
-  max: number,
-  what: string,
-  read: () => Item
-): Item[] {
-  const count = reader.count(itemBytesMin)
-  if (count > max) reader.fail(`too many ${what}`)
-  return Array.from({ length: count }, read)
 }

@@ -3,7 +3,8 @@ import { ByteReader, ByteWriter } from './bytes.ts'
 
 /** One change of one key. Keys and values are bytes as the store keeps them. */
 export type Operation =
-  | { type: 'put', key: Uint8Array, value: Uint8Array, lasts?: Lasting }
+  /** `deadline`, in a transaction: the age of the log at which its TTL ends. `lasts` is about the time left then. */
+  | { type: 'put', key: Uint8Array, value: Uint8Array, lasts?: Lasting, deadline?: number }
   | { type: 'del', key: Uint8Array }
 
 export const TTL_MS_MAX = 2 ** 48

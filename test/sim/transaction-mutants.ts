@@ -51,7 +51,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'a transaction that runs again when its outcome is unknown',
-    file: 'lib/transactions/transactions.ts',
+    file: 'lib/transactions/commit.ts',
     find: 'error.code === codes.conflict',
     replace: "(error.code === codes.conflict || error.outcome === 'unknown')",
     focus: { ...trading, writeTimeoutMs: 100, faults: { killCoordinator: 3 } }
@@ -65,34 +65,41 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'several transactions with the reads of the first',
-    file: 'lib/transactions/transactions.ts',
-    find: 'readsAt(trackers, moment',
-    replace: 'readsAt(trackers.slice(0, 1), moment',
+    file: 'lib/transactions/commit.ts',
+    find: 'readsAt(runs.slice(free.length)',
+    replace: 'readsAt(runs.slice(free.length, free.length + 1)',
     focus: trading
   },
   {
     name: 'what those have read that threw is not looked at',
     slow: true,
-    file: 'lib/transactions/transactions.ts',
-    find: 'const trackers = runs.map(({ view }) => view.reads)',
-    replace: "const trackers = runs.filter(({ result }) => 'value' in result).map(({ view }) => view.reads)",
+    file: 'lib/transactions/commit.ts',
+    find: 'readsAt(runs.slice(free.length)',
+    replace: "readsAt(runs.slice(free.length).filter(({ result }, i) => i === 0 || 'value' in result)",
     focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
   },
   {
     name: 'a transaction that reads what was read before it was called',
     slow: true,
-    file: 'lib/transactions/transactions.ts',
-    find: ' &&\n      (before-- > 0 || moment.isCurrent)',
+    file: 'lib/transactions/lane.ts',
+    find: ' || (next.entered > known && (claimed !== null || !moment.isCurrent))',
     replace: '',
     focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
   },
   {
     name: 'an error that is told before it is decided',
     slow: true,
-    file: 'lib/transactions/transactions.ts',
-    find: "if ('value' in run.result) writes.take(run.view.writes)",
-    replace: "if ('value' in run.result) writes.take(run.view.writes)\n      else next.reject(run.result.error)",
+    file: 'lib/transactions/lane.ts',
+    find: 'if (run.writes) writes.take(run.view.writes)',
+    replace: 'if (run.writes) writes.take(run.view.writes)\n      else next.resolve(run.result)',
     focus: trading
+  },
+  {
+    name: 'a link of a chain that commits without the one before',
+    file: 'lib/core/commit/intake.ts',
+    find: 'this.#link?.origin === origin && this.#link.number === reads.link.number - 1',
+    replace: 'true',
+    focus: { ...trading, transactions: 8, repeats: 1, thinkMs: 1, faults: {} }
   },
   {
     name: 'what is older than all that is known of recent writes counts as unchanged',
@@ -117,9 +124,9 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'without snapshots, what was read at several moments is told',
-    file: 'lib/transactions/transactions.ts',
-    find: 'moment.snapshot === null || operations.length > 0',
-    replace: 'operations.length > 0',
+    file: 'lib/transactions/commit.ts',
+    find: 'moment.snapshot !== null || (',
+    replace: 'moment.line !== "" || (',
     focus: { ...trading, plainStores: true }
   }
 ]

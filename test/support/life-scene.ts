@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
@@ -123,6 +124,9 @@ export class LifeScene {
       const iterator = original()
       const close = iterator._close
       iterator._close = async () => { await close.call(iterator); this.#iterators.delete(iterator) }
+      // Reading takes a moment, so that a shutdown can come in between.
+      const nextv = iterator._nextv
+      iterator._nextv = async (...args: unknown[]) => { await sleep(1); return nextv.apply(iterator, args) }
       this.#iterators.add(iterator)
       return iterator
     })

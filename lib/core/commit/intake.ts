@@ -3,7 +3,8 @@ import type { IntakeLimits } from '../model/config.ts'
 import { NUMBERS_AHEAD_MAX } from '../model/constants.ts'
 import type { Entry, Group, MemberId } from '../model/entry.ts'
 import { entryBytes, NOBODY } from '../model/entry.ts'
-import { Favour } from './favour.ts'
+import type { Claimant } from './claims.ts'
+import { Claims } from './claims.ts'
 import type { Host } from '../model/host.ts'
 import type { KeyTable } from '../model/idempotency.ts'
 import { digestOf } from '../model/idempotency.ts'
@@ -12,7 +13,7 @@ import { lineAt, noLineage } from '../model/lineage.ts'
 import type { LogClock } from '../members/log-clock.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
-import { deletionOf } from '../model/operations.ts'
+import { deletionOf, withTtls } from '../model/operations.ts'
 import type { OriginRow, OriginTable } from '../model/origins.ts'
 import { owns } from '../model/origins.ts'
 import { Owners } from './owners.ts'
@@ -74,7 +75,9 @@ export class Intake {
   /** Null while there are no transactions. */
   #recent: RecentWrites | null = null
   #recentUntil = 0
-  readonly #favour = new Favour()
+  readonly #claims = new Claims()
+  /** The last entry, if it is a write that is a link of a chain; with the place of that chain among the claims. */
+  #link: { readonly origin: number, readonly number: number, readonly rank: number } | null = null
   readonly owners: Owners
   readonly #turns: Turns
 
@@ -321,19 +324,43 @@ export class Intake {
         reason: reads !== undefined || first.digest === digestOf(body) ? 'repeated' : 'differs'
       }
     }
-    if (reads !== undefined && !this.#holds(reads, entry)) return { kind: 'skip', origin, number, reason: 'conflict' }
-    return row === undefined || entry.sessionMs === undefined || owns(row) || this.#table.hasRoom(row)
-      ? entry
-      : { kind: 'skip', origin, number, reason: 'crowded' }
+    if (reads !== undefined && !this.#holds({ origin, body, reads })) {
+      return { kind: 'skip', origin, number, reason: 'conflict' }
+    }
+    if (row !== undefined && entry.sessionMs !== undefined && !owns(row) && !this.#table.hasRoom(row)) {
+      return { kind: 'skip', origin, number, reason: 'crowded' }
+    }
+    if (reads?.deadlines === undefined) return entry
+    // A TTL counts from the age of its group, which only this node knows.
+    const now = this.#parts.clock.age
+    return { ...entry, body: withTtls(body, new Map(reads.deadlines.map(({ index, age }) => [index, age - now]))) }
   }
 
   /** The name says whether the reader and this log mean the same by a position. */
-  #holds (reads: ReadSet, { origin, body }: Entry & { kind: 'write' }): boolean {
-    return (
-      this.#recent?.hasChanged(reads) === false &&
-      lineAt(this.#lineage, reads.position) === reads.line &&
-      !this.#favour.forbids(body, reads, origin, this.#host.awake)
-    )
+  #holds (claimant: Claimant): boolean {
+    const { origin, reads } = claimant
+    const isFresh = reads.link?.follows === true
+      ? this.#link?.origin === origin && this.#link.number === reads.link.number - 1
+      : this.#recent?.hasChanged(reads) === false && lineAt(this.#lineage, reads.position) === reads.line
+    return isFresh && !this.#claims.forbids(claimant, this.#rankOf(claimant), this.#host.awake)
+  }
+
+  #rankOf (claimant: Claimant): number {
+    const follows = claimant.reads.link?.follows === true
+    return follows ? this.#link?.rank ?? Infinity : this.#claims.rankOf(claimant, this.#host.awake)
+  }
+
+  /** `entry` has got its position, in place of `incoming`. */
+  #onPlaced (incoming: Incoming, entry: Entry): void {
+    if (incoming.kind !== 'write' || incoming.reads === undefined) {
+      this.#link = null
+      return
+    }
+    const { origin, body, reads } = incoming
+    const claimant = { origin, body, reads }
+    const link = entry.kind === 'write' ? reads.link : undefined
+    this.#link = link === undefined ? null : { origin, number: link.number, rank: this.#rankOf(claimant) }
+    this.#claims.onDecided(claimant, entry.kind === 'skip' && entry.reason === 'conflict', this.#host.awake)
   }
 
   /** From here on, recent writes are known. */
@@ -394,9 +421,7 @@ export class Intake {
         }
         this.#keys.take(first + entries.length, entry)
         this.#recent?.take(first + entries.length, entry)
-        if ('reads' in incoming && incoming.reads !== undefined) {
-          this.#favour.onDecided(incoming.reads, entry, this.#host.awake)
-        }
+        this.#onPlaced(incoming, entry)
         entries.push(entry)
       }
 

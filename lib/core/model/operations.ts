@@ -102,18 +102,51 @@ export function touches (body: Uint8Array, isSuch: (key: Uint8Array) => boolean)
 
 /** The body of a write that deletes these keys. */
 export function deletionOf (keys: readonly Uint8Array[]): Uint8Array {
-  const body = new Uint8Array(keys.reduce((length, key) => length + key.length + 6, 5))
-  let end = 0
-  const varint = (value: number): void => {
-    for (; value > 0x7f; value >>>= 7) body[end++] = value | 0x80
-    body[end++] = value
+  const body = new BodyWriter(keys.reduce((length, key) => length + key.length + 6, 5), keys.length)
+  for (const key of keys) body.del(key)
+  return body.bytes
+}
+
+/**
+ * The same write, in which some puts with a TTL get another one: `ttlOf` tells it by the index of the operation. One
+ * whose time is up becomes a deletion.
+ */
+export function withTtls (original: Uint8Array, ttlOf: ReadonlyMap<number, number>): Uint8Array {
+  const operations = new Operations(original)
+  const body = new BodyWriter(original.length + 8 * ttlOf.size, operations.count)
+  for (let index = 0, start = operations.end; operations.next(); index++, start = operations.end) {
+    const ttlMs = operations.ttlMs === 0 ? undefined : ttlOf.get(index)
+    if (ttlMs !== undefined && ttlMs < 1) body.del(operations.key)
+    else body.raw(original.subarray(start, ttlMs === undefined ? operations.end : operations.valueEnd))
+    if (ttlMs !== undefined && ttlMs >= 1) body.varint(ttlMs)
   }
-  varint(keys.length)
-  for (const key of keys) {
-    body[end++] = 0
-    varint(key.length)
-    body.set(key, end)
-    end += key.length
+  return body.bytes
+}
+
+class BodyWriter {
+  readonly #body: Uint8Array
+  #end = 0
+
+  constructor (bytesMax: number, count: number) {
+    this.#body = new Uint8Array(bytesMax)
+    this.varint(count)
   }
-  return body.subarray(0, end)
+
+  get bytes (): Uint8Array { return this.#body.subarray(0, this.#end) }
+
+  del (key: Uint8Array): void {
+    this.varint(0)
+    this.varint(key.length)
+    this.raw(key)
+  }
+
+  raw (bytes: Uint8Array): void {
+    this.#body.set(bytes, this.#end)
+    this.#end += bytes.length
+  }
+
+  varint (value: number): void {
+    for (; value > 0x7f; value = Math.floor(value / 0x80)) this.#body[this.#end++] = (value % 0x80) | 0x80
+    this.#body[this.#end++] = value
+  }
 }

@@ -12,9 +12,28 @@ export interface ReadSet {
   readonly keys: readonly number[]
   /** Rising, and apart from one another. */
   readonly ranges: readonly KeyRange[]
-  /** After conflicts in a row: for how long, in milliseconds, others shall not write what this one has read. */
+  /** If it conflicts, or is a probe: for how many milliseconds it claims these keys. 0: it does not. */
   readonly favourMs: number
+  /**
+   * Of a chain: transactions that have run one on the result of the other. One that `follows` has no reads of its own,
+   * and holds only right behind the link whose number is one less.
+   */
+  readonly link?: { readonly number: number, readonly follows: boolean }
+  /** Of puts that keep the TTL of their key, in the order of the operations. */
+  readonly deadlines?: readonly Deadline[]
 }
+
+/** The key of the operation with this index expires at this age of the log. */
+export interface Deadline {
+  readonly index: number
+  readonly age: number
+}
+
+/** No log has this name, so what was read there conflicts. */
+export const NO_LINE = '0'.repeat(16)
+
+/** A probe only asks for its turn. It writes nothing, and has read this position, after which nothing is written. */
+export const PROBE_POSITION = 2 ** 52
 
 /** Two keys with one hash only make a conflict that is none. */
 export function readHash (key: Uint8Array): number {
@@ -49,7 +68,8 @@ export function joinRanges (ranges: readonly KeyRange[]): KeyRange[] {
 
 /** About what it takes in memory and on the wire. */
 export function readBytes (reads: ReadSet | undefined): number {
-  return reads === undefined
-    ? 0
-    : reads.ranges.reduce((bytes, [from, to]) => bytes + from.length + to.length + 32, 4 * reads.keys.length + 32)
+  if (reads === undefined) return 0
+  const { keys, ranges, link, deadlines } = reads
+  const extras = link === undefined && deadlines === undefined ? 0 : 64 + 16 * (deadlines?.length ?? 0)
+  return ranges.reduce((bytes, [from, to]) => bytes + from.length + to.length + 32, 4 * keys.length + 32 + extras)
 }

@@ -5,6 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
@@ -55,6 +56,15 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
     }
     await Promise.all([count(old), count(current)])
     t.equal(await old.node.db.get('count'), '20', 'no update is lost')
+
+    // Whichever version coordinates: with probes, and with chains of keyed transactions.
+    const crowd = [old, current].flatMap(({ name, node }) => Array.from({ length: 12 }, (_, i) => node.transaction(async (tx) => {
+      const count = Number(await tx.get('count'))
+      if (i % 4 === 0) await sleep(10)
+      tx.put('count', String(count + 1))
+    }, { timeoutMs: timeout, ...i % 2 === 0 ? { idempotencyKey: `${name} ${i}` } : {} })))
+    await Promise.all(crowd)
+    t.equal(await old.node.db.get('count'), '44', `none under contention, coordinated by ${old.node.stats().coordinator?.name}`)
 
     for (const [one, other] of [[old, current], [current, old]] as const) {
       t.comment(`from ${one.name} to ${other.name}`)

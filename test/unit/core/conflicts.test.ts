@@ -1,8 +1,11 @@
 import tape from 'tape'
 import type { Entry, Group } from '../../../lib/core/model/entry.ts'
-import { Favour } from '../../../lib/core/commit/favour.ts'
+import type { Claimant } from '../../../lib/core/commit/claims.ts'
+import { Claims } from '../../../lib/core/commit/claims.ts'
+import { Footprint } from '../../../lib/core/model/footprint.ts'
+import { withTtls } from '../../../lib/core/model/operations.ts'
 import type { ReadSet } from '../../../lib/core/model/read-set.ts'
-import { joinRanges, rangeFinder, readHash } from '../../../lib/core/model/read-set.ts'
+import { joinRanges, PROBE_POSITION, rangeFinder, readHash } from '../../../lib/core/model/read-set.ts'
 import { RecentWrites } from '../../../lib/core/commit/recent-writes.ts'
 import { Random } from '../../../lib/sim/random.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
@@ -95,20 +98,73 @@ tape('ranges are joined where they touch', { timeout }, async (t) => {
   t.deepEqual(['A', 'a', 'cc', 'e', 'f', 'k', 'lz', 'm'].map(key => isIn(bytes(key))), [false, true, true, false, false, true, true, false])
 })
 
-tape('after conflicts in a row, others leave alone what a transaction reads', { timeout }, async (t) => {
-  const favour = new Favour()
-  const mine = reads(1, ['a'], [['k', 'm']], 100)
-  const others = reads(1, [])
-  const conflict: Entry = { kind: 'skip', origin: 7, number: 1, reason: 'conflict' }
-  favour.onDecided(others, conflict, 0)
-  t.notOk(favour.forbids(bodyOf('a'), others, 8, 1), 'it has to ask for it')
-  favour.onDecided(mine, conflict, 10)
-  t.deepEqual(['a', 'l', 'm'].map(key => favour.forbids(bodyOf(key), others, 8, 50)), [true, true, false])
-  t.notOk(favour.forbids(bodyOf('a'), mine, 7, 50), 'its own')
-  favour.onDecided(reads(1, ['m'], [], 100), { ...conflict, origin: 8 }, 60)
-  t.notOk(favour.forbids(bodyOf('m'), others, 7, 61), 'one at a time')
-  t.notOk(favour.forbids(bodyOf('a'), others, 8, 110), 'for so long')
-  favour.onDecided(mine, conflict, 200)
-  favour.onDecided(mine, { kind: 'write', origin: 7, number: 2, body: bodyOf() }, 210)
-  t.notOk(favour.forbids(bodyOf('a'), others, 8, 211), 'or until it has written')
+function claimant (origin: number, read: string[], written: string[], claimMs = 100): Claimant {
+  return { origin, body: bodyOf(...written), reads: reads(1, read, [], claimMs) }
+}
+
+function probe (origin: number, keys: string[], ranges: Array<[string, string]> = []): Claimant {
+  const points = keys.map((key): [string, string] => [key, `${key}\0`])
+  return { origin, body: bodyOf(), reads: reads(PROBE_POSITION, keys, [...ranges, ...points], 100) }
+}
+
+/** Whether it passes, as a coordinator decides that. `isStale`: what it has read was written since. */
+function decide (claims: Claims, it: Claimant, now: number, isStale = false): boolean {
+  const passes = !isStale && !claims.forbids(it, claims.rankOf(it, now), now)
+  claims.onDecided(it, !passes, now)
+  return passes
+}
+
+tape('a claim keeps other transactions from writing what it covers, until it commits or its time is up', { timeout }, async (t) => {
+  const claims = new Claims()
+  decide(claims, claimant(8, ['a'], ['a'], 0), 0, true)
+  t.ok(decide(claims, claimant(9, [], ['a'], 0), 1), 'it has to be asked for')
+  t.ok(decide(claims, probe(7, ['a'], [['k', 'm']]), 10))
+  t.deepEqual(['a', 'l', 'm'].map(key => decide(claims, claimant(8, [], [key], 0), 50)), [false, false, true])
+  t.notOk(decide(claims, claimant(7, [], ['a'], 0), 50), 'also first runs of its own node')
+  t.ok(decide(claims, probe(8, ['m']), 60), 'other keys have claims of their own')
+  t.ok(decide(claims, claimant(8, [], ['a'], 0), 110), 'for so long')
+  t.ok(decide(claims, probe(7, ['a']), 200) && decide(claims, claimant(7, ['a'], ['a']), 210))
+  t.ok(decide(claims, claimant(8, [], ['a'], 0), 211), 'or until it has written')
+})
+
+tape('the oldest claim is next, and has one turn', { timeout }, async (t) => {
+  const claims = new Claims()
+  t.deepEqual([7, 9, 8].map(origin => decide(claims, probe(origin, ['a']), 0)), [true, false, false])
+  t.ok(decide(claims, claimant(7, ['a'], ['a']), 1))
+  t.deepEqual([7, 8, 9].map(origin => decide(claims, probe(origin, ['a']), 2)), [false, false, true])
+  decide(claims, claimant(9, ['a'], ['a']), 3, true)
+  t.deepEqual([9, 7, 8].map(origin => decide(claims, probe(origin, ['a']), 4)), [false, false, true], 'a plain write has spoilt it')
+})
+
+tape('footprints overlap where one writes what the other touches, or both read a range', { timeout }, async (t) => {
+  const random = new Random(2)
+  const letters = [...'abcdefghijklmnopqrstuvwxyz']
+  const some = (max: number): string[] => Array.from({ length: random.below(max + 1) }, () => letters[random.below(25)] as string)
+  const make = () => {
+    const all = { footprint: new Footprint(), looked: new Set<string>(), touched: new Set<string>(), firsts: new Set<string>() }
+    for (let parts = 1 + random.below(3); parts > 0; parts--) {
+      const [looked, written, firsts] = [some(2), some(1), some(1)]
+      const ranges = firsts.map(first => [first, letters[Math.min(25, letters.indexOf(first) + 1 + random.below(3))] as string] as const)
+      all.footprint.add(new Footprint(looked.map(key => readHash(bytes(key))), ranges.map(([from, to]) => [bytes(from), bytes(to)]), written.map(bytes)))
+      for (const key of looked) all.looked.add(key)
+      for (const key of [...written, ...firsts]) all.firsts.add(key)
+      for (const key of letters) if (written.includes(key) || ranges.some(([from, to]) => from <= key && key < to)) all.touched.add(key)
+    }
+    return all
+  }
+  const counts = [0, 0]
+  for (let run = 0; run < 2000; run++) {
+    const [a, b] = [make(), make()]
+    const meet = letters.some(key => (a.touched.has(key) && b.touched.has(key)) || (a.firsts.has(key) && b.looked.has(key)) || (b.firsts.has(key) && a.looked.has(key)))
+    const covers = letters.every(key => a.footprint.covers(bytes(key)) === (a.looked.has(key) || a.touched.has(key)))
+    if (a.footprint.overlaps(b.footprint) !== meet || !covers) return t.fail(`run ${run}`)
+    counts[Number(meet)]!++
+  }
+  t.ok(Math.min(...counts) > 400, counts.join())
+})
+
+tape('a put that keeps its deadline gets the time that is left, or becomes a deletion', { timeout }, async (t) => {
+  const puts = [5, 5, 5, undefined].map((lasts, i) => ({ type: 'put' as const, key: bytes(`k${i}`), value: bytes('v'), ...lasts === undefined ? {} : { lasts } }))
+  const body = withTtls(encodeOperations(puts), new Map([[0, 2 ** 48], [1, 0], [3, 7], [9, 7]]))
+  t.deepEqual(body, encodeOperations([{ ...puts[0]!, lasts: 2 ** 48 }, { type: 'del', key: bytes('k1') }, puts[2]!, puts[3]!]))
 })

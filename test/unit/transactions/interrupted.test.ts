@@ -25,7 +25,7 @@ test('a slow transaction that clears a range ends, also after a conflict', { tim
     void tx.put('m', 'done')
     return tx.attempt
   })
-  t.equal(attempts, 3, 'after the second, which was too slow for the others in line, it runs by itself')
+  t.equal(attempts, 2, 'however slow, it commits if nothing has changed')
   t.deepEqual(await b.db.keys().all(), ['m', 'n'])
   await a.db.close()
   t.pass('nothing keeps the database open')
@@ -111,6 +111,7 @@ test('a signal ends a transaction in line, whenever it aborts', { timeout }, asy
       },
       moment: () => ({ snapshot: null, line: '', position: 0, isCurrent: true, release: () => null }),
       hasKey: () => false,
+      probe: async () => true,
       waitingFor: () => '',
       submit: () => Promise.reject(new ReplicatorError(codes.conflict, 'Others were first', { outcome: 'aborted' }))
     })

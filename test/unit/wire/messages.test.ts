@@ -97,7 +97,10 @@ const submitted: fc.Arbitrary<SubmittedWrite> = fc.oneof(
     favourMs: integer,
     keys: fc.array(fc.nat(0xffffffff), { maxLength: 4 }),
     ranges: fc.array(fc.tuple(bytes, bytes), { maxLength: 4 }).map(pairs => joinRanges(pairs.map(([a, b]) => compareBytes(a, b) < 0 ? [a, b] as const : [b, Uint8Array.of(...a, 0)] as const)))
-  })).map(([write, key, reads]) => ({ ...write, kind: 'write' as const, key, reads })),
+  }), fc.record({
+    link: fc.record({ number: integer, follows: fc.boolean() }),
+    deadlines: fc.array(fc.record({ index: integer, age: integer }), { minLength: 1, maxLength: 3 })
+  }, { requiredKeys: [] })).map(([write, key, reads, extras]) => ({ ...write, kind: 'write' as const, key, reads: { ...reads, ...extras } })),
   fc.tuple(written, keyed, integer).map(([write, key, sessionMs]) => ({ ...write, kind: 'write' as const, key, sessionMs }))
 )
 

@@ -1,0 +1,72 @@
+import type { Deadline, KeyRange, ReadSet } from '../core/model/read-set.ts'
+import { ByteReader, ByteWriter, compareBytes, ITEMS_MAX, readList } from './bytes.ts'
+import { LINE_BYTES } from './group.ts'
+import { fromHex, toHex } from './hex.ts'
+
+/** Behind all keys. */
+const END = new Uint8Array(12).fill(0xff)
+/**
+ * What version 2 of the format has no field for travels as a last range, which begins with this. No key is in it, so a
+ * node that does not know it passes it on, and decides as without it. See `spec/wire.md`, "Read sets".
+ */
+const MARK = Uint8Array.of(...END, ...fromHex('71756f72756d'))
+const [LINKED, FOLLOWS] = [1, 2]
+
+export function writeReads (writer: ByteWriter, reads: ReadSet): void {
+  const { line, position, keys, favourMs } = reads
+  const ranges = reads.link === undefined && reads.deadlines === undefined ? reads.ranges : withExtras(reads)
+  writer.raw(fromHex(line))
+  writer.varint(position)
+  writer.varint(favourMs)
+  writer.varint(keys.length)
+  for (const key of keys) writer.u32(key)
+  writer.varint(ranges.length)
+  for (const [from, to] of ranges) {
+    writer.bytes(from)
+    writer.bytes(to)
+  }
+}
+
+function withExtras ({ ranges, link, deadlines = [] }: ReadSet): KeyRange[] {
+  const writer = new ByteWriter()
+  writer.raw(MARK)
+  writer.u8(link === undefined ? 0 : link.follows ? FOLLOWS : LINKED)
+  if (link !== undefined) writer.varint(link.number)
+  writer.varint(deadlines.length)
+  for (const { index, age } of deadlines) {
+    writer.varint(index)
+    writer.varint(age)
+  }
+  const before = ranges
+    .filter(([from]) => compareBytes(from, END) < 0)
+    .map(([from, to]): KeyRange => [from, compareBytes(to, END) < 0 ? to : END])
+  return [...before, [writer.finish(), Uint8Array.of(...END, 0xff)]]
+}
+
+export function readReads (reader: ByteReader): ReadSet {
+  const line = toHex(reader.raw(LINE_BYTES))
+  const position = reader.varint()
+  const favourMs = reader.varint()
+  const keys = readList(reader, 4, ITEMS_MAX, 'keys', () => reader.u32())
+  const ranges = readList(reader, 2, ITEMS_MAX, 'ranges', () => [reader.bytes(), reader.bytes()] as const)
+  ranges.forEach(([from, to], i) => {
+    const [, before] = ranges[i - 1] ?? []
+    if (compareBytes(from, to) >= 0 || (before !== undefined && compareBytes(before, from) >= 0)) {
+      reader.fail('ranges out of order')
+    }
+  })
+  const [last] = ranges.at(-1) ?? []
+  const reads = { line, position, keys, ranges, favourMs }
+  if (last === undefined || compareBytes(last.subarray(0, MARK.length), MARK) !== 0) return reads
+  return { ...reads, ranges: ranges.slice(0, -1), ...readExtras(new ByteReader(last.subarray(MARK.length), reader)) }
+}
+
+function readExtras (reader: ByteReader): Pick<ReadSet, 'link' | 'deadlines'> {
+  const kind = reader.u8()
+  if (kind > FOLLOWS) reader.fail('unknown kind of link')
+  const link = kind === 0 ? {} : { link: { number: reader.varint(), follows: kind === FOLLOWS } }
+  const readDeadline = (): Deadline => ({ index: reader.varint(), age: reader.varint() })
+  const deadlines = readList(reader, 2, ITEMS_MAX, 'deadlines', readDeadline)
+  reader.end()
+  return deadlines.length === 0 ? link : { ...link, deadlines }
+}
