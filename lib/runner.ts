@@ -6,6 +6,7 @@ import type { Interception } from './database/intercept.ts'
 import { intercept } from './database/intercept.ts'
 import type { Environment } from './base/env.ts'
 import { closedError, codes, ReplicatorError } from './base/errors.ts'
+import { nextTurnOf } from './base/wait.ts'
 import type { ReplicatorEvents } from './events.ts'
 import { viewInfo } from './events.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
@@ -210,12 +211,7 @@ export class Runner {
       },
       get drained () { return runner.#run.drained },
       onCloseSettled: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
-      onClosing: () => {
-        const run = this.#run
-        if (!this.interception.isOpen) void this.#unopened(null)
-        // Nothing shall wait for what cannot commit.
-        else if (run.status === 'notready' && run.node.lacksOthers) void this.#stopEarly(run)
-      },
+      onClosing: () => { void (this.interception.isOpen ? this.#stopEarly(this.#run) : this.#unopened(null)) },
       onStoreClosing: () => this.#run.stop('database')
     }
   }
@@ -298,11 +294,16 @@ export class Runner {
     await run.release()
   }
 
-  /** Before the database closes. One of its resources may refuse to, and then it stays open. */
+  /**
+   * A database first closes its resources, and chained batches wait for their writes, which may be unable to commit: so
+   * the node stops meanwhile. A resource may refuse to close, and then the database stays open.
+   */
   async #stopEarly (run: Run): Promise<void> {
+    await nextTurnOf(this.#env)
+    if (this.db.status !== 'closing' || this.#run !== run) return
     await run.stop('database')
-    await Promise.allSettled([this.db.open({ passive: true })])
-    if (this.db.status === 'open' && this.#run === run) await this.#start()
+    const [open] = await Promise.allSettled([this.db.open({ passive: true })])
+    if (open.status === 'fulfilled' && this.#run === run) await this.#start()
   }
 
   /** Deletes all that nodes have stored here, once they are stopped. `force`: also what is not in the data yet. */

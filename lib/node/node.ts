@@ -307,9 +307,6 @@ export class Node {
   /** What the last of the events `ready` and `notready` said. */
   get isAnnouncedReady (): boolean { return this.#readiness.told }
 
-  /** Too few others are connected: nothing commits here. */
-  get lacksOthers (): boolean { return this.#links.missing.length > 0 && this.core !== null && !areEnough(this.core) }
-
   get traffic (): Links['traffic'] { return this.#links.traffic }
 
   get disk (): DiskPace { return this.#tracer.disk(this.#env.now()) }

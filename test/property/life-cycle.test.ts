@@ -202,7 +202,7 @@ async function play (seed: number): Promise<string[]> {
     for (let ms = 0; scene.timers.size > 0 && ms < 1500; ms += 10) await sleep(10)
     if (scene.timers.size > 0) violations.push(`${scene.timers.size} timers are left`)
   } catch (error) {
-    violations.push(String((error as Error).stack))
+    violations.push(`${(error as Error).message} (root ${root.status}, database ${db.status}, replicator ${r.status})`)
   }
   if (violations.length > 0) void track('clean up', () => Promise.all([r.close(), root.close()]))
   await scene.dispose()
