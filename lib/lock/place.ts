@@ -20,7 +20,7 @@ export interface Replicated {
     db: AnyLevel
     gte: string
     lte: string
-    signal: AbortSignal | undefined
+    signal: AbortSignal
   }): AsyncIterable<
     { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
   >
@@ -123,7 +123,7 @@ export class Place {
   }
 
   /** Resolves when this entry is not there. */
-  async isGone (key: string, signal: AbortSignal | undefined): Promise<void> {
+  async isGone (key: string, signal = new AbortController().signal): Promise<void> {
     for await (const news of this.#replicator.changes({ db: this.#line, gte: key, lte: key, signal })) {
       if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
     }
