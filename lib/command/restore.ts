@@ -1,9 +1,20 @@
+import type { Catalog } from '../archive/catalog.ts'
+import { choose } from '../archive/choice.ts'
 import { branches, restore as restoreArchive } from '../archive/index.ts'
+import type { Folder, Key } from '../archive/index.ts'
+import { Fault, Reader } from '../archive/reader.ts'
+import { readKey } from '../archive/seal.ts'
+import type { SourceOptions } from '../archive/source.ts'
+import { findCheckpoint, Source } from '../archive/source.ts'
+import { readTime } from '../archive/time.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { command } from './command.ts'
 import { checkDatabaseDirectory, directoryOf, undoerOf } from './database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
-import { momentOf } from './moment.ts'
 import { openDatabase } from './open-database.ts'
+import type { Output } from './output.ts'
+
+const CHECKPOINTS_SHOWN = 10
 
 export const restore = command({
   summary:
@@ -16,41 +27,112 @@ export const restore = command({
       value: 'MOMENT',
       what: 'a checkpoint, a time (local, if it has no zone), or a position of the log (default: the newest)'
     },
-    branch: { value: 'NAME', what: 'which history, if there are several' }
+    branch: { value: 'NAME', what: 'which history, if there are several' },
+    'allow-unencrypted': { what: 'use files without encryption although there is a key' }
   },
   examples: [
     ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'before somebody has deleted it'],
+    ["restore /mnt/disk/backup/shop ./shop --to '10 minutes ago'", 'it prints how it has read the time'],
     ['restore s3://shop-backup/ ./shop', 'the newest, from a bucket']
   ],
-  async run ([text = '', typed = ''], { to, branch }, output) {
+  async run ([text = '', typed = ''], { to, branch, 'allow-unencrypted': isAllowed }, output) {
     const directory = directoryOf(typed)
     await checkDatabaseDirectory(directory)
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
-    // Rejects if there is no archive. Even opening a database changes its files.
-    await branches(folder, { key })
-    const moment = await momentOf(to, folder, key, ({ message }) => {
-      output.note(`There may be a checkpoint called ${to}, too: ${message}`)
-    })
-    const undo = await undoerOf(directory)
-    const db = await openDatabase(directory, folder)
-    let isEmpty = false
+    const archive = { folder, key, branch, allowUnencrypted: isAllowed || undefined }
     try {
-      const onProgress = ({ files, of }: { files: number, of: number }): void => {
-        output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
-      }
-      const restored = await restoreArchive({ folder, into: db, to: moment, branch, key, onProgress })
-      await output.tell(
-        restored,
-        `${typed} has everything up to position ${restored.position}, written at ${restored.time.toISOString()}`
-      )
+      // Even opening a database changes its files, so all that the listing can tell is checked first.
+      const catalog = await new Reader(folder, readKey(key)).catalog()
+      const options = { ...archive, to: to === undefined ? to : await momentOf(to, archive, catalog, output) }
+      await checkMoment(options, catalog)
+      await restoreInto(directory, options, output)
     } catch (error) {
-      isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
+      if (error instanceof ReplicatorError) error.message = withFlags(error.message)
       throw error
-    } finally {
-      await db.close()
-      // A service would begin with nothing there.
-      if (isEmpty) await undo()
     }
     return true
   }
 })
+
+interface Archive {
+  readonly folder: Folder
+  readonly key: Key | undefined
+  readonly branch: string | undefined
+}
+
+/** Reads `--to`, and says how. A checkpoint may be called like a position or a time, and is meant then. */
+async function momentOf (
+  text: string, { folder, key, branch }: Archive, catalog: Catalog, output: Output
+): Promise<Date | number | string> {
+  const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch)
+  if (found !== null && !(found instanceof Fault)) {
+    output.note(`Read '${text}' as the checkpoint at position ${found.number}`)
+    return text
+  }
+  const moment = /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : readTime(text, new Date())
+  // A file that is only unavailable may be back at the next attempt, and name the checkpoint.
+  if (found !== null && (moment === null || found.kind !== 'damaged')) throw found.error
+  if (moment === null) {
+    const all = (await branches(folder, { key })).filter(there => branch === undefined || there.branch === branch)
+    const names = [...new Set(all.flatMap(({ checkpoints }) => checkpoints.map(({ name }) => JSON.stringify(name))))]
+    const shown = names.slice(-CHECKPOINTS_SHOWN).join(', ') + (names.length > CHECKPOINTS_SHOWN ? ', and older' : '')
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `The archive has no checkpoint ${JSON.stringify(text)}, and that is no position, and no time like ` +
+        `'2026-12-25 03:14:52 +0100' or '10 minutes ago'. Its checkpoints: ${shown || 'none'}`
+    )
+  }
+  if (found !== null) output.note(`There may be a checkpoint called ${text}, too: ${found.error.message}`)
+  output.note(`Read '${text}' as ${
+    typeof moment === 'number' ? `position ${moment}` : `${moment.toISOString()} (${moment.toString()})`
+  }`)
+  return moment
+}
+
+/** Rejects if the archive lacks the moment or the branch. */
+async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<void> {
+  const wish = await new Source(options).wish(catalog)
+  try {
+    choose(catalog, wish)
+  } catch (error) {
+    // A restore that was interrupted knows its branch.
+    if ((error as { code?: unknown }).code === codes.archiveForked) return
+    const { time = -Infinity } = wish
+    if (catalog.files.every(file => file.time < time)) {
+      (error as Error).message += '. That time is after its last write: for the newest state, leave out --to'
+    }
+    throw error
+  }
+}
+
+async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
+  const undo = await undoerOf(directory)
+  const db = await openDatabase(directory, options.folder)
+  let isEmpty = false
+  try {
+    const onProgress = ({ files, of }: { files: number, of: number }): void => {
+      output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
+    }
+    const restored = await restoreArchive({ ...options, into: db, onProgress })
+    const { position, time, unencrypted } = restored
+    await output.tell(
+      restored,
+      `${directory} has everything up to position ${position}, written at ${time.toISOString()}` +
+        (unencrypted === undefined ? '' : `\nFiles used that are not encrypted: ${unencrypted.length}`)
+    )
+  } catch (error) {
+    isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
+    throw error
+  } finally {
+    await db.close()
+    // A service would begin with nothing there.
+    if (isEmpty) await undo()
+  }
+}
+
+/** The library's messages name its options. */
+function withFlags (message: string): string {
+  return message
+    .replace(/(?:the option|(?<=with )) ?'(to|branch)'/g, '--$1')
+    .replace("set the option 'allowUnencrypted'", 'add --allow-unencrypted')
+}

@@ -1,42 +1,65 @@
-import { isWhole } from '../archive/choice.ts'
+import { gapsOf, isWhole } from '../archive/choice.ts'
+import type { Branch } from '../archive/index.ts'
 import { branches, verify as verifyArchive } from '../archive/index.ts'
 import { command } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { printableInLine } from './printable.ts'
 
 export const verify = command({
-  summary: 'Which moments an archive has, and whether it is whole.',
+  summary: 'Which moments and checkpoints an archive has, and whether it is whole.',
   notes: environmentHelp,
   words: 'FOLDER',
-  options: { quick: { what: 'by the names of the files, without reading them' } },
+  options: {
+    quick: { what: 'by the names of the files: finds missing ones, but not damaged or unencrypted ones' },
+    'allow-unencrypted': { what: 'accept files without encryption although there is a key' }
+  },
   examples: [
     ['verify /mnt/disk/backup/shop', 'reads all of it'],
     ['verify s3://shop-backup/ --quick', 'costs next to nothing']
   ],
-  async run ([text = ''], { quick }, output) {
-    const folder = await checkedFolderOf(text)
-    const options = { key: keyOf() }
-    const found = quick
-      ? { branches: await branches(folder, options), damaged: [] }
-      : await verifyArchive(folder, options)
-    const whole = 'whole' in found ? found.whole : isWhole(found.branches)
-    const lines = [
-      ...found.branches.flatMap(({ branch, moments }) =>
-        moments.map(
-          ({ from, to, fromPosition, toPosition }) =>
-            `${from.toISOString()} to ${to.toISOString()}, positions ${fromPosition} to ${toPosition}, branch ${branch}`
-        )
-      ),
-      ...found.branches
-        .filter(({ moments, newest }) => newest > (moments.at(-1)?.toPosition ?? 0))
-        .map(({ branch, newest }) => `What follows, up to position ${newest}, lacks files before it, branch ${branch}`),
-      ...found.damaged.map(({ why }) => why),
-      whole
-        ? 'Nothing is missing'
-        : found.branches.length === 0
-          ? 'Nothing can be restored'
-          : 'Something is missing, or damaged'
-    ]
-    await output.tell({ ...found, whole }, lines.join('\n'))
+  async run ([text = ''], { quick, 'allow-unencrypted': allowUnencrypted }, output) {
+    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
+    if (quick) {
+      const found = await branches(folder, { key })
+      const [whole, problems] = [isWhole(found), found.flatMap(gapsOf)]
+      const verdict = whole ? 'Nothing is missing' : verdictOf(found)
+      const lines = [...linesOf(found), ...problems, 'Only the names of the files were checked', verdict]
+      await output.tell({ branches: found, damaged: [], whole, problems, quick }, lines.join('\n'))
+      return whole
+    }
+    const found = await verifyArchive(folder, { key, allowUnencrypted })
+    const { whole, problems, damaged, unavailable, unencrypted } = found
+    const isUnencrypted = unencrypted.length > 0 && !allowUnencrypted
+    // Files in cold storage, or behind a bad connection, may be sound.
+    const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted &&
+      isWhole(await branches(folder, { key }))
+    const lines = [...linesOf(found.branches), ...problems]
+    if (isUnencrypted) lines.push('If the archive got its key later, add --allow-unencrypted')
+    if (whole) lines.push('Nothing is missing')
+    else if (isUnencrypted && problems.length === 1) lines.push('Not all files are encrypted')
+    else if (!isUnknown) lines.push(verdictOf(found.branches))
+    await output.tell(found, lines.join('\n'))
+    if (isUnknown) {
+      throw new Error(`Whether the archive is whole is not known: ${unavailable.length} of its files could not be read`)
+    }
     return whole
   }
 })
+
+function linesOf (found: readonly Branch[]): string[] {
+  const lines = found.flatMap(({ branch, moments, checkpoints, replaced }) => [
+    ...moments.map(({ from, to, fromPosition, toPosition }) =>
+      `${from.toISOString()} to ${to.toISOString()}, positions ${fromPosition} to ${toPosition}, branch ${branch}` +
+        (replaced ? ' (replaced after a restore)' : '')),
+    ...checkpoints.map(({ name, time, position }) =>
+      `  checkpoint '${printableInLine(name)}' at ${time.toISOString()}, position ${position}`)
+  ])
+  const isForked = found.filter(({ replaced }) => !replaced).length > 1
+  return isForked ? [...lines, 'Several histories are current: restore needs --branch'] : lines
+}
+
+/** For an archive that is not whole. */
+function verdictOf (found: readonly Branch[]): string {
+  const hasMoments = found.some(({ moments }) => moments.length > 0)
+  return hasMoments ? 'Something is missing, or damaged' : 'Nothing can be restored'
+}

@@ -33,6 +33,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/check',
   'unit/command/directories',
   'unit/command/log',
+  'unit/command/restore',
   'unit/examples',
   'unit/going/going',
   'unit/links/old-addresses',

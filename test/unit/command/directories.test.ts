@@ -79,14 +79,15 @@ test('a database, a new volume, and a database whose creation crashed are accept
 
 test('a restore that is refused changes nothing', { timeout }, async (t) => {
   const { root, backup, database } = await scene(t)
-  await mkdir(join(root, 'empty'))
+  const damaged = join(root, 'damaged')
+  for (const directory of [damaged, join(root, 'empty')]) await mkdir(directory)
+  for (const name of await readdir(backup)) await writeFile(join(damaged, name), 'damaged')
   const before = await treeOf(root)
-  const early = [[join(root, 'nope')], ['gs://backup'], [backup, '--to', '01/02/2026'], [backup, '--to', 'no-such-checkpoint'], [backup, '--branch', 'none']]
+  const early = [[join(root, 'nope')], ['gs://backup'], [backup, '--to', '01/02/2026'], [backup, '--to', 'no-such-checkpoint'], [backup, '--branch', 'none'], [backup, '--to', '2001-01-01']]
   const fresh = [join(root, 'empty'), join(root, 'new', 'deep', 'db')]
   const lines = [
-    ...fresh.flatMap(directory => early.map(words => [...words, directory])),
-    [join(root, 'nope'), database],
-    ...fresh.map(directory => [backup, directory, '--to', '2001-01-01']),
+    ...[...fresh, database].flatMap(directory => early.map(words => [...words, directory])),
+    ...fresh.map(directory => [damaged, directory]),
     ...['', 's3://backups/db', backup, join(database, 'CURRENT')].map(directory => [backup, directory])
   ]
   for (const words of lines) {
