@@ -159,7 +159,7 @@ test('restore: a checkpoint may be called like a time, or a position', { timeout
   await writeFile(join(folder, mark), 'damaged')
   const { code, stderr } = await runCommand(['restore', folder, join(directory, 'doubt'), '--to', last])
   t.equal(code, 0, 'a damaged name keeps nobody from a position')
-  t.match(stderr, /^There may be a checkpoint called \d+, too: /)
+  t.match(stderr, /^Read '\d+' as position/, 'the log has the name, too')
   const files = await readdir(folder)
   const swapped = await runCommand(['restore', join(directory, 'new'), folder])
   t.match(swapped.stderr, /is an archive: that comes first/)

@@ -27,7 +27,7 @@ async function scene (t: test.Test): Promise<{ root: string, folder: string, log
 }
 
 test('restore says how it has read --to, and both commands list checkpoints', { timeout }, async (t) => {
-  const { root, folder } = await scene(t)
+  const { root, folder, logs } = await scene(t)
   for (const flags of [[], ['--quick']]) {
     t.match((await runCommand(['verify', folder, ...flags])).stdout, /\n {2}checkpoint 'before import' at \S+Z, position \d+\n/)
   }
@@ -37,12 +37,15 @@ test('restore says how it has read --to, and both commands list checkpoints', { 
   }
   t.match(await restore('before import'), /^0 Read 'before import' as the checkpoint at position \d+\n$/)
   t.match(await restore('0 seconds ago'), /^2 Read '0 seconds ago' as \S+Z \(.*GMT.*\)\n.*leave out --to/)
-  const { branches: [{ moments: [{ to }] }] } = JSON.parse((await runCommand(['--json', 'verify', folder])).stdout)
+  const { branches: [{ moments: [{ to, fromPosition }] }] } = JSON.parse((await runCommand(['--json', 'verify', folder])).stdout)
   t.match(await restore(to.replace('T', ' ').replace('Z', ' +0000')), new RegExp(`^0 Read .* as ${to} `))
   t.match(await restore('2001-12-25 03:14:52 +0100'), /^2 Read .* as 2001-12-25T02:14:52.000Z .*does not have that moment/s)
   t.match(await restore('1798164892'), /^2 Read '1798164892' as position 1798164892\n/)
   t.match(await restore('01/02/2026'), /^2 .*ambiguous.*10 minutes ago.*LEVEL_INVALID_TIME/)
   t.match(await restore('before-import'), /^2 .*no checkpoint.*Its checkpoints: "before import"/)
+  const marks = (await readdir(folder)).filter(name => name.includes('.mark.')).map(name => join(folder, name))
+  for (const path of [...marks, ...logs]) await writeFile(path, 'damaged')
+  t.match(await restore(String(fromPosition)), /^0 There may be a checkpoint called \d+, too: /)
 })
 
 test('verify ends with 1 for what is wrong, and with 2 for what it could not read', { timeout }, async (t) => {
