@@ -23,15 +23,18 @@ import { eventualError, readOptions } from './options/read-options.ts'
 import { readAddress } from './options/read-peers.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
-import { decoderOf } from './database/decoder.ts'
+import { keyBytesOf, namedIn } from './database/decoder.ts'
 import { digestReplica } from './store/survey.ts'
 import type { ReplicaDigest } from './store/survey.ts'
 import type { TraceEvent } from './trace.ts'
 import type { TransactionOptions } from './transactions/call.ts'
 import type { Conditional, ConditionalOperation } from './transactions/conditions.ts'
-import { prepare, writeIf } from './transactions/conditions.ts'
+import { conditionalBatch } from './transactions/conditions.ts'
 import { transactionsOf } from './transactions/host.ts'
-import type { Elsewhere, Here, KeyOf, Transaction, ValueOf } from './transactions/transaction.ts'
+import type { IncrementOptions } from './transactions/increment.ts'
+import { incrementing } from './transactions/increment.ts'
+import type { Elsewhere, Here, KeyOf, TimeLeftOptions, ValueOf } from './transactions/transaction.ts'
+import { timeLeftOptions, Transaction } from './transactions/transaction.ts'
 import type { Transactions } from './transactions/transactions.ts'
 import type { PutOptions } from './database/write-options.ts'
 
@@ -70,7 +73,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       emit: (event, ...args) => {
         ;(this as EventEmitter).emit(event, ...args)
       },
-      hears: event => this.listenerCount(event) > 0
+      hears: event => this.listenerCount(event) > 0,
+      transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
@@ -247,13 +251,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   /**
    * After how many milliseconds this key expires; null if it never does, or is absent. See the option `ttlMs` of a put.
    */
-  async timeLeft<K = KeyOf<T>>(
-    key: K,
-    { db = this.#level, keyEncoding, ...others }: { db?: AnyLevel | undefined, keyEncoding?: any } = {}
-  ): Promise<number | null> {
-    assertOptions(others, new Set())
+  async timeLeft<K = KeyOf<T>>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
+    assertOptions(options, timeLeftOptions)
+    const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
     await this.#runner.opened()
-    const [bytes] = decoderOf<K, unknown>(db, this.#level, { gte: key, lte: key, keyEncoding }).range
     await this.#consistent()
     return await this.#runner.node.standing.timeLeft(bytes)
   }
@@ -333,7 +334,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * Like `db.put()`, but only if the key is absent, or has a certain value: `{ ifAbsent: true }`, `{ ifValue }`.
-   * Otherwise it rejects with LEVEL_CONDITION_FAILED. `db` in the options: a sublevel.
+   * Otherwise it rejects with LEVEL_CONDITION_FAILED. `db` or `sublevel` in the options: a sublevel.
    */
   put (key: KeyOf<T>, value: ValueOf<T>, options?: Conditional<KeyOf<T>, ValueOf<T>> & PutOptions & Here): Promise<void>
   put<K, V>(key: K, value: V, options: Conditional<K, V> & PutOptions & Elsewhere<K, V>): Promise<void>
@@ -355,14 +356,27 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * Several such writes as one: if all conditions hold, all are written, else none. The error has the `key` of a
-   * condition that fails.
+   * condition that fails. The options of the call are the defaults of its operations.
    */
   async batch<K = KeyOf<T>, V = ValueOf<T>>(
     operations: Array<ConditionalOperation<K, V>>,
-    options: TransactionOptions = {}
+    options: Conditional<any, any> & PutOptions = {}
   ): Promise<void> {
-    const prepared = prepare(operations, this.#level)
-    await this.transaction(tx => writeIf(tx, prepared), options)
+    const { idempotencyKey, timeoutMs, signal } = options
+    await this.transaction(conditionalBatch(operations, options, this.#level), { idempotencyKey, timeoutMs, signal })
+  }
+
+  /**
+   * Adds `by` to the number that this key has, and resolves with the sum. A key that is absent, or whose time is up,
+   * counts as 0. Rejects like a transaction, and with LEVEL_NOT_A_NUMBER.
+   */
+  increment<K = KeyOf<T>>(
+    key: K, by?: number, options?: IncrementOptions<K> & { idempotencyKey?: undefined }
+  ): Promise<number>
+  increment<K = KeyOf<T>>(key: K, by: number | undefined, options: IncrementOptions<K>): Promise<number | undefined>
+  async increment (key: unknown, by = 1, options: IncrementOptions = {}): Promise<number | undefined> {
+    const { idempotencyKey, timeoutMs, signal } = options
+    return await this.transaction(incrementing(key, by, options, this.#level), { idempotencyKey, timeoutMs, signal })
   }
 
   /**

@@ -4,6 +4,7 @@ import type { View } from './core/model/view.ts'
 import type { Gate } from './database/gate.ts'
 import type { Interception } from './database/intercept.ts'
 import { intercept } from './database/intercept.ts'
+import { lifetimeOptions } from './database/write-options.ts'
 import type { Environment } from './base/env.ts'
 import { closedError, codes, ReplicatorError } from './base/errors.ts'
 import { nextTurnOf } from './base/wait.ts'
@@ -40,6 +41,7 @@ export interface Program {
   emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void
   /** This event has a listener. */
   hears (event: keyof ReplicatorEvents): boolean
+  transact: Gate['transact']
 }
 
 /**
@@ -191,6 +193,8 @@ export class Runner {
       write: (body, key, level, owns) => this.closed
         ? refuse(this.#env, closedError('replicator', 'aborted'))
         : writes.write(this.node, body, key, level, owns),
+      transact: (fn, idempotencyKey) => this.#program.transact(fn, idempotencyKey),
+      get age () { return runner.node.core?.clock.age ?? 0 },
       onUnknownOption: option => {
         this.notices.warn(`The option '${option}' of a write has no effect${hintOf(option)}`)
       },
@@ -403,10 +407,7 @@ export class Runner {
 
 /** What its caller may have had in mind. */
 function hintOf (option: string): string {
-  if (option === 'idempotencyKey') return ' here: clear() is several writes'
-  if (option === 'ttlMs' || option === 'ephemeral') return ' here: give it to each put'
-  if (option === 'ifAbsent' || option === 'ifValue') return ' here: call replicator.put(), del() or batch()'
-  if (option === 'sublevel') return ' here: call the method of the sublevel, or give it to operations of batch()'
-  if (option === 'db') return " here: an operation of batch() names a sublevel with 'sublevel'"
+  if (lifetimeOptions.includes(option)) return ' on a del'
+  if (option === 'keyEncoding' || option === 'valueEncoding') return ' on write(): give it to put() or del()'
   return /idem/i.test(option) ? ": write 'idempotencyKey'" : ''
 }

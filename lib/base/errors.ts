@@ -25,6 +25,8 @@ export const codes = {
   conflict: 'LEVEL_CONFLICT',
   /** A condition of a write does not hold: the key is there, or has another value. */
   condition: 'LEVEL_CONDITION_FAILED',
+  /** `increment()` found a value that is not a number, or the sum would not be exact. */
+  notANumber: 'LEVEL_NOT_A_NUMBER',
   /** A transaction was used after its function had returned. */
   transactionEnded: 'LEVEL_TRANSACTION_ENDED',
   /** This node holds the lock already, or waits for it. */

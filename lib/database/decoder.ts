@@ -2,7 +2,7 @@ import type { AnyLevel } from '../base/any-level.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { compareBytes } from '../wire/bytes.ts'
-import { dataOf, toBytes } from './formats.ts'
+import { assertEncoded, concat, dataOf, toBytes } from './formats.ts'
 import type { PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import { privateApi, rootOf } from './private-api.ts'
 import { canonicalRange } from './ranges.ts'
@@ -63,12 +63,36 @@ function decoded<T> (decode: () => T, what: string): T {
   }
 }
 
-/** Throws unless `db` is `whole`, or a sublevel of it. */
-export function assertWithin (db: AnyLevel, whole: AnyLevel): void {
-  for (let at: PrivateLevel | null = privateApi(db); at != null; at = at.parent) if (at === privateApi(whole)) return
+/** The bytes of a key of `db`, as `whole` stores them. */
+export function keyBytesOf (db: AnyLevel, whole: AnyLevel, key: unknown, keyEncoding: any): Uint8Array {
+  assertWithin(db, whole)
+  const level = privateApi(db)
+  const root = rootOf(level)
+  level._assertValidKey(key)
+  const encoded = level.keyEncoding(keyEncoding).encode(key)
+  assertEncoded(encoded, 'key')
+  return concat(prefixOf(level, root).subarray(prefixOf(privateApi(whole), root).length), toBytes(encoded))
+}
+
+/** The database that these options name, by `db` or by `sublevel`; undefined if none. */
+export function namedIn ({ db, sublevel }: { readonly db?: unknown, readonly sublevel?: unknown }): any {
+  if (db != null && sublevel != null && db !== sublevel) {
+    throw new TypeError("The options 'db' and 'sublevel' mean the same, and name different databases")
+  }
+  return db ?? sublevel ?? undefined
+}
+
+/** Whether `db` is `whole`, or a sublevel of it. */
+export function isWithin (db: object, whole: object): boolean {
+  for (let at = db as PrivateLevel | null; at != null; at = at.parent) if (at === whole) return true
+  return false
+}
+
+export function assertWithin (db: object, whole: object): void {
+  if (isWithin(db, whole)) return
   throw new ReplicatorError(
     codes.notSupported,
-    "The option 'db' must be the database that is replicated, or a sublevel of it",
+    "The option 'db' or 'sublevel' must be the database that is replicated, or a sublevel of it",
     { outcome: 'aborted' }
   )
 }

@@ -1,4 +1,5 @@
 import type { ByteRange } from '../store/keys.ts'
+import type { TransactionView } from './transaction-view.ts'
 
 /**
  * What stands between the intercepted database and the replication core. The wrapped database asks it
@@ -18,6 +19,10 @@ export interface Gate {
    * nodes can read it. `owns`: some of its keys are ephemeral.
    */
   write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void>
+  /** The same for a write that depends on what is stored: `fn` is the function of a transaction. */
+  transact (fn: (view: TransactionView) => Promise<void>, idempotencyKey: string | undefined): Promise<unknown>
+  /** The age of the log, by which keys expire. */
+  readonly age: number
   /** A write was called with an option of this name, which means nothing here. May be called for each write. */
   onUnknownOption (option: string): void
   /** Null if the read may be served now, else a promise; after it, the read must be issued in the same turn. */

@@ -21,8 +21,8 @@ import { interceptCloseCalls } from './close-calls.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
-import type { PutOptions, WriteOptions } from './write-options.ts'
-import { batchOptions } from './write-options.ts'
+import { registerKeys, TransactedKeys } from './transacted-keys.ts'
+import type { WriteOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
 const wrapped = Symbol.for('quorum-level')
@@ -85,7 +85,8 @@ export function intercept (
 
   const toData = dataOf(root)
   const store = new RawStore(root, rawApi(root, isRoot), rootPrefix, native, options.settle)
-  const submission = new Submission(gate, localLength, {
+  const keys = new TransactedKeys(store, () => gate.age)
+  const submission = new Submission(gate, keys, localLength, {
     keyBytesMax: options.keyBytesMax ?? optionLimits.keyBytesMax.value,
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
     writeBytesMax: options.writeBytesMax ?? optionLimits.writeBytesMax.value
@@ -102,6 +103,7 @@ export function intercept (
   )
   const original = pick(level, ['_open', '_close', '_snapshot', ...kinds])
   const unregister = register(root, isRoot ? '' : level.prefixKey('', 'utf8', false))
+  registerKeys(level, keys)
   if (!isRoot) watchWrites(root)
   const instance = new OwnProperties(level)
 
@@ -138,10 +140,9 @@ export function intercept (
       gate.assertComplete()
       return original._snapshot.call(level, options)
     },
-    _put: (key: Data, value: Data, options: WriteOptions & PutOptions) => submission.put(key, value, options),
-    _del: (key: Data, options: WriteOptions) => submission.write([{ type: 'del', key }], options),
-    _batch: (operations: PrivateOperation[], options: WriteOptions) =>
-      submission.write(operations, options, batchOptions),
+    _put: (key: Data, value: Data, options: WriteOptions) => submission.writeOne('put', key, value, options),
+    _del: (key: Data, options: WriteOptions) => submission.writeOne('del', key, undefined, options),
+    _batch: (operations: PrivateOperation[], options: WriteOptions) => submission.write(operations, options),
     _chainedBatch: () => new ReplicaChainedBatch(level, submission) as unknown as PrivateChainedBatch,
     _clear: (options: PrivateRangeOptions) => ranges.clear(view, options)
   }
@@ -153,7 +154,7 @@ export function intercept (
   }
 
   for (const [name, method] of Object.entries(replacements)) instance.define(name, method)
-  const sublevels = isRoot ? null : interceptSublevels(level, ranges, rootPrefix)
+  const sublevels = interceptSublevels(level, ranges, gate, rootPrefix)
 
   const restoreClose = interceptCloseCalls(level, gate)
   level.on('closing', onClosing)
@@ -179,7 +180,7 @@ export function intercept (
       store.release()
       level.removeListener('open', onOpen)
       level.removeListener('closing', onClosing)
-      sublevels?.uninstall()
+      sublevels.uninstall()
       instance.restore()
       restoreClose()
       unregister()

@@ -30,9 +30,11 @@ export interface PrivateOperation {
   readonly value?: Data
   readonly ttlMs?: number | undefined
   readonly ephemeral?: boolean | undefined
-  /** These mean something to `replicator.batch()` only. */
-  readonly ifAbsent?: unknown
+  readonly keepTtl?: boolean | undefined
+  readonly ifAbsent?: boolean | undefined
   readonly ifValue?: unknown
+  readonly idempotencyKey?: string | undefined
+  /** Left over only if a hook has set it. */
   readonly db?: unknown
   /** Left over only if the operation is for a database that is not below the one that gets the batch. */
   readonly sublevel?: object | null
@@ -68,6 +70,8 @@ export interface PrivateLevel {
   keyEncoding (encoding: string): PrivateEncoding
   valueEncoding (encoding: string): PrivateEncoding
   prefixKey (key: string, format: 'utf8', local: boolean): string
+  _assertValidKey (key: unknown): void
+  _sublevel (name: unknown, options: object): PrivateLevel
   on (event: string, listener: () => void): unknown
   open (options?: { passive?: boolean }): Promise<void>
   close (): Promise<void>

@@ -16,7 +16,8 @@ import type { ToData, TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from './replica-iterator.ts'
 import { compareBytes } from '../wire/bytes.ts'
-import { OperationsWriter } from '../wire/operations.ts'
+import { Draft } from './submission.ts'
+import { assertNone, lifetimeOptions } from './write-options.ts'
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
@@ -89,10 +90,10 @@ export class RangeReads {
   }
 
   async clear (view: View, options: PrivateRangeOptions): Promise<void> {
+    assertNone(options, ['ifAbsent', 'ifValue', ...lifetimeOptions], 'clear()', 'it is an option for single keys')
+    assertNone(options, ['idempotencyKey'], 'clear()', 'it is several writes. Call tx.clear() in a transaction')
     const step = stepOf(options)
     if (step !== null) return await this.#clearIn(step, view, options)
-    // It is several writes.
-    if ('idempotencyKey' in options) this.#gate.onUnknownOption('idempotencyKey')
     const progress = { deleted: 0 }
     try {
       await this.#clear(view, options, progress)
@@ -112,7 +113,7 @@ export class RangeReads {
     let bytes = 0
 
     const submit = async () => {
-      const writer = new OperationsWriter(batch.length)
+      const writer = new Draft(batch.length)
       for (const { key } of batch) writer.add(key, null)
       await this.#submission.submit(writer)
       progress.deleted += batch.length

@@ -161,9 +161,10 @@ export class RawStore implements Store {
     return value as Uint8Array | undefined
   }
 
-  async getMany (keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+  async getMany (keys: readonly Uint8Array[], snapshot: object | null = null): Promise<Array<Uint8Array | undefined>> {
     this.assertUsable()
-    const values = await this.#raw._getMany(keys.map(key => this.#rootKey(key)), this.#formats)
+    const options = snapshot === null ? this.#formats : { ...this.#formats, snapshot }
+    const values = await this.#raw._getMany(keys.map(key => this.#rootKey(key)), options)
     return assertWhole(values) as Array<Uint8Array | undefined>
   }
 

@@ -2,8 +2,9 @@ import { AbstractChainedBatch } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import type { Data, PrivateLevel, PrivateOperation } from './private-api.ts'
 import type { Submission } from './submission.ts'
-import { OperationsWriter } from '../wire/operations.ts'
-import type { WriteOptions } from './write-options.ts'
+import { Draft } from './submission.ts'
+import type { PutOptions, WriteOptions } from './write-options.ts'
+import { lastingOf } from './write-options.ts'
 
 type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 
@@ -14,7 +15,7 @@ type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown, unknown> {
   readonly #submission: Submission
   /** Null when nothing can come of it any more. */
-  #writer: OperationsWriter | null = new OperationsWriter()
+  #writer: Draft | null = new Draft()
   #error: unknown = null
 
   constructor (db: PrivateLevel, submission: Submission) {
@@ -22,25 +23,26 @@ export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown,
     this.#submission = submission
   }
 
-  _put (key: Data, value: Data, { sublevel = null, ttlMs, ephemeral }: PrivateOperation): void {
-    this.#add({ type: 'put', key, value, sublevel, ttlMs, ephemeral })
+  // abstract-level passes the whole operation as the options.
+  _put (_key: Data, _value: Data, operation: PrivateOperation): void {
+    this.#add(operation)
   }
 
-  _del (key: Data, { sublevel = null }: PrivateOperation): void {
-    this.#add({ type: 'del', key, sublevel })
+  _del (_key: Data, operation: PrivateOperation): void {
+    this.#add(operation)
   }
 
   _clear (): void {
-    this.#writer = new OperationsWriter()
+    this.#writer = new Draft()
     this.#error = null
   }
 
-  async _write (options: WriteOptions): Promise<void> {
+  async _write (options: WriteOptions & PutOptions): Promise<void> {
     if (this.#writer === null) throw this.#error
     // The database waits for its resources before it tells the gate that it closes. A write that cannot commit must
     // not hold that up: the gate settles it.
     this.db.detachResource(this)
-    await this.#submission.submit(this.#writer, options)
+    await this.#submission.submit(this.#writer.lasting(lastingOf(options.ttlMs, options.ephemeral)), options)
   }
 
   async _close (): Promise<void> {

@@ -1,63 +1,71 @@
+import type { Gate } from './gate.ts'
 import type { PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RangeReads } from './range-reads.ts'
 import type { View } from './ranges.ts'
 import { toBytes } from './formats.ts'
 import { OwnProperties } from './own-properties.ts'
+import { interceptWriteCalls } from './write-calls.ts'
 
 /** What each wrapped database has now, and which of those below it ask for that: they outlive a release. */
-const rangesOf = new WeakMap<PrivateLevel, RangeReads>()
+const wrappers = new WeakMap<PrivateLevel, { readonly ranges: RangeReads, readonly gate: Gate }>()
 const adoptedBy = new WeakMap<PrivateLevel, WeakSet<object>>()
 
 /**
- * Where a sublevel is wrapped, those below it need care: most of their methods call their parent and so come by, but
- * clear() and iterators go to the root database and would bypass it. Each is caught when it attaches itself to its
- * parent, which is a step of opening it, before it does anything else.
+ * Intercepts the public write methods of `level` and of its sublevels. Where `level` is a sublevel itself, clear() and
+ * the iterators of those below it are intercepted, too: they go to the root database and would bypass it. A sublevel is
+ * caught when it is made, or else when it attaches itself to its parent, which is a step of opening it.
  */
 export function interceptSublevels (
   level: PrivateLevel,
   ranges: RangeReads,
+  gate: Gate,
   rootPrefix: Uint8Array
 ): { uninstall(): void } {
-  rangesOf.set(level, ranges)
+  wrappers.set(level, { ranges, gate })
   const adopted = adoptedBy.get(level) ?? new WeakSet()
   adoptedBy.set(level, adopted)
   const instance = new OwnProperties(level)
 
   function watch (parent: PrivateLevel, properties: OwnProperties): void {
-    const original = parent.attachResource
-
+    const { attachResource, _sublevel } = parent
+    interceptWriteCalls(parent, level, properties, () => wrappers.get(level)?.gate)
     properties.define('attachResource', (resource: object) => {
-      if (isSublevelOf(resource, parent) && !adopted.has(resource)) {
-        adopted.add(resource)
-        adopt(resource)
-      }
-      original.call(parent, resource)
+      if (isSublevelOf(resource, parent)) adopt(resource)
+      attachResource.call(parent, resource)
     })
+    properties.define('_sublevel', (name: unknown, options: object) => adopt(_sublevel.call(parent, name, options)))
   }
 
-  function adopt (db: PrivateLevel): void {
+  function adopt (db: PrivateLevel): PrivateLevel {
+    if (adopted.has(db)) return db
+    adopted.add(db)
+    const properties = new OwnProperties(db)
+    if (level.parent != null) interceptRanges(db, properties)
+    watch(db, properties)
+    return db
+  }
+
+  function interceptRanges (db: PrivateLevel, properties: OwnProperties): void {
     const prefix = toBytes(db.prefixKey('', 'utf8', false)).subarray(rootPrefix.length)
     const view: View = { db, prefix, rootPrefix }
-    const properties = new OwnProperties(db)
     const { _iterator, _keys, _values, _clear } = db
     const originals = { _iterator, _keys, _values }
 
     for (const kind of ['_iterator', '_keys', '_values'] as const) {
       properties.define(kind, (options: PrivateRangeOptions) =>
-        rangesOf.get(level)?.iterateSublevel(view, kind, options) ?? originals[kind].call(db, options)
+        wrappers.get(level)?.ranges.iterateSublevel(view, kind, options) ?? originals[kind].call(db, options)
       )
     }
     properties.define('_clear', (options: PrivateRangeOptions) =>
-      rangesOf.get(level)?.clear(view, options) ?? _clear.call(db, options)
+      wrappers.get(level)?.ranges.clear(view, options) ?? _clear.call(db, options)
     )
-    watch(db, properties)
   }
 
   watch(level, instance)
 
   return {
     uninstall () {
-      rangesOf.delete(level)
+      wrappers.delete(level)
       instance.restore()
     }
   }

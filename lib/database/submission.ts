@@ -1,14 +1,19 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import type { Lasting } from '../wire/operations.ts'
-import { operationsOf, OperationsWriter, OPERATIONS_MAX, TTL_MS_MAX } from '../wire/operations.ts'
+import { operationsOf, OperationsWriter, OPERATIONS_MAX } from '../wire/operations.ts'
+import type { Lasting, Operation } from '../wire/operations.ts'
 import { KEY_BYTES_MAX } from '../wire/group.ts'
+import type { Condition } from './conditions.ts'
+import { hasCondition, isToBeAbsent } from './conditions.ts'
+import type { TransactedKeys } from './transacted-keys.ts'
+import { conditionsIn } from './write-calls.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
-import { putOptions, writeOptions } from './write-options.ts'
+import { flagOf, lastingOf, writeOptions } from './write-options.ts'
 import type { Data, PrivateOperation } from './private-api.ts'
 import type { Gate } from './gate.ts'
 import { assertEncoded, toBytes } from './formats.ts'
 import { isReserved } from '../store/keys.ts'
 import { stripPrefix } from './ranges.ts'
+import type { TransactionStep, TransactionView } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 
 export interface WriteLimits {
@@ -20,13 +25,36 @@ export interface WriteLimits {
   writeBytesMax: number
 }
 
+/** A write that is being put together. */
+export class Draft extends OperationsWriter {
+  /** The operations with a condition; null if there are none. */
+  conditional: Array<{ index: number, isAbsent: boolean, ifValue: unknown, name: Data }> | null = null
+  /** The indexes of the puts with `keepTtl`; null if there are none. */
+  keeping: number[] | null = null
+
+  /** The same write, with this default for how long its puts last. This draft must not be used afterwards. */
+  lasting (lasts: Lasting | undefined): Draft {
+    if (lasts === undefined) return this
+    const draft = Object.assign(new Draft(), { conditional: this.conditional, keeping: this.keeping })
+    for (const op of operationsOf(this.finish())) {
+      if (op.type === 'put') draft.add(op.key, op.value, op.lasts ?? lasts)
+      else draft.add(op.key, null)
+    }
+    return draft
+  }
+}
+
+type CallOptions = WriteOptions & PutOptions & { readonly snapshot?: object | null }
+
 /** The write path: encodes what the private API was given, and hands it to the gate as one write. */
 export class Submission {
   readonly limits: WriteLimits
   readonly #gate: Gate
+  readonly #keys: TransactedKeys
   readonly #prefixLength: number
 
-  constructor (gate: Gate, prefixLength: number, limits: WriteLimits) {
+  constructor (gate: Gate, keys: TransactedKeys, prefixLength: number, limits: WriteLimits) {
+    this.#keys = keys
     this.#gate = gate
     this.#prefixLength = prefixLength
     this.limits = limits
@@ -35,30 +63,34 @@ export class Submission {
   /**
    * Submits these operations as one write. They are encoded before this returns, so their memory is the caller's again.
    */
-  write (operations: readonly PrivateOperation[], options: WriteOptions, known = writeOptions): Promise<void> {
+  write (operations: readonly PrivateOperation[], options: CallOptions): Promise<void> {
     const { length } = operations
     assertSize(length, 0, this.limits)
     // There is at least one. Those of a batch are often of one size; where they are not, the writer makes more room.
     const { key, value } = operations[length - 1] as PrivateOperation
     const bytes = (key?.length ?? 0) + (value?.length ?? 0)
-    const writer = new OperationsWriter(length, Math.min(bytes, this.limits.writeBytesMax / length))
-    for (const op of operations) this.add(writer, op)
-    return this.submit(writer, options, known)
+    const writer = new Draft(length, Math.min(bytes, this.limits.writeBytesMax / length))
+    for (const op of operations) this.add(writer, op, options)
+    return this.submit(writer, options)
   }
 
-  /** One put. */
-  put (key: Data, value: Data, options: WriteOptions & PutOptions): Promise<void> {
-    const { ttlMs, ephemeral } = options
-    return this.write([{ type: 'put', key, value, ttlMs, ephemeral }], options, putOptions)
+  /** One put or del. */
+  writeOne (type: 'put' | 'del', key: Data, value: Data | undefined, options: CallOptions): Promise<void> {
+    const { ttlMs, ephemeral, keepTtl } = options
+    const operation = { type, key, value, ttlMs, ephemeral, keepTtl } as PrivateOperation
+    return this.write([hasCondition(options as object) ? { ...options, ...operation } : operation], options)
   }
 
-  /** Adds an operation to a write. Throws as soon as one breaks a limit: what can only fail is not kept in memory. */
-  add (writer: OperationsWriter, operation: PrivateOperation): void {
-    const { type, key: given, value, sublevel, ttlMs, ephemeral, ifAbsent, ifValue, db } = operation
-    // Options of `replicator.batch()`.
-    if (ifAbsent !== undefined) this.#gate.onUnknownOption('ifAbsent')
-    if (ifValue !== undefined) this.#gate.onUnknownOption('ifValue')
-    if (db !== undefined) this.#gate.onUnknownOption('db')
+  /**
+   * Adds an operation to a write. Throws as soon as one breaks a limit: what can only fail is not kept in memory.
+   * `call`: the options that it may have inherited.
+   */
+  add (writer: Draft, operation: PrivateOperation, call: CallOptions = noOptions): void {
+    const { type, key: given, value, sublevel, ttlMs, ephemeral, keepTtl, idempotencyKey, db } = operation
+    if (idempotencyKey !== undefined && idempotencyKey !== call.idempotencyKey) {
+      throw new TypeError("An operation takes no 'idempotencyKey': give it to the whole write")
+    }
+    if (db != null) throw notOfHooks('db', "name the sublevel with 'sublevel'")
     if (sublevel != null) {
       throw new ReplicatorError(
         codes.notSupported,
@@ -77,8 +109,21 @@ export class Submission {
         { outcome: 'aborted' }
       )
     }
-    if (type === 'del') writer.add(key, null)
-    else {
+    if (hasCondition(operation)) {
+      const { ifValue } = operation
+      ;(writer.conditional ??= []).push({ index: writer.count, isAbsent: isToBeAbsent(operation), ifValue, name: key })
+    }
+    if (type === 'del') {
+      // Not refused: programs spread the same options over puts and dels, and the key is gone either way.
+      if (ttlMs !== undefined && ttlMs !== call.ttlMs) this.#gate.onUnknownOption('ttlMs')
+      if (ephemeral === true && call.ephemeral !== true) this.#gate.onUnknownOption('ephemeral')
+      if (keepTtl === true && call.keepTtl !== true) this.#gate.onUnknownOption('keepTtl')
+      writer.add(key, null)
+    } else {
+      if (flagOf(keepTtl, 'keepTtl')) {
+        if (ephemeral === true) throw new TypeError("A key with 'ephemeral' takes no 'keepTtl': it has no TTL")
+        ;(writer.keeping ??= []).push(writer.count)
+      }
       const option = valueBytesMax < writeBytesMax ? 'valueBytesMax' : 'writeBytesMax'
       writer.add(key, measured('value', value as Data, valueBytesMax, option), lastingOf(ttlMs, ephemeral))
     }
@@ -86,39 +131,62 @@ export class Submission {
   }
 
   /** Submits one write. Throws at once if it breaks a limit; then nothing is submitted. */
-  submit (
-    writer: OperationsWriter,
-    options: WriteOptions & { readonly snapshot?: object | null } = {},
-    known = writeOptions
-  ): Promise<void> {
+  submit (writer: Draft, options: CallOptions = noOptions): Promise<void> {
     const { level, owns } = writer
     const body = writer.finish()
     const step = stepOf(options)
     for (const option in options) {
-      if (!known.has(option) && (step === null || option !== 'snapshot')) this.#gate.onUnknownOption(option)
+      if (!writeOptions.has(option) && (step === null || option !== 'snapshot')) this.#gate.onUnknownOption(option)
     }
-    if (step !== null) {
-      const enter = (): Promise<void> => {
-        step.write(operationsOf(body))
-        step.enter()
-        return step.view.settled
-      }
-      return step.isBehindReads && step.after !== null ? step.after.then(enter) : enter()
-    }
+    const isPlain = writer.conditional === null && writer.keeping === null
+    const resolve = isPlain ? null : this.#resolver(writer, body, options)
+    if (step !== null) return enter(step, body, resolve)
     const key = idempotencyKeyOf(options)
     assertSize(0, body.length, this.limits)
-    return this.#gate.write(body, key, level, owns)
+    if (resolve === null) return this.#gate.write(body, key, level, owns)
+    const fn = async (view: TransactionView): Promise<void> => { view.write(await resolve(view), 0, false) }
+    return this.#gate.transact(fn, options.idempotencyKey).then(() => {})
+  }
+
+  /** Null if the write does not depend on what is stored after all. */
+  #resolver ({ conditional, keeping }: Draft, body: Uint8Array, options: CallOptions): Resolve | null {
+    const operations = [...operationsOf(body)]
+    const checks = (conditional ?? []).flatMap(({ index, isAbsent, ifValue, name }): Array<[Uint8Array, Condition]> => {
+      const given = conditionsIn(options)?.get(index)
+      if (!Object.is(ifValue, given?.ifValue) && ifValue !== undefined) {
+        throw notOfHooks('ifValue', 'its encoding is not known. Use a transaction')
+      }
+      const matches = ifValue === undefined ? null : given?.condition?.matches ?? null
+      if (!isAbsent && matches === null) return []
+      return [[(operations[index] as Operation).key, { name: given?.condition?.name ?? name, isAbsent, matches }]]
+    })
+    if (checks.length === 0 && keeping === null) return null
+    return async view => {
+      const resolved = [...operations]
+      await Promise.all([this.#keys.check(view, checks), keeping && this.#keys.keepTtls(view, resolved, keeping)])
+      return resolved
+    }
   }
 }
 
-function lastingOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lasting | undefined {
-  if (ephemeral !== undefined && typeof ephemeral !== 'boolean') {
-    throw new TypeError("The option 'ephemeral' must be a boolean")
+const noOptions: CallOptions = Object.freeze({})
+
+/** Checks the conditions of a write in this view, and gives its operations with the TTLs that they keep. */
+type Resolve = (view: TransactionView) => Promise<Operation[]>
+
+/** Adds a write to its transaction. Settles with that. */
+function enter (step: TransactionStep, body: Uint8Array, resolve: Resolve | null): Promise<void> {
+  const write = (operations: Iterable<Operation>): Promise<void> => {
+    step.write(operations)
+    step.enter()
+    return step.view.settled
   }
-  if (ttlMs === undefined) return ephemeral === true ? 'owned' : undefined
-  if (ephemeral === true) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it goes with this node")
-  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return ttlMs
-  throw new TypeError(`The option 'ttlMs' must be a whole number from 1 to ${TTL_MS_MAX}`)
+  const begin = (): Promise<void> => resolve === null ? write(operationsOf(body)) : resolve(step.view).then(write)
+  return step.after !== null && (step.isBehindReads || resolve !== null) ? step.after.then(begin) : begin()
+}
+
+function notOfHooks (option: string, advice: string): ReplicatorError {
+  return new ReplicatorError(codes.notSupported, `A hook cannot set '${option}': ${advice}`, { outcome: 'aborted' })
 }
 
 /** Throws if it is too long: `option` raises that limit. Text stays text, unless it has to be encoded to tell. */

@@ -4,6 +4,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationBytes } from '../wire/operations.ts'
+import { toHex } from '../wire/hex.ts'
 import { Overlay } from './overlay.ts'
 import type { Data, Format } from './private-api.ts'
 import type { RangeRead, ReadTracker } from './read-tracker.ts'
@@ -11,6 +12,18 @@ import type { RangeRead, ReadTracker } from './read-tracker.ts'
 interface StoredSnapshot {
   ref (): void
   unref (): void
+}
+
+/** The TTL of a key in a transaction. */
+export interface Ttl {
+  /** 0 if its time is up. */
+  readonly leftMs: number
+  /** The age of the log at which it expires; absent if the TTL starts with the commit. */
+  readonly deadline?: number
+}
+
+export function withTtl (put: Operation & { type: 'put' }, { leftMs, deadline }: Ttl): Operation {
+  return { ...put, lasts: Math.max(1, leftMs), ...deadline === undefined ? {} : { deadline } }
 }
 
 /**
@@ -27,6 +40,8 @@ export class TransactionView {
   settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly #bytesMax: number
   readonly #part: Part | null
+  /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
+  #told: Map<string, Ttl> | null = null
   #bytes = 0
   #ended = false
 
@@ -112,8 +127,20 @@ export class TransactionView {
           { outcome: 'aborted' }
         )
       }
-      this.writes.set(operation, call, overtakes)
+      this.writes.set(this.#told === null ? operation : this.#pinned(operation), call, overtakes)
     }
+  }
+
+  /** The function was told the TTL of this key. */
+  tell (key: Uint8Array, ttl: Ttl): void {
+    (this.#told ??= new Map()).set(toHex(key), ttl)
+  }
+
+  /** A put with just the time that was left means the same deadline, not one that is later by the commit latency. */
+  #pinned (operation: Operation): Operation {
+    if (operation.type === 'del' || operation.deadline !== undefined) return operation
+    const ttl = this.#told?.get(toHex(operation.key))
+    return ttl !== undefined && ttl.leftMs === operation.lasts ? withTtl(operation, ttl) : operation
   }
 }
 
@@ -140,6 +167,7 @@ export class TransactionStep {
   /** The call has arrived here, and what it writes can be read. */
   hasEntered = false
   onEnter: (() => void) | null = null
+  #carriers: Array<{ snapshot?: unknown }> | null = null
   #refs = 0
 
   /** `number`: of the call. */
@@ -154,7 +182,13 @@ export class TransactionStep {
     this.view.write(operations, this.#number, this.after !== null)
   }
 
+  /** These options have carried the step, and will be emitted: it leaves them when it has arrived. */
+  hideIn (options: { snapshot?: unknown }): void {
+    (this.#carriers ??= []).push(options)
+  }
+
   enter (): void {
+    for (const options of this.#carriers ?? []) delete options.snapshot
     this.hasEntered = true
     this.onEnter?.()
   }

@@ -1,3 +1,7 @@
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Lasting } from '../wire/operations.ts'
+import { TTL_MS_MAX } from '../wire/operations.ts'
+
 /** What put(), del(), batch() and the write() of a chained batch take beside the options of the database. */
 export interface WriteOptions {
   /**
@@ -23,35 +27,78 @@ export interface PutOptions {
    * closes, or when the cluster has not heard of it for three times its `failureTimeoutMs`, at least 10 s.
    */
   ephemeral?: boolean | undefined
+  /** The key keeps its deadline. `ttlMs` beside it applies if the key has no TTL, or is absent. */
+  keepTtl?: boolean | undefined
 }
 
+/** When a write takes place. Otherwise it rejects with LEVEL_CONDITION_FAILED. */
+export interface ConditionOptions<V> {
+  /** Only if the key is not there. */
+  ifAbsent?: boolean | undefined
+  /** Only if the key has this value: compared as it is stored. `undefined`: only if it is absent. */
+  ifValue?: V | undefined
+}
+
+/** In which database: the one that is replicated, or a sublevel of it. */
+export interface In<K, V> {
+  db?: AnyLevel<K, V> | undefined
+  /** The same as `db`. */
+  sublevel?: AnyLevel<K, V> | undefined
+}
+
+/** What only a put takes. */
+export const lifetimeOptions: readonly string[] = ['ttlMs', 'ephemeral', 'keepTtl']
+
 /**
- * What a write may be called with, beside `idempotencyKey`: how its keys and values are encoded, and what `durability`
- * is for here.
+ * What a write may be called with: abstract-level gives all options of a batch to its operations. `sync` is what
+ * `durability` is for here.
  */
 export const writeOptions: ReadonlySet<string> = new Set([
-  'idempotencyKey',
-  'keyEncoding',
-  'valueEncoding',
-  'sync'
+  'idempotencyKey', 'keyEncoding', 'valueEncoding', 'sync', 'db', 'sublevel', 'ifAbsent', 'ifValue', ...lifetimeOptions
 ])
 
-/** The same for a put. */
-export const putOptions: ReadonlySet<string> = new Set([...writeOptions, 'ttlMs', 'ephemeral'])
+/** `undefined` and `false` count as left out, except for `ifValue`. */
+function isSet (options: object, name: string): boolean {
+  const value = (options as Record<string, unknown>)[name]
+  return name === 'ifValue' ? name in options : value != null && value !== false
+}
 
-/**
- * The same for an array of operations: abstract-level gives them all options of the batch. With a `prewrite` hook, a
- * put is such a batch, too.
- */
-export const batchOptions: ReadonlySet<string> = new Set([...putOptions, 'sublevel'])
+export function isAnySet (options: object, names: readonly string[]): boolean {
+  return names.some(name => isSet(options, name))
+}
+
+/** Throws a TypeError if one of these options is set: it has no meaning in `method`. */
+export function assertNone (options: object, names: readonly string[], method: string, why: string): void {
+  const name = names.find(name => isSet(options, name))
+  if (name !== undefined) throw new TypeError(`${method} takes no '${name}': ${why}`)
+}
+
+export function flagOf (value: unknown, name: string): boolean {
+  if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`The option '${name}' must be a boolean`)
+  return value === true
+}
+
+export function lastingOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lasting | undefined {
+  const isOwned = flagOf(ephemeral, 'ephemeral')
+  if (ttlMs === undefined) return isOwned ? 'owned' : undefined
+  if (isOwned) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it goes with this node")
+  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return ttlMs
+  throw new TypeError(`The option 'ttlMs' must be a whole number from 1 to ${TTL_MS_MAX}`)
+}
+
+/** Where abstract-level declares `sublevel` itself. */
+type InDb = Pick<In<any, any>, 'db'>
 
 // So that they can be given to any database. What is merged has to have the same parameters.
 /* eslint-disable @typescript-eslint/no-unused-vars */
 declare module 'abstract-level' {
-  interface AbstractPutOptions<K, V> extends WriteOptions, PutOptions {}
-  interface AbstractBatchPutOperation<TDatabase, K, V> extends PutOptions {}
-  interface AbstractChainedBatchPutOptions<TDatabase, K, V> extends PutOptions {}
-  interface AbstractDelOptions<K> extends WriteOptions {}
-  interface AbstractBatchOptions<K, V> extends WriteOptions {}
-  interface AbstractChainedBatchWriteOptions extends WriteOptions {}
+  interface AbstractPutOptions<K, V> extends WriteOptions, PutOptions, ConditionOptions<V>, In<any, any> {}
+  interface AbstractDelOptions<K> extends WriteOptions, ConditionOptions<any>, In<any, any> {}
+  interface AbstractBatchOptions<K, V> extends WriteOptions, PutOptions, ConditionOptions<V>, In<any, any> {}
+  interface AbstractBatchPutOperation<TDatabase, K, V> extends PutOptions, ConditionOptions<V>, InDb {}
+  interface AbstractBatchDelOperation<TDatabase, K> extends ConditionOptions<any>, InDb {}
+  interface AbstractChainedBatchPutOptions<TDatabase, K, V> extends PutOptions, ConditionOptions<V>, InDb {}
+  interface AbstractChainedBatchDelOptions<TDatabase, K> extends ConditionOptions<any>, InDb {}
+  interface AbstractChainedBatchWriteOptions extends WriteOptions, Omit<PutOptions, 'keepTtl'> {}
+  interface AbstractClearOptions<K> extends In<any, any> {}
 }

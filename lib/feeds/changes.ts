@@ -3,7 +3,7 @@ import { lineAt } from '../core/model/lineage.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { isRangeInPart } from '../core/model/part.ts'
 import type { Decoder } from '../database/decoder.ts'
-import { decoderOf } from '../database/decoder.ts'
+import { decoderOf, namedIn } from '../database/decoder.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { abortError, assertSignal } from '../base/abort-error.ts'
 import type { Environment } from '../base/env.ts'
@@ -25,6 +25,8 @@ import { decodePlace, encodePlace } from './place.ts'
 export interface ChangesOptions<K, V> {
   /** A sublevel of the database. Default: the database itself. */
   db?: AnyLevel<K, V> | undefined
+  /** The same as `db`. */
+  sublevel?: AnyLevel<K, V> | undefined
   gt?: K
   gte?: K
   lt?: K
@@ -81,7 +83,7 @@ export interface Piece<K, V> extends Placed {
 export type LogNews = Rest | Omit<Logged, 'place'> & { readonly line: string, position (): string }
 
 const changesOptions = new Set([
-  'db', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'since', 'live', 'signal'
+  'db', 'sublevel', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'since', 'live', 'signal'
 ])
 
 interface Feed<K, V> {
@@ -176,9 +178,9 @@ export class Changes {
   }
 
   async #begin<K, V> (
-    { db = this.#db, since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal
+    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal
   ): Promise<Feed<K, V>> {
-    const decoder = decoderOf<K, V>(db, this.#db, options)
+    const decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
     const { range } = decoder
     const place = since === undefined ? null : decodePlace(since, range)
     if (!isRangeInPart(this.#part, range)) {

@@ -15,33 +15,46 @@ import type {
   AbstractValueIteratorOptions
 } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertWithin } from '../database/decoder.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import { assertWithin, keyBytesOf, namedIn } from '../database/decoder.ts'
+import { privateApi } from '../database/private-api.ts'
+import { transactedKeysOf } from '../database/transacted-keys.ts'
 import { TransactionStep } from '../database/transaction-view.ts'
 import type { TransactionView } from '../database/transaction-view.ts'
+import { sendAll, sendOne } from '../database/write-calls.ts'
+import type { In } from '../database/write-options.ts'
+import { assertNone } from '../database/write-options.ts'
 
 /** Of its keys; `any` where that cannot be told. */
 export type KeyOf<T> = T extends AnyLevel<infer K, any> ? K : any
 export type ValueOf<T> = T extends AnyLevel<any, infer V> ? V : any
 
-/** In which database: the one that is replicated, or a sublevel of it. */
-export interface In<K, V> {
-  db?: AnyLevel<K, V> | undefined
+/** What `timeLeft()` takes. */
+export interface TimeLeftOptions extends In<any, any> {
+  keyEncoding?: any
 }
+
+export const timeLeftOptions: ReadonlySet<string> = new Set(['db', 'sublevel', 'keyEncoding'])
+
+/** A call on a database. Its options name no database any more. */
+type StepCall<Result> = (db: AnyLevel, options: any, step: TransactionStep) => Result
 
 /** Keys and values are those of the database. */
 export interface Here {
   db?: undefined
+  sublevel?: undefined
   keyEncoding?: undefined
   valueEncoding?: undefined
 }
 
 /** Where keys and values need not be those of the database. */
-export type Elsewhere<K, V> = { db: AnyLevel<K, V> } | { keyEncoding: any } | { valueEncoding: any }
+export type Elsewhere<K, V> =
+  { db: AnyLevel<K, V> } | { sublevel: AnyLevel<K, V> } | { keyEncoding: any } | { valueEncoding: any }
 
 /**
  * The argument of a transaction's function. It reads one state of the database, with its own writes. The writes happen
  * when the function has returned, all at once, or not at all. All methods take the options that those of a database
- * take, and `db`.
+ * take, and `db` or `sublevel`.
  */
 export class Transaction<KDefault = any, VDefault = any> {
   /** How often the function has been called, this time included. */
@@ -64,6 +77,11 @@ export class Transaction<KDefault = any, VDefault = any> {
     this.#view = view
     this.attempt = attempt
     this.#call = call
+  }
+
+  /** For writes that are in bytes already. */
+  static viewOf (tx: Transaction): TransactionView {
+    return tx.#view
   }
 
   /** Aborts when no caller waits for the function any more. */
@@ -90,6 +108,18 @@ export class Transaction<KDefault = any, VDefault = any> {
     return this.#read(options, (db, options) => db.hasMany(keys, options))
   }
 
+  /** After how many milliseconds this key expires; null if it never does, or is absent. The key counts as read. */
+  timeLeft<K = KDefault>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
+    return this.#read(options, async (db, { keyEncoding }) => {
+      assertOptions(options, timeLeftOptions)
+      const bytes = keyBytesOf(db, this.#db, key, keyEncoding)
+      const [ttl] = await transactedKeysOf(this.#db).ttls(this.#view, [bytes])
+      if (ttl == null) return null
+      this.#view.tell(bytes, ttl)
+      return ttl.leftMs
+    })
+  }
+
   iterator<K = KDefault, V = VDefault>(
     options: AbstractIteratorOptions<K, V> & In<K, V> = {}
   ): AbstractIterator<AnyLevel, K, V> {
@@ -110,18 +140,18 @@ export class Transaction<KDefault = any, VDefault = any> {
   put (key: KDefault, value: VDefault, options?: AbstractPutOptions<KDefault, VDefault> & Here): Promise<void>
   put<K, V>(key: K, value: V, options: AbstractPutOptions<K, V> & Elsewhere<K, V>): Promise<void>
   put (key: any, value: any, options: AbstractPutOptions<any, any> & In<any, any> = {}): Promise<void> {
-    return this.#write(options, (db, options) => db.put(key, value, options))
+    return this.#send(options, sendOne, { type: 'put', key, value })
   }
 
   del<K = KDefault>(key: K, options: AbstractDelOptions<K> & In<K, any> = {}): Promise<void> {
-    return this.#write(options, (db, options) => db.del(key, options))
+    return this.#send(options, sendOne, { type: 'del', key })
   }
 
   batch<K = KDefault, V = VDefault>(
     operations: Array<AbstractBatchOperation<any, K, V>>,
     options: AbstractBatchOptions<K, V> & In<K, V> = {}
   ): Promise<void> {
-    return this.#write(options, (db, options) => db.batch(operations, options))
+    return this.#send(options, sendAll, operations)
   }
 
   /** Deletes all keys of a range that are there now, with the other writes: at once. */
@@ -129,12 +159,16 @@ export class Transaction<KDefault = any, VDefault = any> {
     const isLimited = (options?.limit ?? -1) >= 0
     if (isLimited) this.#awaitOpening(options)
     const before = this.#arriving
-    const cleared = this.#write(options, (db, options) => before === null
-      ? db.clear(options)
-      : before.then(() => {
-        this.#view.assertOpen()
-        return db.clear(options)
-      }))
+    const cleared = this.#write(options, (db, others, step) => {
+      const options = { ...others, snapshot: step }
+      step.hideIn(options)
+      return before === null
+        ? db.clear(options)
+        : before.then(() => {
+          this.#view.assertOpen()
+          return db.clear(options)
+        })
+    })
     // It counts the keys that are there now.
     this.#readsWait ||= isLimited && this.#arriving !== null
     return cleared
@@ -162,35 +196,39 @@ export class Transaction<KDefault = any, VDefault = any> {
     for (const entering of this.#entering) await entering
   }
 
-  #read<Options extends In<any, any>, Result>(
-    options: Options,
-    read: (db: AnyLevel, options: Omit<Options, 'db'>) => Promise<Result>
-  ): Promise<Result> {
+  #read<Result>(options: In<any, any>, read: (db: AnyLevel, options: any) => Promise<Result>): Promise<Result> {
     try {
       this.#awaitOpening(options)
-      if (this.#arriving === null) return this.#step(options, read).result
+      if (this.#arriving === null) return this.#step(options, reading(read)).result
       this.#readsWait = true
-      return this.#arriving.then(() => this.#step(options, read).result)
+      return this.#arriving.then(() => this.#step(options, reading(read)).result)
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  #iterate<Options extends In<any, any>, Iterator extends { close(): Promise<void> }>(
-    options: Options,
-    open: (db: AnyLevel, options: Omit<Options, 'db'>) => Iterator
+  #iterate<Iterator extends { close(): Promise<void> }>(
+    options: In<any, any>,
+    open: (db: AnyLevel, options: any) => Iterator
   ): Iterator {
-    const { result } = this.#step(options, open)
+    const { result } = this.#step(options, reading(open))
     this.#awaitOpening(options)
     this.#readsWait ||= this.#arriving !== null
     this.#iterators.push(result)
     return result
   }
 
-  #write<Options extends In<any, any>>(
-    options: Options,
-    write: (db: AnyLevel, options: Omit<Options, 'db'>) => Promise<void>
-  ): Promise<void> {
+  #send (options: In<any, any>, send: typeof sendOne | typeof sendAll, what: any): Promise<void> {
+    const before = this.#arriving
+    const written = this.#write(options, (db, options, step) =>
+      send(privateApi(db), privateApi(this.#db), db, what, options, step)
+    )
+    // One that has not arrived may read: for a condition, or for `keepTtl`.
+    this.#readsWait ||= this.#arriving !== before
+    return written
+  }
+
+  #write (options: In<any, any>, write: StepCall<Promise<void>>): Promise<void> {
     try {
       const { step, result } = this.#step(options, write)
       // Its own promise settles with the transaction.
@@ -223,33 +261,28 @@ export class Transaction<KDefault = any, VDefault = any> {
   }
 
   /** A sublevel that is opening reads only then, and must not see what is written through another object meanwhile. */
-  #awaitOpening ({ db }: In<any, any>): void {
+  #awaitOpening (options: In<any, any>): void {
+    const db: AnyLevel | undefined = namedIn(options)
     if (db?.status === 'opening') this.#await(db.open({ passive: true }))
   }
 
-  #step<Options extends In<any, any>, Result>(
-    { db = this.#db, ...options }: Options,
-    call: (db: AnyLevel, options: Omit<Options, 'db'>) => Result
+  #step<Result>(
+    { db: named, sublevel, ...options }: In<any, any>,
+    call: StepCall<Result>
   ): { step: TransactionStep, result: Result } {
     this.#view.assertOpen()
+    const db: AnyLevel = namedIn({ db: named, sublevel }) ?? this.#db
     assertWithin(db, this.#db)
-    assertTakes(options)
+    assertNone(options, ['snapshot'], 'A call in a transaction', 'all of them read that of the transaction')
+    assertNone(options, ['idempotencyKey'], 'A call in a transaction', 'give it to transaction()')
     const step = new TransactionStep(this.#view, ++this.#calls, this.#arriving, this.#readsWait)
-    return { step, result: call(db, { ...options, snapshot: step } as unknown as Omit<Options, 'db'>) }
+    return { step, result: call(db, options, step) }
   }
 }
 
-/** What a call in a transaction does not take, and what to do. */
-const others = {
-  snapshot: 'all of them read that of the transaction',
-  idempotencyKey: 'give it to transaction()',
-  sublevel: "name it with 'db'",
-  ifAbsent: 'read the key first',
-  ifValue: 'read the key first'
-}
-
-function assertTakes (options: { [Name in keyof typeof others]?: unknown }): void {
-  for (const name of Object.keys(others) as Array<keyof typeof others>) {
-    if (options[name] != null) throw new TypeError(`A call in a transaction takes no '${name}': ${others[name]}`)
+function reading<Result> (read: (db: AnyLevel, options: any) => Result): StepCall<Result> {
+  return (db, options, step) => {
+    if (options.ifAbsent != null || options.ifValue != null) throw new TypeError('A read takes no condition')
+    return read(db, { ...options, snapshot: step })
   }
 }

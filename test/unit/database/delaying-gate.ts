@@ -45,6 +45,8 @@ export class DelayingGate implements Gate {
 
   assertComplete (): void {}
   onUnknownOption (): void {}
+  transact (): never { throw new Error('This gate has no transactions') }
+  readonly age = 0
   onCloseCalled (): null { return null }
   onCloseSettled (): void {}
   onClosing (): void {}

@@ -1,4 +1,4 @@
-/** The recipes of docs/transactions.md, as they stand there. */
+/** The recipes of docs/transactions.md and docs/expiry.md, as they stand there. */
 import { readFileSync } from 'node:fs'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -7,7 +7,7 @@ import { Replicator } from '../../../index.ts'
 
 const timeout = 30_000
 const manual = readFileSync('docs/transactions.md', 'utf8')
-const blocks = new Map([...manual.matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
+const blocks = new Map([...(manual + readFileSync('docs/expiry.md', 'utf8')).matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 
 type Json = MemoryLevel<string, any>
 
@@ -19,7 +19,7 @@ async function run (t: Test, name: string, result: string, before: Record<string
   for (const [key, value] of Object.entries(before)) await db.put(key, value)
   const log: string[] = []
   const code = blocks.get(name)
-  if (code === undefined) throw new RangeError(`docs/transactions.md has no recipe for ${name}`)
+  if (code === undefined) throw new RangeError(`The manual has no recipe for ${name}`)
   blocks.delete(name)
   const module = `export default async ({ replicator, db, console }) => {\n${code}\nreturn ${result}}`
   const { default: recipe } = await import(`data:text/javascript,${encodeURIComponent(module)}`) as { default: (scope: object) => Promise<unknown> }
@@ -60,6 +60,12 @@ test('a queue with several takers', { timeout }, async (t) => {
 test('compare and set', { timeout }, async (t) => {
   const { db } = await run(t, 'compare', 'null', { settings: { size: 3 } })
   t.deepEqual(await db.get('settings'), { size: 3, dark: true })
+})
+
+test('a rate limit', { timeout }, async (t) => {
+  const { db, value: isAllowed } = await run(t, 'limit', 'isAllowed')
+  await db.put('hits/ann', 98, { ttlMs: 3_600_000 })
+  t.deepEqual([await isAllowed('ann'), await isAllowed('ann'), await isAllowed('ann'), await isAllowed('bob')], [true, true, false, true])
 })
 
 test('all recipes were run', { timeout }, async (t) => {

@@ -266,10 +266,10 @@ test('writes on a condition', { timeout }, async (t) => {
   t.ok(await replicator.timeLeft('session') as number > 0, 'it can expire')
   for (const call of [
     () => replicator.put('name', 1, { ifabsent: true } as never),
-    () => replicator.batch([{ type: 'put', key: 'name', value: 1, sublevel: users } as never]),
-    () => replicator.batch([{ type: 'put', key: 'name', value: 1 }], { ifAbsent: true } as never),
+    () => replicator.batch([{ type: 'put', key: 'name', value: 1, timeoutMs: 1 } as never]),
+    () => replicator.batch([{ type: 'put', key: 'name', value: 1 }], { ttl: 1 } as never),
     () => replicator.transaction(() => {}, { idempotencykey: 'a' } as never)
-  ]) t.match(String(await rejection(call())), /TypeError: There is no option '(ifabsent|sublevel|ifAbsent|idempotencykey)'/)
+  ]) t.match(String(await rejection(call())), /TypeError: There is no option '(ifabsent|timeoutMs|ttl|idempotencykey)'/)
 })
 
 test('a cluster at level 1 says who has to be upgraded', { timeout }, async (t) => {

@@ -77,7 +77,7 @@ test('an iterator of a transaction counts what it gave before all()', { timeout 
   })
 })
 
-test('options that mean nothing are refused, or told', { timeout }, async (t) => {
+test('options that mean nothing are refused', { timeout }, async (t) => {
   const { db, replicator } = await filled(t)
   const calls: Array<() => Promise<unknown>> = [
     () => replicator.put('a', 'new', { ifAbsent: 1 } as any),
@@ -87,16 +87,6 @@ test('options that mean nothing are refused, or told', { timeout }, async (t) =>
   ]
   for (const call of calls) t.ok(await rejection(call()) instanceof TypeError, String(call))
   t.equal(await db.get('a'), 'old')
-
-  const told: string[] = []
-  const other = new MemoryLevel()
-  const logger = { debug () {}, info () {}, warn: (text: string) => { told.push(text) }, error () {} }
-  const plain = Replicator(other, { logger } as any)
-  t.teardown(() => plain.close())
-  await other.open()
-  await other.batch().put('a', 'b').write({ ttlMs: 1000 } as any)
-  await other.clear({ idempotencyKey: 'one' } as any)
-  t.equal(told.filter(text => /'ttlMs' .* each put|'idempotencyKey' .* several writes/.test(text)).length, 2, told.join('; '))
 })
 
 test('a value has the one of a condition also where it was stored in an older form', { timeout }, async (t) => {

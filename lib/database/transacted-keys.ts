@@ -1,0 +1,98 @@
+import { assert } from '../base/errors.ts'
+import { isReserved } from '../store/keys.ts'
+import { decodeGoing, goingKey } from '../store/layout.ts'
+import type { Operation } from '../wire/operations.ts'
+import type { Condition } from './conditions.ts'
+import { assertHolds } from './conditions.ts'
+import { Overlay } from './overlay.ts'
+import type { RawStore } from './raw-store.ts'
+import type { TransactionView, Ttl } from './transaction-view.ts'
+import { withTtl } from './transaction-view.ts'
+
+/**
+ * Reads values and TTLs as a transaction sees them, in bytes: all conditions and `keepTtl` are resolved here. Each
+ * method looks at the transaction's own writes before it returns, and counts its keys as read.
+ */
+export class TransactedKeys {
+  readonly #store: RawStore
+  readonly #age: () => number
+
+  /** `age`: that of the log now, by which keys expire. */
+  constructor (store: RawStore, age: () => number) {
+    this.#store = store
+    this.#age = age
+  }
+
+  /** Rejects with LEVEL_CONDITION_FAILED for the first condition that does not hold. */
+  async check (view: TransactionView, conditions: ReadonlyArray<readonly [Uint8Array, Condition]>): Promise<void> {
+    const written = conditions.map(([key]) => isReserved(key) ? null : view.written(key))
+    const stored = await this.#read(view, conditions.filter((_, i) => written[i] === undefined).map(([key]) => key))
+    let at = 0
+    for (const [i, [, condition]] of conditions.entries()) {
+      assertHolds(condition, written[i] === undefined ? stored[at++] : written[i] ?? undefined)
+    }
+  }
+
+  /** The TTL of each key; null if it has none, or is absent. */
+  async ttls (view: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Ttl | null>> {
+    const written = keys.map(key => view.written(key) === undefined ? undefined : view.writes.get(key))
+    const records = await this.#read(view, keys.filter((_, i) => written[i] === undefined).map(goingKey))
+    let at = 0
+    return written.map(operation => operation === undefined ? this.#stored(records[at++]) : this.#ttlOf(operation))
+  }
+
+  /**
+   * Gives each put at one of these indexes the TTL that its key has before it, if there is one. Earlier operations of
+   * the same write count.
+   */
+  async keepTtls (view: TransactionView, operations: Operation[], indexes: readonly number[]): Promise<void> {
+    const ttls = await this.ttls(view, indexes.map(i => (operations[i] as Operation).key))
+    const before = new Map(indexes.map((index, i) => [index, ttls[i] ?? null]))
+    const earlier = new Overlay()
+    for (const [i, operation] of operations.entries()) {
+      if (operation.type === 'put' && before.has(i)) {
+        const last = earlier.get(operation.key)
+        const ttl = last === undefined ? before.get(i) : this.#ttlOf(last)
+        if (ttl != null) operations[i] = withTtl(operation, ttl)
+      }
+      earlier.set(operations[i] as Operation)
+    }
+  }
+
+  #stored (record: Uint8Array | undefined): Ttl | null {
+    const going = record === undefined ? null : decodeGoing(record)
+    return going?.by === 'time' ? this.#until(going.at) : null
+  }
+
+  #ttlOf (operation: Operation): Ttl | null {
+    if (operation.type === 'del' || typeof operation.lasts !== 'number') return null
+    return operation.deadline === undefined ? { leftMs: operation.lasts } : this.#until(operation.deadline)
+  }
+
+  #until (deadline: number): Ttl {
+    return { leftMs: Math.max(0, deadline - this.#age()), deadline }
+  }
+
+  async #read ({ snapshot }: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+    if (keys.length === 0) return []
+    snapshot?.ref()
+    try {
+      return await this.#store.getMany(keys, snapshot)
+    } finally {
+      snapshot?.unref()
+    }
+  }
+}
+
+const all = new WeakMap<object, TransactedKeys>()
+
+export function registerKeys (db: object, keys: TransactedKeys): void {
+  all.set(db, keys)
+}
+
+/** Those of a database that is wrapped. */
+export function transactedKeysOf (db: object): TransactedKeys {
+  const keys = all.get(db)
+  assert(keys !== undefined, 'a transaction runs on a wrapped database')
+  return keys
+}

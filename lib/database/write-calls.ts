@@ -1,0 +1,267 @@
+import { AbstractLevel, AbstractSublevel } from 'abstract-level'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { Condition } from './conditions.ts'
+import { conditionOf, hasCondition } from './conditions.ts'
+import { assertWithin, isWithin, namedIn } from './decoder.ts'
+import type { Gate } from './gate.ts'
+import type { OwnProperties } from './own-properties.ts'
+import type { PrivateLevel } from './private-api.ts'
+import type { TransactionStep } from './transaction-view.ts'
+import { stepOf } from './transaction-view.ts'
+import { assertNone, isAnySet, lifetimeOptions } from './write-options.ts'
+
+/*
+ * The private API gets keys with their prefixes, and a format in place of each encoding. So `ifValue`, `db` and
+ * `sublevel` are read here, in the public method that was called. What the private API needs of them travels in
+ * properties of the options that are not enumerable: abstract-level passes the options of a batch through all sublevels
+ * as they are, and shows only copies to hooks and listeners.
+ */
+
+/** Options, or an operation, as the caller gave them. */
+type Given = Record<PropertyKey, any>
+type Method = (this: unknown, ...args: any[]) => any
+type Methods = Record<'put' | 'del' | 'batch', Method>
+
+/** By the index of the operation. `ifValue` tells whether a hook has changed that option. */
+export type Conditions = Map<number, { readonly condition: Condition | null, readonly ifValue: unknown }>
+
+const CONDITIONS = Symbol('conditions')
+
+/** What was read of the operations that these options belong to. */
+export function conditionsIn (options: object): Conditions | undefined {
+  return (options as Given)[CONDITIONS]
+}
+
+const [base, baseSublevel] = [AbstractLevel.prototype, AbstractSublevel.prototype] as unknown as [Given, Given]
+/** The methods of abstract-level, and our wrappers of them. */
+const standard = new WeakSet<Method>([
+  base['put'], base['del'], base['batch'], baseSublevel['_put'], baseSublevel['_del'], baseSublevel['_batch']
+])
+
+/** Replaces the public write methods of `level`, which is `whole` or a sublevel of it. No gate: it is released. */
+export function interceptWriteCalls (
+  level: PrivateLevel,
+  whole: PrivateLevel,
+  properties: OwnProperties,
+  gateOf: () => Pick<Gate, 'onUnknownOption'> | undefined
+): void {
+  const { put, del, batch, clear } = level as unknown as Methods & { clear: Method }
+  const original = { put, del, batch }
+  const isOn = (): boolean => gateOf() !== undefined
+  const warn = (option: string): void => { gateOf()?.onUnknownOption(option) }
+  /** A sublevel passes on options that are read already. */
+  const isNew = (options: Given): boolean => options[CONDITIONS] === undefined && isOn()
+  const writeOne = async (operation: Given, options: Given): Promise<void> => {
+    if (isRouted(options) || 'ifValue' in options) assertDirect({ ...options, ...operation }, isRouted(options))
+    await sendOne(level, whole, original, operation, options, null)
+  }
+  const writeAll = async (operations: Given[], options: Given): Promise<void> => {
+    for (const operation of operations) {
+      const all = { ...options, ...operation }
+      if (all['db'] != null || 'ifValue' in all) assertDirect(all, all['db'] != null)
+    }
+    await sendAll(level, whole, original, operations, options, null)
+  }
+  const clearElsewhere = async (options: Given): Promise<void> => {
+    const { db, sublevel, ...others } = options
+    assertDirect({ keyEncoding: options['keyEncoding'], key: options['gte'] ?? options['gt'] }, false)
+    await (targetOf(options, whole) as unknown as Given)['clear'](others)
+  }
+
+  const methods: Methods = {
+    put: (key, value, options) => isObject(options) && isSpecial(options) && isNew(options)
+      ? writeOne({ type: 'put', key, value }, options)
+      : put.call(level, key, value, options),
+    del: (key, options) => isObject(options) && (isSpecial(options) || hasLifetime(options)) && isNew(options)
+      ? writeOne({ type: 'del', key }, options)
+      : del.call(level, key, options),
+    batch: (...args) => {
+      if (args.length === 0) return isOn() ? chained(batch.call(level), level, whole, warn) : batch.call(level)
+      const [operations] = args
+      const options = isObject(args[1]) ? args[1] : {}
+      return Array.isArray(operations) && (needsReading(options) || operations.some(needsReading)) && isNew(options)
+        ? writeAll(operations, options)
+        : batch.apply(level, args)
+    }
+  }
+  for (const name of ['put', 'del', 'batch'] as const) {
+    if (standard.has(original[name])) standard.add(methods[name])
+    properties.define(name, methods[name])
+  }
+  properties.define('clear', (options?: Given) => {
+    if (!isObject(options)) return clear.call(level, options)
+    stepOf(options)?.hideIn(options)
+    return isRouted(options) && isOn() ? clearElsewhere(options) : clear.call(level, options)
+  })
+}
+
+/** Calls `put()` or `del()` of `level`, by these methods. `step`: if it is a call of a transaction. */
+export function sendOne (
+  level: PrivateLevel,
+  whole: PrivateLevel,
+  methods: Methods,
+  operation: Given,
+  options: Given,
+  step: TransactionStep | null
+): Promise<void> {
+  const { type, key, value } = operation
+  if (type === 'del') assertNone(options, lifetimeOptions, 'del()', 'it is an option of a put')
+  if (isRouted(options) || isStandard(level, whole)) return sendAll(level, whole, methods, [operation], options, step)
+  const conditions: Conditions = new Map()
+  note(conditions, 0, level, { ...options, key })
+  const carrier = carrying(options, conditions, step, true)
+  return type === 'put' ? methods.put.call(level, key, value, carrier) : methods.del.call(level, key, carrier)
+}
+
+/** The same for `batch()`. */
+export function sendAll (
+  level: PrivateLevel,
+  whole: PrivateLevel,
+  methods: Methods,
+  operations: Given[],
+  options: Given,
+  step: TransactionStep | null
+): Promise<void> {
+  const conditions: Conditions = new Map()
+  const defaults = routed(options, whole)
+  const isConditional = hasCondition(defaults)
+  const read = (given: Given, index: number): Given => {
+    if (!isObject(given)) return given
+    const operation = routed(given, whole)
+    if (isConditional || hasCondition(operation)) note(conditions, index, level, { ...defaults, ...operation })
+    return operation
+  }
+  // abstract-level has the error for what is no array.
+  const all = Array.isArray(operations) ? operations.map(read) : operations
+  return methods.batch.call(level, all, carrying(defaults, conditions, step, !isStandard(level, whole)))
+}
+
+/** Makes a chained batch read the options of its operations, and pass the result on with those of `write()`. */
+function chained (batch: Given, level: PrivateLevel, whole: PrivateLevel, warn: (option: string) => void): Given {
+  const { put, del, clear, write } = batch
+  let conditions: Conditions = new Map()
+  /** `length` also counts what hooks add, which comes last. */
+  let count = 0
+  const read = (key: unknown, given: Given | undefined): Given | undefined => {
+    conditions.delete(count)
+    if (!isObject(given) || !needsReading(given)) return given
+    const options = routed(given, whole)
+    if (hasCondition(options)) note(conditions, count, level, { ...options, key })
+    return options
+  }
+  const counted = (result: unknown): unknown => {
+    count++
+    return result
+  }
+  batch['put'] = (key: unknown, value: unknown, given?: Given) => counted(put.call(batch, key, value, read(key, given)))
+  batch['del'] = (key: unknown, given?: Given) => {
+    const options = read(key, given)
+    // abstract-level would give the key both prefixes, and delete another one.
+    if (options?.['sublevel'] != null && !isWithin(options['sublevel'], level)) {
+      throw unsupported('del() of a chained batch cannot reach outside of its own sublevel: use batch([…])')
+    }
+    return counted(del.call(batch, key, options))
+  }
+  batch['clear'] = () => {
+    clear.call(batch)
+    conditions = new Map()
+    count = 0
+    return batch
+  }
+  const refuse = async (options: Given): Promise<void> => {
+    await batch['close']()
+    assertNone(options, ofOperations, 'write()', 'give it to put() or del() of the batch')
+  }
+  batch['write'] = (given?: Given) => {
+    const options = isObject(given) ? given : {}
+    if (isAnySet(options, ofOperations)) return refuse(options)
+    // Not refused: abstract-level allows them, and programs pass the same options to put() and write().
+    for (const option of ['keyEncoding', 'valueEncoding']) if (options[option] != null) warn(option)
+    if (conditions.size === 0) return write.call(batch, given)
+    return write.call(batch, carrying(options, conditions, null, !isStandard(level, whole)))
+  }
+  return batch
+}
+
+const ofOperations = ['ifAbsent', 'ifValue', 'keepTtl', 'db', 'sublevel']
+
+function note (conditions: Conditions, index: number, level: PrivateLevel, operation: Given): void {
+  const condition = conditionOf(operation['sublevel'] ?? level, operation as { key: unknown })
+  conditions.set(index, { condition, ifValue: operation['ifValue'] })
+}
+
+/** `enumerable`: where the options may be copied. Without its step, a write would leave its transaction. */
+function carrying (options: Given, conditions: Conditions, step: TransactionStep | null, enumerable: boolean): Given {
+  const carrier = Object.defineProperty({ ...options }, CONDITIONS, { value: conditions, enumerable })
+  return step === null ? carrier : Object.defineProperty(carrier, 'snapshot', { value: step, enumerable })
+}
+
+/** No subclass or patch lies between `level` and the private API of `whole`. */
+function isStandard (level: PrivateLevel, whole: PrivateLevel): boolean {
+  const { put, del, batch, _put, _del, _batch } = level as unknown as Given
+  if (!standard.has(put) || !standard.has(del) || !standard.has(batch)) return false
+  if (level === whole || level.parent === null) return true
+  return standard.has(_put) && standard.has(_del) && standard.has(_batch) && isStandard(level.parent, whole)
+}
+
+/** The same options, with `db` under the name that abstract-level knows. */
+function routed (options: Given, whole: PrivateLevel): Given {
+  if (options['db'] == null) return options
+  const { db, ...others } = options
+  return { ...others, sublevel: targetOf(options, whole) }
+}
+
+function targetOf (options: Given, whole: PrivateLevel): PrivateLevel {
+  const target = namedIn(options)
+  assertWithin(target, whole)
+  return target
+}
+
+/**
+ * A sublevel that was open before its database was wrapped cannot be found, and so has its own methods. What it passes
+ * on, like what a hook of any sublevel adds, is encoded and prefixed already. `isMoved`: it names another sublevel.
+ */
+function assertDirect ({ type, key, keyEncoding, valueEncoding, sublevel }: Given, isMoved: boolean): void {
+  if (!formats.has(keyEncoding) || (type === 'put' && !formats.has(valueEncoding))) return
+  if (!hasPrefix(key) && (isMoved || type !== 'put' || sublevel == null)) return
+  throw unsupported(
+    "'ifValue', 'db' and 'sublevel' cannot be resolved in an operation that a hook adds, or on a sublevel that was " +
+      'open before its database was wrapped: use replicator.put(), del() or batch()'
+  )
+}
+
+const formats = new Set(['utf8', 'buffer', 'view'])
+
+/** Whether the key begins like that of a sublevel: a separator, a name of higher bytes, and the separator again. */
+function hasPrefix (key: unknown): boolean {
+  if (typeof key !== 'string' && !(key instanceof Uint8Array)) return false
+  const at = (i: number): number => typeof key === 'string' ? key.charCodeAt(i) : key[i] ?? NaN
+  let end = 1
+  while (at(end) > at(0) + 1 && at(end) < 127) end++
+  return at(end) === at(0)
+}
+
+function unsupported (message: string): ReplicatorError {
+  return new ReplicatorError(codes.notSupported, message, { outcome: 'aborted' })
+}
+
+function isObject (value: unknown): value is Given {
+  return typeof value === 'object' && value !== null
+}
+
+function isRouted (options: Given): boolean {
+  return options['db'] != null || options['sublevel'] != null
+}
+
+function isSpecial (options: Given): boolean {
+  return isRouted(options) || hasCondition(options)
+}
+
+/** A batch knows `sublevel` by itself. */
+function needsReading (options: unknown): boolean {
+  return isObject(options) && (options['db'] != null || hasCondition(options))
+}
+
+function hasLifetime (options: Given): boolean {
+  return isAnySet(options, lifetimeOptions)
+}
