@@ -105,3 +105,35 @@ test('a counter whose time is up starts anew, also before it is deleted', { time
   await cluster.run(() => false, 2000)
   t.deepEqual([await cluster.until(db.get('a')), hours(await cluster.until(replicator.timeLeft('a')))], ['1', 1])
 })
+
+const hits: Record<string, (replicator: SimMachine['replicator']) => Promise<number>> = {
+  'increment()': replicator => replicator.increment('hits', 1, { ttlMs: 1000 }),
+  'a put with the time that was left': replicator => replicator.transaction(async tx => {
+    const leftMs = await tx.timeLeft('hits') ?? 0
+    const count = leftMs > 0 ? Number(await tx.get('hits')) + 1 : 1
+    void tx.put('hits', String(count), { ttlMs: leftMs > 0 ? leftMs : 1000 })
+    return count
+  })
+}
+
+for (const [name, hit] of Object.entries(hits)) {
+  test(`a window of one second under load from three nodes ends on time, and loses no count: ${name}`, { timeout }, async (t) => {
+    const cluster = await started(3)
+    const end = cluster.world.now + 4500
+    const starts: number[] = []
+    /** How often each count was given. */
+    const given: number[] = []
+    await cluster.until(Promise.all([...cluster.machines, ...cluster.machines].map(async ({ replicator }) => {
+      while (cluster.world.now < end) {
+        const count = await hit(replicator)
+        if (count === 1) starts.push(cluster.world.now)
+        given[count - 1] = (given[count - 1] ?? 0) + 1
+        await new Promise<void>(resolve => { cluster.world.schedule(20, 'next request', resolve) })
+      }
+    })), 30_000)
+    const lengths = starts.slice(1).map((at, i) => Math.round(at - (starts[i] as number)))
+    t.ok(lengths.length === 4 && lengths.every(ms => Math.abs(ms - 1000) < 80), `windows of ${lengths.join(', ')} ms`)
+    // Each window gives 1, 2, 3 and so on, once each: a lost count would be given twice.
+    t.ok(given.length > 30 && Array.from(given).every((times, i) => times <= (given[i - 1] ?? times)), given.join(''))
+  })
+}
