@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { checkDatabaseDirectory, checkNoForeignFiles } from '../../lib/command/database-directory.ts'
+import { checkDatabaseDirectory } from '../../lib/command/database-directory.ts'
 import { freePorts, holdPort } from './free-ports.ts'
 import type { NodeOptions } from './messages.ts'
 import { CallError } from './node-process.ts'
@@ -50,7 +50,6 @@ export class Plan {
     }
     if (planned !== null) return new Plan(file, options, await Promise.all(planned.map(replacePort)))
 
-    await checkNoForeignFiles(options.data, name => names.includes(name) && name.length === 1)
     const nodes = (await freePorts(count)).map((port, index) => ({ name: names.charAt(index), port }))
     const plan = new Plan(file, options, nodes)
     await plan.keep(plan.nodes)

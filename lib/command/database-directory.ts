@@ -46,11 +46,6 @@ export async function checkDatabaseDirectory (directory: string): Promise<void> 
   refuseForeign(directory, names.filter(name => !own.has(name)))
 }
 
-/** Rejects if the directory has anything that `isOwn` does not accept. */
-export async function checkNoForeignFiles (directory: string, isOwn: (name: string) => boolean): Promise<void> {
-  refuseForeign(directory, (await namesIn(directory)).filter(name => !isOwn(name)))
-}
-
 /**
  * Call it before opening. The function that it returns removes the database again, with the directories that were made
  * for it. It does nothing if there was a database before.

@@ -44,7 +44,6 @@ test('foreign files are refused and kept, alone or beside a database', { timeout
     ['', ['restore', backup, top]],
     ['', ['restore', join(root, 'nope'), top]],
     ['', ['archive', backup, new URL(await listen(t, createServer())).host, '--data', top]],
-    ['', ['demo', '--data', top]],
     ['b', ['demo', '--data', top]]
   ]
   // Each run of `archive` listens for signals.
