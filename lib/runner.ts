@@ -208,14 +208,17 @@ export class Runner {
         error instanceof ReplicatorError ? error : storeError('The database could not be opened', error)
       ),
       onCloseCalled: () => {
-        const { run } = this
+        const run = this.#run
         run.tasks.excuseCaller(closedError('database'))
         // Else the node stops when the storage closes, as late as it can.
         return this.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
       },
       get drained () { return runner.#run.drained },
       onCloseSettled: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
-      onClosing: () => { void (this.interception.isOpen ? this.#stopEarly(this.#run) : this.#unopened(null)) },
+      onClosing: () => {
+        if (!this.interception.isOpen) void this.#unopened(null)
+        void this.#stopEarly(this.#run)
+      },
       onStoreClosing: () => this.#run.stop('database')
     }
   }

@@ -109,7 +109,11 @@ export function intercept (
 
   // A root that begins to close while a sublevel opens does not close that one, and nothing would end the node.
   const isOrphan = (): boolean => !isRoot && root.status !== 'open'
-  const onOpen = async (): Promise<void> => { if (!isOrphan() && store.begin()) await gate.onStoreOpen() }
+  const onOpen = async (): Promise<void> => {
+    // While a hook of its opening runs, that is refused: the event `open` comes here again.
+    if (isOrphan()) void Promise.allSettled([level.close()])
+    else if (store.begin()) await gate.onStoreOpen()
+  }
   const onClosing = (): void => { gate.onClosing() }
 
   const replacements: Partial<PrivateLevel> = {
@@ -117,7 +121,10 @@ export function intercept (
       try {
         await gate.onStoreOpening()
         await original._open.call(level, options)
-        if (isOrphan()) throw new Error('The database that contains it was closed')
+        if (isOrphan()) {
+          await original._close.call(level)
+          throw new Error('The database that contains it was closed')
+        }
       } catch (error) {
         await gate.onStoreUnopened(error)
         throw error
@@ -158,9 +165,9 @@ export function intercept (
 
   const restoreClose = interceptCloseCalls(level, gate)
   level.on('closing', onClosing)
-  if (level.status === 'open' && !isOrphan()) {
-    store.begin()
-    queueMicrotask(() => { void gate.onStoreOpen() })
+  if (level.status === 'open') {
+    const isUsable = !isOrphan() && store.begin()
+    queueMicrotask(() => { void (isUsable ? gate.onStoreOpen() : onOpen()) })
   } else if (level.status === 'opening') {
     // Its `_open` may be running already, and then it is not ours.
     level.once('open', onOpen)

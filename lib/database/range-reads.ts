@@ -1,4 +1,4 @@
-import { codes, ReplicatorError } from '../base/errors.ts'
+import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../limits.ts'
 import type { FeedOptions } from './iterator-feed.ts'
 import type { Gate } from './gate.ts'
@@ -211,7 +211,8 @@ export class RangeReads {
     const what = native || kind === '_iterator' ? null : { keys: kind === '_keys', values: kind === '_values' }
 
     const feed: FeedOptions = {
-      wait,
+      // To throw here would keep abstract-level from running the other calls that it has deferred.
+      wait: wait ?? (this.#store.usable ? null : Promise.reject(closedError('database'))),
       signal: options.signal,
       map: mapper(kind, native, this.#rootPrefix.length + view.prefix.length),
       open: () => {

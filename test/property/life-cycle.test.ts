@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
-import { onAbort } from '../../lib/base/wait.ts'
+import { onAbort, retry } from '../../lib/base/wait.ts'
 import { acquire, runOnOne } from '../../lib/lock/index.ts'
 import { Random } from '../support/check/random.ts'
 import { injected, LifeScene } from '../support/life-scene.ts'
@@ -55,7 +55,7 @@ async function play (seed: number): Promise<string[]> {
   const story = [JSON.stringify(setting)]
   const pending = new Map<Promise<unknown>, string>()
   const acknowledged: string[] = []
-  const state = { hasFaults: false, isClosed: false, mayLeave: false, listens: false, tasks: 0, keys: 0 }
+  const state = { hasFaults: false, isClosed: false, isReleased: false, mayLeave: false, listens: false, tasks: 0, keys: 0 }
 
   const track = (name: string, call: () => unknown): Promise<unknown> => {
     const done = (async () => await call())().catch((error: any) => {
@@ -84,8 +84,8 @@ async function play (seed: number): Promise<string[]> {
   }
   const shutdowns = {
     close: () => { state.isClosed = true; return r.close() },
-    release: () => { state.isClosed = true; return r.release() },
-    purge: () => { state.isClosed = true; return r.release({ purge: true, force: true }) },
+    release: () => { state.isClosed = state.isReleased = true; return r.release() },
+    purge: () => { state.isClosed = state.isReleased = true; return r.release({ purge: true, force: true }) },
     closeRoot: () => root.close(),
     closeDb: () => db.close()
   }
@@ -113,7 +113,8 @@ async function play (seed: number): Promise<string[]> {
       const hook = async (): Promise<void> => {
         db.hooks.postopen.delete(hook)
         if (name === 'throw' && hooksThrow) throw injected
-        await calls[name]?.(db, r, 'a')
+        const used = async () => await calls[name]?.(db, r, 'a')
+        await (hooksThrow ? used() : track('hook', used))
       }
       db.hooks.postopen.add(hook)
     },
@@ -154,7 +155,8 @@ async function play (seed: number): Promise<string[]> {
   try {
     for (let count = random.integer(3, 12); count > 0; count--) {
       const name = random.pick(names)
-      const gap = random.pick(['none', 'microtasks', 'turn', 'moment', 'await', 'ready'])
+      // abstract-level itself deadlocks if a root closes while an open() of its sublevel waits behind a close().
+      const gap = name === 'closeDb' && db !== root ? 'await' : random.pick(['none', 'microtasks', 'turn', 'moment', 'await', 'ready'])
       story.push(`${name}, ${gap}`)
       const done = track(name, steps[name] as () => unknown)
       if (gap === 'microtasks') for (let i = random.integer(1, 12); i > 0; i--) await null
@@ -192,9 +194,13 @@ async function play (seed: number): Promise<string[]> {
 
     story.push('end')
     await within(() => 'the last close()', r.close())
-    await within(() => 'the last db.close()', root.close())
+    // It refuses while a hook of its opening runs.
+    const closeRoot = () => retry(() => root.close(), { when: ({ code }) => code === 'LEVEL_STATUS_LOCKED', pause: () => sleep(1) })
+    await within(() => 'the last db.close()', closeRoot())
+    // A released sublevel that opens while its root closes is abstract-level's: it may drop deferred calls.
+    if (db.status !== 'closed' && state.isReleased) pending.clear()
     await within(() => [...pending.values()].join(), (async () => { while (pending.size > 0) await Promise.all(pending.keys()) })())
-    await root.close()
+    await closeRoot()
     if (r.status !== 'closed') violations.push(`it is ${r.status}`)
     if (await scene.isListening()) violations.push('its port is open')
     if (scene.locks.length > 0) violations.push('it holds its directory')
