@@ -106,7 +106,7 @@ export class Source {
         process.emitWarning(
           `${checked.unencrypted.length} files that are restored from ${this.folder.toString()} are not encrypted, so ` +
             "the key does not prove who wrote them. Set the option 'allowUnencrypted' to accept or refuse such files",
-          { code: 'LEVEL_ARCHIVE_UNENCRYPTED' }
+          'UnencryptedArchiveWarning'
         )
       }
       return checked

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
-import { archive, branches, dump, load, restore } from '../../../lib/archive/index.ts'
+import { archive, branches, dump, load, restore, restoreIfEmpty, restoreRange } from '../../../lib/archive/index.ts'
 
 const timeout = 30_000
 const manual = ['backup', 'destinations', 'restore', 'dump'].map(page => readFileSync(`docs/${page}.md`, 'utf8')).join('')
@@ -19,12 +19,12 @@ test('a bad day', { timeout }, async (t) => {
     for (const one of opened.reverse()) await one.close()
     await rm(directory, { recursive: true })
   })
-  const scope: Record<string, unknown> = { archive, branches, dump, load, restore, ClassicLevel, Replicator, writeFile, createReadStream }
+  const scope: Record<string, unknown> = { archive, branches, dump, load, restore, restoreIfEmpty, restoreRange, ClassicLevel, Replicator, writeFile, createReadStream }
   /** Runs a step, and returns what it has declared. The paths of the manual are in the directory. */
   const run = async (step: string, disaster?: Date): Promise<any> => {
     const code = (blocks.get(step) ?? 'throw new Error("no such step")')
       .replaceAll("'/mnt/disk/backup/shop'", `'${directory}/backup'`).replaceAll("'./", `'${directory}/`).replaceAll("'shop.ndjson'", `'${directory}/shop.ndjson'`)
-      .replaceAll("new Date('2026-12-22T14:29:59Z')", `new Date(${disaster?.getTime()})`)
+      .replaceAll('2026-12-22T14:29:59Z', `${disaster?.toISOString()}`)
     const declared = [...code.matchAll(/^ *const (\w+|\[.*?\]) =/gm)].map(([, name = '']) => name.replace(/[^\w,]/g, ''))
     const module = `export default async ({ ${Object.keys(scope).filter(name => !declared.includes(name)).join(', ')} }) => {\n${code}\nreturn { ${declared.join(', ')} } }`
     const { default: fn } = await import(`data:text/javascript,${encodeURIComponent(module)}`) as { default: (scope: object) => Promise<object> }
@@ -47,11 +47,17 @@ test('a bad day', { timeout }, async (t) => {
   await backup.flush()
   const { old } = await run('restore', to)
   t.deepEqual(await old.keys().all(), ['orders/1', 'orders/2'])
-  await run('repair')
+  const { preview } = await run('repair', to)
+  t.deepEqual([preview.missing, preview.written], [2, 2])
   t.deepEqual(await db.keys().all(), ['orders/1', 'orders/2', 'orders/3'])
   await backup.flush()
   const { copy } = await run('dump')
   t.deepEqual(await copy.keys().all(), ['orders/1', 'orders/2', 'orders/3'])
   const { first } = await run('anew')
   t.deepEqual(await first.db.iterator().all(), [['orders/1', 'a'], ['orders/2', 'b'], ['orders/3', 'c']])
+  await backup.close()
+  const container = await run('container')
+  t.deepEqual(await container.replicator.db.keys().all(), ['orders/1', 'orders/2', 'orders/3'])
+  await container.backup.flush()
+  t.deepEqual((await branches(`${directory}/backup`)).map(({ replaced }) => replaced), [true, false])
 })

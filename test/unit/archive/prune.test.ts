@@ -2,10 +2,11 @@ import test from 'tape'
 import { Catalog } from '../../../lib/archive/catalog.ts'
 import { choose } from '../../../lib/archive/choice.ts'
 import { ContentWriter } from '../../../lib/archive/content.ts'
-import { branches, prune } from '../../../lib/archive/index.ts'
+import { branches, prune, verify } from '../../../lib/archive/index.ts'
 import type { ArchiveFile, Point } from '../../../lib/archive/names.ts'
 import { nameFile, nowhere } from '../../../lib/archive/names.ts'
 import type { Plan } from '../../../lib/archive/plan.ts'
+import { pruneBeside } from '../../../lib/archive/prune.ts'
 import { seal } from '../../../lib/archive/seal.ts'
 import { rejection, verdict } from '../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
@@ -164,4 +165,57 @@ test('a branch keeps its name when its log gets another one', { timeout }, async
   t.equal(textOf(choose(after, { number: 2000, branch: lineA })), before)
   t.equal(choose(after, { branch: lineA })[0].timeline.branch, lineB)
   t.throws(() => choose(after, { branch: 'c'.repeat(16) }), /does not have that moment|missing/)
+})
+
+test('a link that is listed late costs no snapshot', { timeout }, async (t) => {
+  const folder = new MemoryFolder()
+  // The only snapshot ends in a line without writes: nothing but the link ties it to the logs.
+  const end = { line: lineA, number: 100 }
+  await add(folder, { kind: 'state', time: start, after: nowhere, end })
+  await add(folder, { kind: 'link', time: start, after: end, end: { line: lineB, number: 200 } })
+  await fill(folder, lineB, 1, 72, { line: 'c'.repeat(16), number: 99 })
+  for (const name of folder.names('state').slice(1)) folder.files.delete(name)
+  const before = await branches(folder)
+  t.deepEqual(before.map(({ moments }) => moments.map(({ toPosition }) => toPosition)), [[7200]])
+  folder.late.add(folder.names('link')[0] as string)
+  t.deepEqual(await prune(folder, { keepMs: DAY }), { marked: 0, deleted: 0 })
+  folder.late.clear()
+  t.deepEqual(await branches(folder), before)
+})
+
+test('marked files that turn out to be needed are unmarked, unless their deletion has begun', { timeout }, async (t) => {
+  for (const hasBegun of [false, true]) {
+    const folder = new MemoryFolder()
+    await fill(folder, lineA, 0, 120)
+    await prune(folder, { keepMs: DAY })
+    if (hasBegun) folder.files.delete(folder.names('log')[30] as string)
+    await fill(folder, lineA, 120, 150)
+    const { deleted } = await prune(folder, { keepMs: 30 * DAY })
+    const { whole, branches: [branch] } = await verify(folder)
+    t.deepEqual([whole, deleted > 0, branch?.moments[0]?.fromPosition], [true, hasBegun, hasBegun ? 7250 : 50])
+  }
+})
+
+test('a lost history with a fast clock does not hold up deleting', { timeout }, async (t) => {
+  const folder = new MemoryFolder()
+  const first = Math.floor((Date.now() - start) / DAY) * 24 - 240
+  await fill(folder, lineA, first, first + 120)
+  await fill(folder, lineB, first + 9600, first + 9610)
+  const [oldest = ''] = folder.names('log')
+  // As an earlier release marked it, with the newest time of all.
+  const { name } = nameFile({ kind: 'gone', time: start + (first + 9610) * HOUR, id: 'f'.repeat(16) })
+  folder.files.set(name, await seal(name, new ContentWriter().finish({ files: [oldest] }), null))
+  const { marked } = await prune(folder, { keepMs: DAY })
+  await fill(folder, lineA, first + 120, first + 150)
+  t.ok(marked > 50)
+  t.equal((await prune(folder, { keepMs: DAY })).deleted, marked)
+  t.deepEqual([folder.files.has(oldest), folder.files.has(name)], [false, false])
+})
+
+test('the history of the writer that prunes stays, however slow its clock is', { timeout }, async (t) => {
+  const folder = new MemoryFolder()
+  await fill(folder, lineA, 0, 10)
+  await fill(folder, lineB, 240, 300)
+  await pruneBeside(new Map([[lineA, Infinity]]), folder, { keepMs: DAY })
+  t.deepEqual((await branches(folder)).map(({ branch }) => branch), [lineA, lineB])
 })

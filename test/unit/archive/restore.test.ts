@@ -232,3 +232,19 @@ test('a restore does not go on under a node that has taken over what was there',
   t.equal(await contents(into), 'a=1 b=1')
   await again.close()
 })
+
+test('a time may be text, and a checkpoint of that name comes first', { timeout }, async (t) => {
+  const folder = new MemoryFolder()
+  const at = (number: number): { line: string, number: number } => ({ line: 'a'.repeat(16), number })
+  const time = Math.floor(Date.now() / 1000) * 1000 - 3_600_000
+  await put(folder, { kind: 'state', time, end: at(1), isLast: true }, 1, [1, 'a'])
+  await put(folder, { kind: 'log', time: time + 1000, after: at(1), end: at(2) }, 2, [2, 'b'])
+  await put(folder, { kind: 'log', time: time + 3_500_000, after: at(2), end: at(3) }, 3, [3, 'c'])
+  t.equal(await restored(folder, { to: new Date(time).toISOString() }), 'a=1')
+  t.equal(await restored(folder, { to: '30 minutes ago' }), 'a=1 b=1')
+  t.equal(await verdict(restored(folder, { to: '2026-02-30T10:00Z' })), 'LEVEL_INVALID_TIME -')
+  const { name } = nameFile({ kind: 'mark', time, after: at(1), end: at(1), id: 'f'.repeat(16) })
+  folder.files.set(name, await seal(name, new ContentWriter().finish({ checkpoint: '30 minutes ago' }), null))
+  t.equal(await restored(folder, { to: '30 minutes ago' }), 'a=1')
+  t.deepEqual((await verify(folder)).branches[0]?.checkpoints, [{ name: '30 minutes ago', time: new Date(time), position: 1 }])
+})
