@@ -104,8 +104,8 @@ export class Source {
       const [checked] = all as [Checked]
       if (checked.unencrypted.length > 0 && this.#allowUnencrypted === undefined) {
         process.emitWarning(
-          `${checked.unencrypted.length} files that are restored from ${this.folder.toString()} are not encrypted, so ` +
-            "the key does not prove who wrote them. Set the option 'allowUnencrypted' to accept or refuse such files",
+          `${checked.unencrypted.length} files that are restored from ${this.folder.toString()} are not encrypted, ` +
+            "so the key does not prove who wrote them. The option 'allowUnencrypted' accepts or refuses such files",
           'UnencryptedArchiveWarning'
         )
       }
@@ -186,7 +186,8 @@ async function checkpointAt (reader: Reader, catalog: Catalog, point: Point): Pr
   const logs = catalog.files.filter(({ kind, after, end }) =>
     kind === 'log' && after.number < number && isIn(new Map([[end.line, end.number]]), point))
   for await (const [, log] of reader.readEach(logs, 1)) {
-    if (!(log instanceof Fault)) return checkpointOf(log.writes.find(write => write.number === number)?.operations ?? [])
+    if (log instanceof Fault) continue
+    return checkpointOf(log.writes.find(write => write.number === number)?.operations ?? [])
   }
   return null
 }

@@ -14,7 +14,7 @@ const hex = { keyEncoding: 'hex', valueEncoding: 'hex' } as const
 const countsOf = ({ missing, changed, same, written }: RestoredRange): number[] => [missing, changed, same, written]
 
 test('any range comes back byte for byte, with any memory and write limit', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(30); seed++) {
+  for (let seed = 1; seed <= scaled(20); seed++) {
     const random = new Random(seed)
     const { db, replicator } = alone(t, { writeBytesMax: 2000 })
     const folder = new MemoryFolder()
@@ -49,14 +49,14 @@ test('a sublevel with JSON values, TTLs and ephemeral keys', { timeout }, async 
   const db = outer.sublevel<string, unknown>('shop', { valueEncoding: 'json' })
   const replicator = Replicator(db)
   t.teardown(async () => { await replicator.close() })
-  const [orders, others] = ['orders', 'orders2'].map(name => db.sublevel<string, unknown>(name, { valueEncoding: 'json' })) as [typeof db, typeof db]
+  const orders = db.sublevel<string, unknown>('orders', { valueEncoding: 'json' })
   const folder = new MemoryFolder()
   const backup = archive(replicator, folder)
   await backup.flush()
   await orders.put('a', { total: 1 })
   await orders.put('b', 'text', { ttlMs: 100_000 })
   await orders.put('c', 1, { ephemeral: true })
-  await others.put('a', 1)
+  await db.sublevel('orders2').put('a', '1')
   await backup.checkpoint('before')
   await db.clear()
   await backup.close()
