@@ -33,6 +33,8 @@ interface Window {
   readonly anchors: ReadonlyMap<Timeline, State | null>
   /** It has a gap, which a file that comes late may close. */
   readonly isOpen: boolean
+  /** It is retained beyond its first state, and there was more before that: any other history may have it. */
+  readonly lacksBeginning: boolean
 }
 
 /** `usable`: the catalog without the files that are known to be damaged. */
@@ -46,9 +48,10 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
   for (const [timeline, state] of windows.flatMap(({ anchors }) => [...anchors])) {
     firsts.set(timeline, Math.min(firsts.get(timeline) ?? Infinity, state?.end.number ?? 0))
   }
-  const times = windows.map(({ head }) => head.lastTime)
-  const plausible = times.filter(time => time <= policy.wall + DAY_MS)
-  const now = Math.max(0, ...plausible.length > 0 ? plausible : times)
+  const plausible = windows.filter(({ head }) => head.lastTime <= policy.wall + DAY_MS)
+  const now = Math.max(0, ...(plausible.length > 0 ? plausible : windows).map(({ head }) => head.lastTime))
+  // This ends when the gap is older than what is retained.
+  if (plausible.some(window => window.lacksBeginning && live.includes(window))) return { over: [], anchors: [], now }
   const anchors = windows.flatMap(({ anchors }) => [...anchors.values()]).filter(state => state !== null)
   const kept = keptFrom(catalog, firsts)
   const placed = keptFrom(catalog, new Map(timelinesOf(catalog).map(timeline => [timeline, 0])))
@@ -63,7 +66,7 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
  */
 function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates }: Policy): Window {
   const anchors = new Map<Timeline, State | null>()
-  let isOpen = false
+  let [isOpen, lacksBeginning] = [false, false]
   const walks = new Map([[head, { age: 0, time: head.lastTime, states: keepStates }]])
   // The loop also visits the walks that it adds.
   for (const [timeline, walk] of walks) {
@@ -85,10 +88,13 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates }: Poli
     isOpen ||= last === undefined || last.toPosition < timeline.newest ||
       last.fromPosition > (anchor?.state.end.number ?? timeline.oldest)
     if (anchor !== null) continue
+    const first = moments[0]?.fromPosition ?? Infinity
+    lacksBeginning ||= first > timeline.oldest ||
+      timeline.files.some(({ kind, after }) => kind === 'log' && after.number < first)
     const states = Math.max(1, walk.states - stretches.length)
     for (const old of timeline.predecessors) if (!walks.has(old)) walks.set(old, { age, time, states })
   }
-  return { head, anchors, isOpen }
+  return { head, anchors, isOpen, lacksBeginning }
 }
 
 /** Whether `old` was given up: it ended before all that another history retains, by a clock that can be believed. */
