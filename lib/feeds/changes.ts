@@ -140,9 +140,14 @@ export class Changes {
     const isAborted = (): boolean => signal?.aborted === true
     let beginning: Promise<Feed<K, V>> | null = null
     let unlisten = (): void => {}
+    let isEnded = false
+    /** Calls of `next()` that have not settled. */
+    let asking = 0
     const end = async (): Promise<IteratorResult<never, undefined>> => {
       unlisten()
-      controller.abort()
+      isEnded = true
+      // Else nothing waits, and an abort costs more than all the rest. So does the reason that it would make up.
+      if (asking > 0) controller.abort(null)
       // The caller of the first `next()` got the error.
       await beginning?.then(({ news }) => news.return(), () => {})
       return { done: true, value: undefined }
@@ -152,7 +157,7 @@ export class Changes {
     if (signal != null) unlisten = onAbort(signal, () => { void end() })
     const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {
       const { news, ahead, range, decoder } = await (beginning ??= this.#begin(options, controller.signal))
-      if (controller.signal.aborted) return
+      if (isEnded) return
       if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
       const next = ahead.shift()
       return next && toPublic(next, range, decoder)
@@ -160,14 +165,17 @@ export class Changes {
     return {
       [Symbol.asyncIterator] () { return this },
       next: async () => {
+        asking++
         try {
-          const value = controller.signal.aborted ? undefined : await next()
-          if (value !== undefined && !controller.signal.aborted) return { value }
+          const value = isEnded ? undefined : await next()
+          if (value !== undefined && !isEnded) return { value }
         } catch (error) {
-          if (!controller.signal.aborted) {
+          if (!isEnded) {
             await end()
             throw error
           }
+        } finally {
+          asking--
         }
         const ended = await end()
         if (isAborted()) throw abortError('The iteration was aborted by its signal', signal?.reason)

@@ -1,8 +1,7 @@
-import type { Entry, Group } from '../core/model/entry.ts'
+import type { Entry } from '../core/model/entry.ts'
 import { lastPosition } from '../core/model/entry.ts'
-import { Operations } from '../core/model/operations.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import type { ByteRange } from '../store/keys.ts'
+import { isOneKey } from '../store/keys.ts'
 import type { Store } from '../store/store.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
@@ -113,16 +112,15 @@ export async function * follow (
     async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<News[], void, void> {
       while ((place as Place).first <= end) {
         const { first, skip, next }: Place = place as Place
-        const group = await hub.group(first)
+        const { touches, last } = await hub.touches(first, end, range)
         const news: News[] = []
-        place = at(lastPosition(group) + 1, 0, next)
-        for (let i = skip; i < group.entries.length; i++) {
-          const entry = group.entries[i] as Entry
-          const changes = changesIn(entry, range)
-          if (changes.length === 0) continue
-          const after = i + 1 < group.entries.length ? at(first, i + 1, next) : place
+        place = at(last + 1, 0, next)
+        for (const { group, index, changes } of touches) {
+          if (group.first + index < first + skip) continue
+          const entry = group.entries[index] as Entry
+          const isLast = index + 1 === group.entries.length
           news.push({
-            place: after,
+            place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
             time: group.stamp?.time ?? 0,
             changes,
             key: entry.kind === 'write' ? entry.key : undefined
@@ -159,7 +157,7 @@ async function readPiece (
 ): Promise<Piece> {
   const { applied, resets } = hub
   const { found, next } = compareBytes(from, to) < 0
-    ? await readEntries(store, { gte: from, lt: to }, pieceBytes)
+    ? await readEntries(store, [from, to], pieceBytes)
     : { found: new Map<string, DataEntry>(), next: null }
   const range: KeyRange = [from, next ?? to]
   for (const [hex, lasts] of await lastingIn(range)) {
@@ -171,15 +169,13 @@ async function readPiece (
   const { time } = hub
   let isChanged = false
   for (let first = applied + 1; first <= high;) {
-    const group: Group = await hub.group(first)
-    for (const entry of group.entries) {
-      for (const change of changesIn(entry, range)) {
-        isChanged = true
-        if (change.type === 'put') found.set(toHex(change.key), [change.key, change.value, change.lasts])
-        else found.delete(toHex(change.key))
-      }
+    const { touches, last } = await hub.touches(first, high, range)
+    for (const change of touches.flatMap(({ changes }) => changes)) {
+      isChanged = true
+      if (change.type === 'put') found.set(toHex(change.key), [change.key, change.value, change.lasts])
+      else found.delete(toHex(change.key))
     }
-    first = lastPosition(group) + 1
+    first = last + 1
   }
   if (resets !== hub.resets) throw new GapError()
   const entries = [...found.values()]
@@ -188,11 +184,15 @@ async function readPiece (
 
 /** Reads about as many entries as a piece may have. `next`: the key after them, if there is one. */
 async function readEntries (
-  store: Store, range: ByteRange, pieceBytes: number
+  store: Store, [from, to]: KeyRange, pieceBytes: number
 ): Promise<{ found: Map<string, DataEntry>, next: Uint8Array | null }> {
   const found = new Map<string, DataEntry>()
+  if (isOneKey(from, to)) {
+    const value = await store.get(from)
+    return { found: value === undefined ? found : found.set(toHex(from), [new Uint8Array(from), value]), next: null }
+  }
   let bytes = 0
-  for await (const chunk of store.entries(range, 256)) {
+  for await (const chunk of store.entries({ gte: from, lt: to }, 256)) {
     for (const entry of chunk) {
       if (bytes > pieceBytes) return { found, next: entry[0] }
       found.set(toHex(entry[0]), entry)
@@ -200,24 +200,4 @@ async function readEntries (
     }
   }
   return { found, next: null }
-}
-
-function changesIn (entry: Entry, [from, to]: KeyRange): Operation[] {
-  if (entry.kind !== 'write') return []
-  const changes: Operation[] = []
-  const operations = new Operations(entry.body)
-  while (operations.next()) {
-    const { key, ttlMs, isOwned } = operations
-    if (compareBytes(key, from) < 0 || compareBytes(key, to) >= 0) continue
-    if (!operations.isPut) changes.push({ type: 'del', key })
-    else {
-      changes.push({
-        type: 'put',
-        key,
-        value: operations.value,
-        ...isOwned ? { lasts: 'owned' } : ttlMs > 0 ? { lasts: ttlMs } : {}
-      })
-    }
-  }
-  return changes
 }

@@ -3,11 +3,13 @@ import type { Group } from '../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../core/model/entry.ts'
 import { Operations } from '../core/model/operations.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import { Conditions, Positions } from '../base/wait.ts'
+import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
 import type { LogWatcher } from '../node/log-watcher.ts'
 import type { Node } from '../node/node.ts'
 import { GapError, LogReader } from './log-reader.ts'
 import { RangeIndex } from './range-index.ts'
+import { Slices } from './slices.ts'
+import type { Stretch, Touch } from './stretch.ts'
 
 /** What one feed waits for. */
 export interface Watch {
@@ -27,8 +29,10 @@ export class Hub implements LogWatcher {
   readonly #node: Node
   readonly #reader: LogReader
   readonly #index = new RangeIndex<Watch>()
-  /** By what they have told, the oldest first. */
   readonly #watches = new Set<Watch>()
+  /** Those that are not late, by what they have told, the oldest first. */
+  readonly #timely = new Set<Watch>()
+  readonly #slices: Slices
   readonly #env: Environment
   readonly #reaching: Positions
   readonly #lateBytes: number
@@ -47,13 +51,14 @@ export class Hub implements LogWatcher {
     this.#node = node
     this.#env = env
     this.#reaching = new Positions(env)
+    this.#slices = new Slices(env)
     this.#lateBytes = lateBytes
     this.#reader = new LogReader(async (first, bytesMax) => {
       const { applied } = this
       const groups = await node.readLog(first, bytesMax)
       // Behind that, the log may go on otherwise.
       return groups.filter(group => lastPosition(group) <= applied)
-    }, recentBytes)
+    }, recentBytes, () => nextTurnOf(env))
   }
 
   /** Everything up to here is in the data. */
@@ -75,12 +80,14 @@ export class Hub implements LogWatcher {
     const watch = { range, touched: 0, isLate: false, told: this.#bytes, changed: new Conditions(this.#env) }
     if (range !== null) this.#index.add(range, watch)
     this.#watches.add(watch)
+    this.#timely.add(watch)
     if (this.#watches.size === 1) this.#node.watch(this)
     return watch
   }
 
   unwatch (watch: Watch): void {
-    if (watch.range !== null) this.#index.remove(watch.range, watch)
+    this.#index.remove(watch)
+    this.#timely.delete(watch)
     this.#watches.delete(watch)
     if (this.#index.size === 0) this.#reader.reset()
     if (this.#watches.size > 0) return
@@ -92,8 +99,8 @@ export class Hub implements LogWatcher {
   onTold (watch: Watch): void {
     watch.told = this.#bytes
     watch.isLate = false
-    this.#watches.delete(watch)
-    this.#watches.add(watch)
+    this.#timely.delete(watch)
+    this.#timely.add(watch)
   }
 
   /** Resolves when something has touched its range, or it is late. */
@@ -104,13 +111,34 @@ export class Hub implements LogWatcher {
     }, { signal })
   }
 
-  async group (first: number): Promise<Group> {
+  /** The group that begins at this position. */
+  group (first: number): Promise<Group> {
+    return this.#read(first, stretch => stretch.group(first) as Group)
+  }
+
+  /**
+   * The writes in a range, of the group that begins at `first` and of some that follow it, up to `end`. `last`: where
+   * these groups end.
+   */
+  touches (first: number, end: number, range: KeyRange): Promise<{ touches: Touch[], last: number }> {
+    return this.#read(first, stretch => stretch.touches(first, end, range))
+  }
+
+  async #read<Result> (first: number, read: (stretch: Stretch) => Result): Promise<Result> {
     this.assertRunning()
     if (first <= this.base) throw new GapError()
     const resets = this.#resets
-    const group = await this.#reader.group(first)
+    const stretch = await this.#reader.stretch(first)
+    // Again after the stretch was sorted: all feeds that have waited for that go on at once.
+    for (let sorting; ; await sorting) {
+      const turn = this.#slices.wait()
+      if (turn !== null) await turn
+      sorting = stretch.prepare()
+      if (sorting === null) break
+    }
+    this.assertRunning()
     if (resets !== this.#resets) throw new GapError()
-    return group
+    return read(stretch)
   }
 
   /** Resolves when everything up to here is applied. */
@@ -135,26 +163,31 @@ export class Hub implements LogWatcher {
     this.#reaching.advance(end)
 
     for (const group of groups) this.#bytes += groupBytes(group)
-    for (const watch of this.#watches) {
+    for (const watch of this.#timely) {
       if (this.#bytes - watch.told < this.#lateBytes) break
+      this.#timely.delete(watch)
       watch.isLate = true
-      watch.changed.check()
+      this.#wake(watch)
     }
   }
 
   #touch (groups: readonly Group[]): void {
     for (const { first, entries } of groups) {
+      const touch = (watch: Watch): void => {
+        if (watch.touched !== null) return
+        watch.touched = first
+        this.#wake(watch)
+      }
       for (const entry of entries) {
         if (entry.kind !== 'write') continue
         const operations = new Operations(entry.body)
-        while (operations.next()) {
-          this.#index.visit(operations.key, watch => {
-            watch.touched ??= first
-            watch.changed.check()
-          })
-        }
+        while (operations.next()) this.#index.visit(operations.key, touch)
       }
     }
+  }
+
+  #wake ({ changed }: Watch): void {
+    if (changed.size > 0) this.#slices.run(() => { changed.check() })
   }
 
   onReset (): void {
@@ -164,7 +197,7 @@ export class Hub implements LogWatcher {
     this.#reaching.rejectAll(new GapError())
     for (const watch of this.#watches) {
       watch.touched = 0
-      watch.changed.check()
+      this.#wake(watch)
     }
   }
 

@@ -1,82 +1,87 @@
 import type { Group } from '../core/model/entry.ts'
-import { groupBytes, lastPosition } from '../core/model/entry.ts'
+import { Stretch } from './stretch.ts'
 
 /** The log does not reach back so far, or goes on elsewhere. */
 export class GapError extends Error {}
 
-interface Chunk {
+interface Request {
   readonly first: number
-  /** The same as `first` until the chunk is read. */
-  last: number
-  readonly groups: Promise<Group[]>
+  readonly resolve: (stretch: Stretch | undefined) => void
+  readonly reject: (error: unknown) => void
 }
 
 const CHUNK_BYTES = 2 ** 20
 const CHUNKS = 8
+/** The newest groups are kept, and dropped, in about so many stretches. */
+const RECENT_STRETCHES = 16
 
 /** Reads the log for all feeds: the newest groups from memory, and older ones once for all feeds. */
 export class LogReader {
   readonly #read: (first: number, bytesMax: number) => Promise<Group[]>
   readonly #recentBytesMax: number
-  #recent: Group[] = []
-  #recentBytes = 0
-  #chunks: Chunk[] = []
+  readonly #nextTurn: () => Promise<void>
+  #recent: Stretch[] = []
+  /** The last ones that were read from the disk. */
+  #chunks: Stretch[] = []
+  /** Wait for a read from the disk. One is under way as long as there are any. */
+  readonly #requests = new Set<Request>()
 
   /** `read`: from the log on disk, beginning with the group that starts at or after `first`. */
-  constructor (read: (first: number, bytesMax: number) => Promise<Group[]>, recentBytesMax: number) {
+  constructor (
+    read: (first: number, bytesMax: number) => Promise<Group[]>, recentBytesMax: number, nextTurn: () => Promise<void>
+  ) {
     this.#read = read
     this.#recentBytesMax = recentBytesMax
+    this.#nextTurn = nextTurn
   }
 
   take (groups: readonly Group[]): void {
     for (const group of groups) {
-      this.#recentBytes += groupBytes(group)
-      this.#recent.push(group)
+      const last = this.#recent.at(-1)
+      if (last?.last === group.first - 1 && last.bytes < this.#recentBytesMax / RECENT_STRETCHES) last.add(group)
+      else this.#recent.push(new Stretch([group], this.#nextTurn))
     }
-    let old = 0
-    while (this.#recentBytes > this.#recentBytesMax && old < this.#recent.length - 1) {
-      this.#recentBytes -= groupBytes(this.#recent[old++] as Group)
-    }
-    if (old > 0) this.#recent.splice(0, old)
+    let bytes = this.#recent.reduce((sum, stretch) => sum + stretch.bytes, 0)
+    while (bytes > this.#recentBytesMax && this.#recent.length > 1) bytes -= (this.#recent.shift() as Stretch).bytes
   }
 
   reset (): void {
     this.#recent = []
-    this.#recentBytes = 0
     this.#chunks = []
   }
 
-  /** The group that begins at this position, which is applied. Rejects with a GapError if it is not there any more. */
-  async group (first: number): Promise<Group> {
-    const group = find(this.#recent, first) ?? find(await this.#chunk(first), first)
-    if (group === undefined) throw new GapError()
-    return group
+  /** One with the group that begins at this position, which is applied. Rejects with a GapError if that is gone. */
+  async stretch (first: number): Promise<Stretch> {
+    const has = (stretch: Stretch): boolean => stretch.first <= first && first <= stretch.last
+    const stretch = this.#recent.find(has) ?? this.#chunks.find(has) ?? await new Promise((resolve, reject) => {
+      if (this.#requests.add({ first, resolve, reject }).size === 1) void this.#serve()
+    })
+    if (stretch?.group(first) === undefined) throw new GapError()
+    return stretch
   }
 
-  async #chunk (first: number): Promise<Group[]> {
-    const known = this.#chunks.find(chunk => chunk.first <= first && first <= chunk.last)
-    if (known !== undefined) return await known.groups
-    const chunk: Chunk = { first, last: first, groups: this.#read(first, CHUNK_BYTES) }
-    this.#chunks = [...this.#chunks.slice(1 - CHUNKS), chunk]
-    try {
-      const groups = await chunk.groups
-      const last = groups[groups.length - 1]
-      if (last !== undefined) chunk.last = lastPosition(last)
-      return groups
-    } catch (error) {
-      this.#chunks = this.#chunks.filter(other => other !== chunk)
-      throw error
+  /** One read at a time, from the lowest position: it may serve the others, too. */
+  async #serve (): Promise<void> {
+    while (this.#requests.size > 0) {
+      let first = Infinity
+      for (const request of this.#requests) first = Math.min(first, request.first)
+      const chunks = this.#chunks
+      try {
+        const groups = await this.#read(first, CHUNK_BYTES)
+        // After a reset, this may be of a log that was replaced.
+        if (chunks !== this.#chunks) continue
+        const stretch = groups.length === 0 ? undefined : new Stretch(groups, this.#nextTurn)
+        if (stretch !== undefined && chunks.push(stretch) > CHUNKS) chunks.shift()
+        for (const { resolve } of this.#served(first, Math.max(first, stretch?.last ?? 0))) resolve(stretch)
+      } catch (error) {
+        for (const { reject } of this.#served(first, first)) reject(error)
+      }
     }
   }
-}
 
-function find (groups: readonly Group[], first: number): Group | undefined {
-  let low = 0
-  let high = groups.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((groups[middle] as Group).first < first) low = middle + 1
-    else high = middle
+  #served (first: number, last: number): Request[] {
+    const served = [...this.#requests].filter(request => request.first >= first && request.first <= last)
+    for (const request of served) this.#requests.delete(request)
+    return served
   }
-  return groups[low]?.first === first ? groups[low] : undefined
 }

@@ -1,65 +1,58 @@
+import type { Tree } from '../base/treap.ts'
+import { Treap } from '../base/treap.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
 interface Item<T> {
-  readonly range: KeyRange
+  readonly from: Uint8Array
+  readonly to: Uint8Array
+  /** Tells apart ranges that begin with the same key. */
+  readonly order: number
   readonly value: T
-  /** The highest end of this range and all before it. */
-  reach: Uint8Array
 }
 
-/** Finds the ranges that hold a key without looking at all of them. */
+/** An interval tree: finds the ranges that hold a key without looking at the others. */
 export class RangeIndex<T> {
-  /** By their beginnings. */
-  readonly #items: Array<Item<T>> = []
+  readonly #treap = new Treap<Item<T>>(
+    (a, b) => compareBytes(a.from, b.from) || a.order - b.order,
+    (a, b) => compareBytes(a.to, b.to) < 0 ? b : a
+  )
+
+  readonly #items = new Map<T, Item<T>>()
+  #tree: Tree<Item<T>> = null
+  #added = 0
 
   get size (): number {
-    return this.#items.length
+    return this.#items.size
   }
 
-  add (range: KeyRange, value: T): void {
-    const at = this.#after(range[0])
-    this.#items.splice(at, 0, { range, value, reach: range[1] })
-    this.#extend(at)
+  add ([from, to]: KeyRange, value: T): void {
+    const item = { from, to, order: this.#added++, value }
+    this.#items.set(value, item)
+    this.#tree = this.#treap.add(this.#tree, item)
   }
 
-  remove (range: KeyRange, value: T): void {
-    for (let i = this.#after(range[0]) - 1; i >= 0; i--) {
-      if ((this.#items[i] as Item<T>).value !== value) continue
-      this.#items.splice(i, 1)
-      return this.#extend(i)
-    }
+  remove (value: T): void {
+    const item = this.#items.get(value)
+    if (item === undefined) return
+    this.#items.delete(value)
+    this.#tree = this.#treap.remove(this.#tree, item)
   }
 
   visit (key: Uint8Array, fn: (value: T) => void): void {
-    for (let i = this.#after(key) - 1; i >= 0; i--) {
-      const { range, value, reach } = this.#items[i] as Item<T>
-      if (compareBytes(reach, key) <= 0) return
-      if (compareBytes(range[1], key) > 0) fn(value)
-    }
+    visit(this.#tree, key, fn)
   }
+}
 
-  /** Of the first item that begins after this key. */
-  #after (key: Uint8Array): number {
-    let low = 0
-    let high = this.#items.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (compareBytes((this.#items[middle] as Item<T>).range[0], key) <= 0) low = middle + 1
-      else high = middle
+function visit<T> (tree: Tree<Item<T>>, key: Uint8Array, fn: (value: T) => void): void {
+  while (tree !== null) {
+    if (compareBytes(tree.item.from, key) > 0) {
+      tree = tree.left
+      continue
     }
-    return low
-  }
-
-  /** What is at or after this place has changed. */
-  #extend (from: number): void {
-    let before = this.#items[from - 1]?.reach ?? new Uint8Array(0)
-    for (let i = from; i < this.#items.length; i++) {
-      const item = this.#items[i] as Item<T>
-      const reach = compareBytes(before, item.range[1]) > 0 ? before : item.range[1]
-      // From here on, everything is as it was.
-      if (i > from && item.reach === reach) return
-      item.reach = before = reach
-    }
+    if (compareBytes(tree.top.to, key) <= 0) return
+    visit(tree.left, key, fn)
+    if (compareBytes(tree.item.to, key) > 0) fn(tree.item.value)
+    tree = tree.right
   }
 }

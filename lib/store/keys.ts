@@ -29,3 +29,11 @@ export function rangeFilter ({ gte, gt, lte, lt }: ByteRange): (key: Uint8Array)
     (lte === undefined || compareBytes(key, lte) <= 0) &&
     (lt === undefined || compareBytes(key, lt) < 0)
 }
+
+/**
+ * True if `from` is the only key before `to`. Get such a key: an iterator of LevelDB would step over all deleted keys
+ * behind it.
+ */
+export function isOneKey (from: Uint8Array, to: Uint8Array): boolean {
+  return to.length === from.length + 1 && to[from.length] === 0 && from.every((byte, i) => byte === to[i])
+}

@@ -48,8 +48,8 @@ export const feedMutants: readonly Mutant[] = [
   {
     name: 'a position in the middle of a group that stands for all of it',
     file: 'lib/feeds/follow.ts',
-    find: 'for (let i = skip; i <',
-    replace: 'for (let i = skip > 0 ? group.entries.length : 0; i <',
+    find: 'group.first + index < first + skip',
+    replace: 'skip > 0 && group.first === first',
     focus: following
   },
   {
