@@ -145,7 +145,9 @@ export function intercept (
     ...points,
     _snapshot (options: object) {
       gate.assertComplete()
-      return original._snapshot.call(level, options)
+      const snapshot = original._snapshot.call(level, options)
+      store.onSnapshot(snapshot)
+      return snapshot
     },
     _put: (key: Data, value: Data, options: WriteOptions) => submission.writeOne('put', key, value, options),
     _del: (key: Data, options: WriteOptions) => submission.writeOne('del', key, undefined, options),

@@ -31,6 +31,9 @@ const iterators = {
 const clearKeysMax = fixedLimits.clearKeys.value
 const clearBytesMax = fixedLimits.clearBytes.value
 
+/** A transaction that reads a range with at most this limit may be taking from a queue: see `KeyIndex`. */
+const SHORT_MAX = 100
+
 export interface RangeReadsOptions {
   gate: Gate
   store: RawStore
@@ -179,9 +182,10 @@ export class RangeReads {
     const range = canonicalRange(view, options)
     const keys = halfOpen(range)
     const read = transaction.range(keys, reverse)
-    const stored = this.#store.iterate(range, { reverse, snapshot })
-    const written = writes.between(...keys)
     const isOpen = reverse && range.lt === RESERVED
+    const isShort = limit >= 0 && limit <= SHORT_MAX && snapshot !== null && !isOpen
+    const stored = this.#store.iterate(range, { reverse, snapshot, isShort })
+    const written = writes.between(...keys)
     const { lt, ...behind } = range
     return new MergedIterator({
       stored: isOpen ? this.#guardSeek(stored, options.lte, options.lt) : stored,

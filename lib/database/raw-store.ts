@@ -3,6 +3,7 @@ import type { AbstractLevel } from 'abstract-level'
 import { realEnvironment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { nextTurnOf } from '../base/wait.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
@@ -19,7 +20,11 @@ import { RESERVED } from '../store/keys.ts'
 import type { Batches } from './batches.ts'
 import { batchesOf } from './batches.ts'
 import { concat } from './formats.ts'
+import { IndexedIterator } from './indexed-iterator.ts'
+import type { Noted } from './key-index.ts'
+import { KeyIndex } from './key-index.ts'
 import { rootRange } from './ranges.ts'
+import { halfOpen } from './read-tracker.ts'
 import { assertWhole } from './whole.ts'
 
 /** The methods of the root database as they were before the interception. */
@@ -53,6 +58,10 @@ export interface RawRangeOptions {
   reverse?: boolean
   limit?: number
   snapshot?: object | null
+  /** Few entries will be read, so the key index may serve them. */
+  isShort?: boolean
+  /** See `Store.keys()`. */
+  within?: KeyRange
 }
 
 /**
@@ -74,6 +83,7 @@ export class RawStore implements Store {
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
   readonly #iterators = new Set<PrivateIterator>()
+  readonly #index = new KeyIndex(([gte, lt]) => this.keys({ gte, lt }), () => nextTurnOf(realEnvironment))
 
   constructor (root: PrivateLevel, raw: RawApi, prefix: Uint8Array, native: NativeFormat, settle: Settle = () => null) {
     this.#root = root
@@ -95,9 +105,21 @@ export class RawStore implements Store {
    */
   async batch (operations: Iterable<Operation>, { sync }: { sync: boolean }): Promise<void> {
     this.assertUsable()
+    const noted = this.#index.begin()
+    let written: Noted | null = null
+    try {
+      await this.#write(operations, sync, noted)
+      written = noted
+    } finally {
+      this.#index.end(written)
+    }
+  }
+
+  async #write (operations: Iterable<Operation>, sync: boolean, noted: Noted | null): Promise<void> {
     const batch: PrivateOperation[] = []
     let chained: PrivateChainedBatch | null = null
     for (const op of operations) {
+      if (noted !== null) this.#index.note(noted, op)
       batch.push(this.#toNative(op))
       if (batch.length % PIECE !== 0) continue
       chained ??= this.#chain()
@@ -246,6 +268,7 @@ export class RawStore implements Store {
   /** The storage closes next. */
   async end (): Promise<void> {
     if (this.#state === 'open') this.#state = 'closed'
+    this.#index.clear()
     await Promise.allSettled([...this.#iterators].map(iterator => iterator.close()))
     this.#iterators.clear()
   }
@@ -253,8 +276,14 @@ export class RawStore implements Store {
   /** The interception ends: from now on, the database closes all iterators itself. */
   release (): void {
     this.#state = 'released'
+    this.#index.clear()
     if (this.#root.status !== 'open') void this.end()
     else for (const iterator of this.#iterators) this.#root.attachResource(iterator)
+  }
+
+  /** A snapshot of the storage was taken in this turn. */
+  onSnapshot (snapshot: object): void {
+    this.#index.onSnapshot(snapshot)
   }
 
   assertUsable (): void {
@@ -284,11 +313,20 @@ export class RawStore implements Store {
 
   /** Its items are bytes, and the keys those of the root. */
   iterate (range: ByteRange, options: RawRangeOptions, values = true): PrivateIterator {
-    const { reverse = false, limit = -1, snapshot } = options
+    const { reverse = false, limit = -1, snapshot = null, within, isShort = within !== undefined } = options
+    // Only a store that compacts keeps deleted keys.
+    if (isShort && this.flushes && this.#state === 'open') {
+      const keys = halfOpen(range)
+      const candidates = this.#index.read(keys, snapshot, within)
+      if (candidates !== null) {
+        const getMany: RawStore['getMany'] = keys => this.getMany(keys, snapshot)
+        return new IndexedIterator({ candidates, range: keys, reverse, limit, prefix: this.#prefix, getMany })
+      }
+    }
     return this.open('_iterator', {
       ...rootRange(this.#prefix, range),
       ...this.#formats,
-      ...snapshot == null ? null : { snapshot },
+      ...snapshot === null ? null : { snapshot },
       reverse,
       limit,
       keys: true,

@@ -3,6 +3,7 @@ import { hashKey, Operations } from '../core/model/operations.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Lasting, Operation } from '../wire/operations.ts'
+import { isOneKey } from './keys.ts'
 import type { Going } from './layout.ts'
 import {
   decodeGoing,
@@ -13,6 +14,7 @@ import {
   goingStart,
   readSoonKey,
   soonKey,
+  soonRange,
   userKeyOf
 } from './layout.ts'
 import type { Store } from './store.ts'
@@ -234,11 +236,16 @@ export async function lastingIn (
   age: number
 ): Promise<Map<string, Lasting>> {
   const lasting = new Map<string, Lasting>()
+  const note = (key: Uint8Array, { by, at }: Going): void => {
+    lasting.set(toHex(key), by === 'owner' ? 'owned' : Math.max(1, at - age))
+  }
+  if (isOneKey(from, to)) {
+    const going = await goingOf(store, from)
+    if (going !== null) note(from, going)
+    return lasting
+  }
   for await (const records of store.entries({ gte: goingKey(from), lt: goingKey(to) })) {
-    for (const [record, value] of records) {
-      const { by, at } = decodeGoing(value)
-      lasting.set(toHex(userKeyOf(record)), by === 'owner' ? 'owned' : Math.max(1, at - age))
-    }
+    for (const [record, value] of records) note(userKeyOf(record), decodeGoing(value))
   }
   return lasting
 }
@@ -258,7 +265,7 @@ export async function findGoing (
   const keys: Uint8Array[] = []
   const old: Operation[] = []
   let bytes = 0
-  for await (const records of store.keys({ gte: soonKey(from), lt: soonKey(to) })) {
+  for await (const records of store.keys({ gte: soonKey(from), lt: soonKey(to) }, { within: soonRange })) {
     const found = records.map(readSoonKey)
     const present = await store.getMany(found.map(({ userKey }) => goingKey(userKey)))
     for (const [i, { going, userKey }] of found.entries()) {
@@ -278,7 +285,7 @@ export async function findGoing (
 
 /** When the first key goes, or its owner, from one to before another; Infinity if none does. */
 export async function nextGoing (store: Store, from: Going, to: Going): Promise<number> {
-  for await (const [record] of store.keys({ gte: soonKey(from), lt: soonKey(to) }, { limit: 1 })) {
+  for await (const [record] of store.keys({ gte: soonKey(from), lt: soonKey(to) }, { limit: 1, within: soonRange })) {
     if (record !== undefined) return readSoonKey(record).going.at
   }
   return Infinity

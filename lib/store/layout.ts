@@ -95,6 +95,9 @@ export function soonKey ({ by, at }: Going, userKey: Uint8Array = new Uint8Array
   return concatBytes(key(by === 'time' ? kinds.goingByTime : kinds.goingByOwner, at), userKey)
 }
 
+/** All keys that `soonKey` makes. */
+export const soonRange = [key(kinds.goingByTime), key(kinds.goingByOwner + 1)] as const
+
 /** The inverse. */
 export function readSoonKey (key: Uint8Array): { readonly going: Going, readonly userKey: Uint8Array } {
   const head = RESERVED.length + 9

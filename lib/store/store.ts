@@ -1,3 +1,4 @@
+import type { KeyRange } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { ByteRange } from './keys.ts'
 
@@ -27,6 +28,9 @@ export interface Store {
   sizeAfter (key: Uint8Array): Promise<number>
   /** In key order, in chunks of at most `size` entries, from one snapshot where the store has them. */
   entries (range: ByteRange, size?: number): AsyncIterable<Array<[key: Uint8Array, value: Uint8Array]>>
-  /** Only the keys, at most `limit` of them. */
-  keys (range: ByteRange, options?: { limit?: number }): AsyncIterable<Uint8Array[]>
+  /**
+   * Only the keys, at most `limit` of them. `within`: a range around this one that is often read like a queue, and
+   * whose keys may be kept in memory; then keys that are written or deleted meanwhile may or may not be given.
+   */
+  keys (range: ByteRange, options?: { limit?: number, within?: KeyRange }): AsyncIterable<Uint8Array[]>
 }

@@ -1,0 +1,75 @@
+import type { KeyRange } from '../core/model/read-set.ts'
+import { compareBytes } from '../wire/bytes.ts'
+import { concat, toBytes } from './formats.ts'
+import type { Candidates } from './key-index.ts'
+import type { Data, PrivateIterator } from './private-api.ts'
+
+export interface IndexedOptions {
+  readonly candidates: Candidates
+  readonly range: KeyRange
+  readonly reverse: boolean
+  /** Negative: none. */
+  readonly limit: number
+  /** Leads from the root database to the wrapped one. */
+  readonly prefix: Uint8Array
+  readonly getMany: (keys: readonly Uint8Array[]) => Promise<Array<Uint8Array | undefined>>
+}
+
+/** Gives what an iterator of the store would, by getting the keys that a `KeyIndex` names. */
+export class IndexedIterator implements PrivateIterator {
+  readonly #options: IndexedOptions
+  #keys: Iterator<Uint8Array, void, void>
+  #left: number
+
+  constructor (options: IndexedOptions) {
+    this.#options = options
+    this.#keys = options.candidates(options.range, options.reverse)
+    this.#left = options.limit < 0 ? Infinity : options.limit
+  }
+
+  async next (): Promise<unknown> {
+    return (await this.nextv(1))[0]
+  }
+
+  async nextv (size: number): Promise<unknown[]> {
+    const { prefix, getMany } = this.#options
+    const wanted = Math.min(size, this.#left)
+    const entries: Array<[Uint8Array, Uint8Array]> = []
+    while (entries.length < wanted) {
+      const keys = this.#take(wanted - entries.length)
+      if (keys.length === 0) break
+      for (const [i, value] of (await getMany(keys)).entries()) {
+        if (value !== undefined) entries.push([concat(prefix, keys[i] as Uint8Array), value])
+      }
+    }
+    this.#left -= entries.length
+    return entries
+  }
+
+  all (): Promise<unknown[]> {
+    return this.nextv(Infinity)
+  }
+
+  seek (target: Data): void {
+    const { candidates, range: [from, to], reverse, prefix } = this.#options
+    const key = new Uint8Array(toBytes(target).subarray(prefix.length))
+    const isInside = compareBytes(key, from) >= 0 && compareBytes(key, to) < 0
+    const rest: KeyRange = reverse ? [from, concat(key, new Uint8Array(1))] : [key, to]
+    this.#keys = candidates(isInside ? rest : [to, to], reverse)
+  }
+
+  _seek (target: Data): void {
+    this.seek(target)
+  }
+
+  /** It holds nothing of the store. */
+  async close (): Promise<void> {
+    this.#left = 0
+  }
+
+  #take (count: number): Uint8Array[] {
+    const keys: Uint8Array[] = []
+    for (let next; keys.length < count && (next = this.#keys.next()).done !== true;) keys.push(next.value)
+    return keys
+  }
+}

@@ -1,0 +1,199 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
+import fc from 'fast-check'
+import type { Test } from 'tape'
+import test from 'tape'
+import { Replicator } from '../../../index.ts'
+import type { DatabaseReplicator } from '../../../index.ts'
+import type { AnyLevel } from '../../../lib/base/any-level.ts'
+import { KeyIndex } from '../../../lib/database/key-index.ts'
+import { soonRange } from '../../../lib/store/layout.ts'
+import { acquire } from '../../../lib/lock/index.ts'
+
+const timeout = 120_000
+
+interface Counted {
+  db: AnyLevel<string, string>
+  replicator: DatabaseReplicator<AnyLevel<string, string>>
+  /** What LevelDB is asked for while `work` runs. Each iterator may step over all deleted keys; a get steps over none. `searches`: iterators of the TTL index, which a timer runs. */
+  cost: (work: () => Promise<unknown>) => Promise<{ iterators: number, searches: number, gets: number }>
+}
+
+async function counted (t: Test, wrapped: 'root' | 'sublevel' = 'root'): Promise<Counted> {
+  const counts = { iterators: 0, searches: 0, gets: 0 }
+  const folder = await mkdtemp(join(tmpdir(), 'quorum-level-'))
+  const root: any = new ClassicLevel(folder)
+  const { _iterator, _get, _getMany } = root
+  root._iterator = (options: { gte?: unknown }) => {
+    const isSearch = options.gte instanceof Uint8Array && Buffer.compare(options.gte.subarray(wrapped === 'root' ? 0 : '!wrapped!'.length), soonRange[0]) >= 0
+    counts[isSearch ? 'searches' : 'iterators']++
+    return _iterator.call(root, options)
+  }
+  root._get = (key: unknown, options: object) => { counts.gets++; return _get.call(root, key, options) }
+  root._getMany = (keys: unknown[], options: object) => { counts.gets += keys.length; return _getMany.call(root, keys, options) }
+  const db = wrapped === 'root' ? root : root.sublevel('wrapped')
+  const replicator = Replicator(db, { durability: 'memory', writeTimeoutMs: timeout })
+  t.teardown(async () => {
+    await root.close()
+    await rm(folder, { recursive: true })
+  })
+  await replicator.ready()
+  const cost: Counted['cost'] = async (work) => {
+    Object.assign(counts, { iterators: 0, searches: 0, gets: 0 })
+    await work()
+    return { ...counts }
+  }
+  return { db, replicator, cost }
+}
+
+async function times (count: number, use: (i: number) => Promise<unknown>): Promise<void> {
+  for (let i = 0; i < count; i++) await use(i)
+}
+
+let serial = 0
+const uses: Record<string, (counted: Counted) => Promise<unknown>> = {
+  'a lock of one name': async ({ replicator }) => { await (await acquire(replicator, 'one')).release() },
+  'a lock of a fresh name': async ({ replicator }) => { await (await acquire(replicator, `order ${serial++ * 7919 % 10_007}`)).release() },
+  'the queue of the manual': async ({ db, replicator }) => {
+    await db.put(`jobs/${String(serial++).padStart(6, '0')}`, 'job')
+    for (const expected of [1, 0]) {
+      const found = await replicator.transaction(async (tx) => {
+        const entries = await tx.iterator({ gte: 'jobs/', lt: 'jobs0', limit: 1 }).all()
+        for (const [key] of entries) tx.del(key)
+        return entries.length
+      })
+      if (found !== expected) throw new Error(`found ${found} jobs`)
+    }
+  }
+}
+
+for (const [name, use] of Object.entries(uses)) {
+  test(`after a few uses, ${name} steps over no deleted keys`, { timeout }, async (t) => {
+    const node = await counted(t)
+    await times(50, () => use(node))
+    const { iterators, gets } = await node.cost(() => times(30, () => use(node)))
+    t.equal(iterators, 0)
+    t.ok(gets <= 30 * 12, `${gets} gets`)
+    t.deepEqual(await node.db.keys().all(), [], 'nothing is left')
+  })
+}
+
+test('the search for expired keys steps over no deleted ones', { timeout }, async (t) => {
+  const { db, replicator, cost } = await counted(t)
+  const expire = async (): Promise<void> => {
+    const feed = replicator.changes({ gte: 'brief', lte: 'brief' })
+    await feed.next()
+    await db.put('brief', '', { ttlMs: 1 })
+    for await (const { changes } of feed) if (changes?.[0]?.type === 'del') break
+  }
+  await expire()
+  await db.batch(Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `owned ${i}`, value: '', ephemeral: true })))
+  await db.clear()
+  await expire()
+  t.equal((await cost(expire)).searches, 0)
+})
+
+test('each waiter for a lock costs the same, and they get it in the order of their calls', { timeout }, async (t) => {
+  const { replicator } = await counted(t)
+  const { transaction } = replicator
+  let runs = 0
+  replicator.transaction = ((fn: any, options: any) => transaction.call(replicator, tx => { runs++; return fn(tx) }, options)) as any
+  const order: number[] = []
+  const { applied } = replicator.stats()
+  await Promise.all(Array.from({ length: 100 }, async (_, i) => {
+    const lock = await acquire(replicator, 'line', { queue: true })
+    order.push(i)
+    await lock.release()
+  }))
+  t.deepEqual(order, Array.from({ length: 100 }, (_, i) => i))
+  t.ok(runs <= 3 * 100 + 10, `${runs} runs of transactions`)
+  t.ok(replicator.stats().applied - applied <= 100 + 10, 'a write for each release, and a few for all to enter')
+})
+
+for (const wrapped of ['root', 'sublevel'] as const) {
+  test(`short reads of a transaction see its snapshot, whatever is written meanwhile: ${wrapped}`, { timeout }, async (t) => {
+    const { db, replicator, cost } = await counted(t, wrapped)
+    const jobs = db.sublevel('jobs')
+    const key = fc.nat(19).map(n => n.toString(20))
+    const batch = fc.array(fc.record({ type: fc.constantFrom('put' as const, 'del' as const), key }), { minLength: 1, maxLength: 8 })
+    const read = fc.record({ gte: key, lte: key, reverse: fc.boolean(), limit: fc.nat(5) })
+    const steps = fc.sample(fc.tuple(batch, read, fc.option(key, { freq: 2 })), { seed: 1, numRuns: 200 })
+    const wrong: unknown[] = []
+    let indexed = 0
+    for (const [i, [operations, range, target]] of steps.entries()) {
+      const all = async (iterator: any): Promise<string> => {
+        if (target !== null) iterator.seek(target)
+        return String(await iterator.all())
+      }
+      const expected = await all(jobs.iterator(range))
+      await replicator.transaction(async (tx) => {
+        await jobs.batch(operations.map(operation => ({ ...operation, value: String(i) })))
+        const { iterators } = await cost(async () => {
+          const got = await all(tx.iterator({ ...range, db: jobs }))
+          if (got !== expected) wrong.push({ i, range, target, got, expected })
+        })
+        if (iterators === 0) indexed++
+      })
+    }
+    t.deepEqual(wrong, [])
+    t.ok(indexed > 150, `${indexed} reads came from the index`)
+  })
+}
+
+test('an index has the keys of the store, however its loading and the batches interleave', { timeout }, async (t) => {
+  const range = [Uint8Array.of(0), Uint8Array.of(200)] as const
+  const operations = fc.array(fc.record({ type: fc.constantFrom('put' as const, 'del' as const), key: fc.nat(40) }), { maxLength: 12 })
+  let compared = 0
+  await fc.assert(fc.asyncProperty(fc.array(fc.tuple(operations, fc.boolean(), fc.boolean()), { minLength: 40, maxLength: 40 }), async (steps) => {
+    const stored = new Set<number>()
+    const index = new KeyIndex(async function * () {
+      const snapshot = [...stored].map(key => Uint8Array.of(key))
+      await nextTurn()
+      yield snapshot
+    }, nextTurn)
+    const listed = (): number[] | null => {
+      const keys = index.read(range, null)?.(range, false)
+      return keys === undefined ? null : Array.from({ [Symbol.iterator]: () => keys }, key => key[0]!)
+    }
+    for (const [batch, isOverlapped, waits] of steps) {
+      const noted = index.begin()
+      if (noted !== null) for (const { type, key } of batch) index.note(noted, { type, key: Uint8Array.of(key), value: new Uint8Array(0) })
+      // A batch of other keys ends meanwhile.
+      if (isOverlapped) index.end(index.begin())
+      if (waits) await nextTurn()
+      for (const { type, key } of batch) stored[type === 'put' ? 'add' : 'delete'](key)
+      const during = listed()
+      if (during !== null && [...stored].some(key => !during.includes(key))) return false
+      index.end(noted)
+      const after = listed()
+      if (after === null) continue
+      compared++
+      if (String(after) !== String([...stored].sort((a, b) => a - b))) return false
+    }
+    return true
+  }), { seed: 1, numRuns: 50 })
+  t.ok(compared > 500, `${compared} states were compared`)
+})
+
+test('a range with too many keys is left to iterators until it has shrunk', { timeout }, async (t) => {
+  const range = [Uint8Array.of(0), Uint8Array.of(255)] as const
+  let stored = 0
+  const large = (i: number): Uint8Array => new Uint8Array(60_000).fill(i)
+  const index = new KeyIndex(async function * () { yield Array.from({ length: stored }, (_, i) => large(i)) }, nextTurn)
+  const write = async (type: 'put' | 'del', count: number, keyOf: (i: number) => Uint8Array): Promise<boolean> => {
+    const noted = index.begin()!
+    for (let i = 0; i < count; i++) index.note(noted, { type, key: keyOf(i), value: new Uint8Array(0) })
+    index.end(noted)
+    await nextTurn()
+    return index.read(range, null) !== null
+  }
+  t.equal(index.read(range, null), null)
+  t.ok(await write('del', 40, i => Uint8Array.of(i)))
+  t.notOk(await write('put', stored = 200, large), 'it has grown beyond the limit')
+  t.notOk(await write('del', 100, i => Uint8Array.of(i)), 'it is still too large to load')
+  stored = 0
+  t.ok(await write('del', 200, large))
+})
