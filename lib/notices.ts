@@ -1,3 +1,4 @@
+import type { Context } from './base/context.ts'
 import type { Environment } from './base/env.ts'
 import type { ErrorCode } from './base/errors.ts'
 import { codes, ReplicatorError } from './base/errors.ts'
@@ -37,16 +38,20 @@ export class Notices {
   readonly #name: string
   readonly #logger: Logger | null
   readonly #env: Pick<Environment, 'nextTurn' | 'now'>
+  readonly #context: Context
   readonly #warnings = new Set<string>()
   readonly #errors = new Set<string>()
   /** Errors that may be over soon: when each came first, and last. */
   readonly #passing = new Map<string, { readonly first: number, readonly last: number }>()
 
-  /** `name`: that of the node, where there are several in a process. */
-  constructor (name: string, logger: Logger | null, env: Pick<Environment, 'nextTurn' | 'now'>) {
+  /** `name`: that of the node, where there are several in a process. `context`: where the logger runs. */
+  constructor (
+    name: string, logger: Logger | null, env: Pick<Environment, 'nextTurn' | 'now'>, context: Context = fn => fn()
+  ) {
     this.#name = name === '' ? '' : ` (${name})`
     this.#logger = logger
     this.#env = env
+    this.#context = context
   }
 
   warn (text: string): void {
@@ -103,7 +108,7 @@ export class Notices {
 
   #tell (level: keyof Logger, text: string): void {
     try {
-      (this.#logger ?? console)[level](`quorum-level${this.#name}: ${text}`)
+      this.#context(() => { (this.#logger ?? console)[level](`quorum-level${this.#name}: ${text}`) })
     } catch (error) {
       // It must not break the protocol.
       this.#env.nextTurn(() => { throw error })

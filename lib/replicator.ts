@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream'
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
+import { captureContext } from './base/context.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
 import type { TaskOptions } from './life/tasks.ts'
@@ -401,7 +402,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   beforeClose (hook: () => unknown): () => void {
     if (typeof hook !== 'function') throw new TypeError("The first argument 'hook' must be a function")
     if (this.#runner.closed) throw closedError('replicator')
-    const entry = { fn: hook }
+    const context = captureContext()
+    const entry = { fn: () => context(hook) }
     this.#runner.hooks.add(entry)
     return () => { this.#runner.hooks.delete(entry) }
   }

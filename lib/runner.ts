@@ -5,6 +5,8 @@ import type { Gate } from './database/gate.ts'
 import type { Interception } from './database/intercept.ts'
 import { intercept } from './database/intercept.ts'
 import { lifetimeOptions } from './database/write-options.ts'
+import type { Context } from './base/context.ts'
+import { captureContext, inContext } from './base/context.ts'
 import type { Environment } from './base/env.ts'
 import { closedError, codes, ReplicatorError } from './base/errors.ts'
 import { nextTurnOf } from './base/wait.ts'
@@ -60,6 +62,8 @@ export class Runner {
   lastError: Error | null = null
   readonly #settings: Settings
   readonly #internals: Internals
+  /** That in which the replicator was made. The node works in it, whichever caller has set it going. */
+  readonly #context: Context = captureContext()
   readonly #env: Environment
   readonly #program: Program
   readonly #addedPeers: Address[] = []
@@ -72,13 +76,13 @@ export class Runner {
     this.db = db
     this.#settings = settings
     this.#internals = internals
-    this.#env = internals.env
+    this.#env = inContext(internals.env, this.#context)
     this.#program = program
-    this.notices = new Notices(settings.name, settings.logger, internals.env)
+    this.notices = new Notices(settings.name, settings.logger, this.#env, this.#context)
     this.trace = new Trace(internals.env, settings.traceMax, event => { this.notices.event(event) })
     this.#seen = { status: 'opening', since: internals.env.wall() }
     // This may throw, so it comes before the database is changed.
-    const network = internals.network(settings, internals.env)
+    const network = internals.network(settings, this.#env)
     const { keyBytesMax, valueBytesMax, writeBytesMax } = settings
     const settle = (): Promise<void> | null => this.directory?.settle() ?? null
     this.interception = intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle })
@@ -148,7 +152,8 @@ export class Runner {
   async listen (options: number | ListenOptions): Promise<Listener> {
     if (this.closed) await refuse(this.#env, closedError('replicator'))
     const run = this.#run
-    const listener = await this.#ports.add(run.network, options).catch((error: { code?: unknown }) => {
+    const adding = this.#context(() => this.#ports.add(run.network, options))
+    const listener = await adding.catch((error: { code?: unknown }) => {
       // The network of a failed node is closed: report why the node has failed.
       throw error.code === codes.closed ? run.node.stopError : error
     })
@@ -246,7 +251,7 @@ export class Runner {
   #reopen (event: LifeEvent): Run {
     const { life } = this.#run
     if (life.is === 'stopped' && next(life, event) !== life) {
-      this.#run = this.#makeRun(this.#internals.network(this.#settings, this.#env))
+      this.#run = this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env)))
       for (const address of this.#addedPeers) this.#run.node.addPeer(address)
     }
     this.#run.send(event)
@@ -270,7 +275,7 @@ export class Runner {
 
   /** Also on each node that runs here later. */
   addPeer (address: Address): void {
-    this.node.addPeer(address)
+    this.#context(() => { this.node.addPeer(address) })
     // A program that looks for peers itself may name them again and again.
     if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
   }
@@ -278,14 +283,17 @@ export class Runner {
   #makeRun (network: ServedNetwork): Run {
     const { store } = this.interception
     const { directory, trace, hooks } = this
-    const { env, resolver } = this.#internals
+    const { resolver } = this.#internals
+    const [env, context] = [this.#env, this.#context]
     return new Run(network, {
       env,
+      context,
       directory,
       hooks,
       ports: this.#ports,
       drainTimeoutMs: this.#settings.drainTimeoutMs,
-      makeNode: life => new Node(store, directory, network, this.#settings, env, trace, this.#events(), life, resolver),
+      makeNode: life =>
+        new Node(store, directory, network, this.#settings, env, context, trace, this.#events(), life, resolver),
       onChange: () => { this.#onChange() },
       onStopped: () => { this.#emit('closed') },
       onError: error => { this.emitError(error) }
@@ -401,7 +409,7 @@ export class Runner {
   /** A listener that throws must not break the protocol: it throws in a turn of its own. */
   #emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void {
     try {
-      this.#program.emit(event, ...args)
+      this.#context(() => { this.#program.emit(event, ...args) })
     } catch (error) {
       this.#env.nextTurn(() => { throw error })
     }

@@ -1,3 +1,4 @@
+import type { Context } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import type { CloseReason } from '../base/errors.ts'
 import { closedError, codes, ReplicatorError, secondsOf } from '../base/errors.ts'
@@ -15,6 +16,8 @@ import { Tasks } from './tasks.ts'
 /** What outlives a run. */
 export interface RunHost {
   readonly env: Environment
+  /** All work of a run is done in it, not in that of whoever opens or closes the database. */
+  readonly context: Context
   readonly drainTimeoutMs: number
   readonly directory: Directory | null
   readonly ports: Ports
@@ -73,15 +76,17 @@ export class Run implements NodeLife {
     const before = this.#life
     const life = this.#life = next(before, event)
     this.#host.onChange()
-    if (life.is !== before.is) this.#enter(life, before)
+    if (life.is !== before.is) this.#host.context(() => { this.#enter(life, before) })
   }
 
   /** Before the storage opens. Rejects if another node of this process has it. */
   async lock (): Promise<void> {
     if (this.stopping) return
-    const locking = this.#host.directory?.take()
-    this.#locking = Promise.allSettled([locking])
-    await locking
+    await this.#host.context(() => {
+      const locking = this.#host.directory?.take()
+      this.#locking = Promise.allSettled([locking])
+      return locking
+    })
   }
 
   /** Releases the ports and the directory. */

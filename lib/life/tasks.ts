@@ -1,3 +1,4 @@
+import { captureContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import { Conditions } from '../base/wait.ts'
 
@@ -11,7 +12,8 @@ export interface TaskOptions {
 
 interface Task {
   readonly readOnly: boolean
-  readonly controller: AbortController
+  /** Aborts its signal, whose listeners run in the async context of its caller. */
+  readonly abort: (why: Error) => void
   /** The name of the function that awaits it, as it appears in stack traces. */
   readonly frame: string
 }
@@ -33,8 +35,10 @@ export class Tasks {
 
   /** Calls `fn` at once, and settles like it. */
   async run<Result> (fn: (signal: AbortSignal) => Result, readOnly: boolean): Promise<Awaited<Result>> {
-    const task = { readOnly, controller: new AbortController(), frame: `task<${++started}>` }
-    const named = { [task.frame]: async () => await fn(task.controller.signal) }
+    const [controller, context] = [new AbortController(), captureContext()]
+    const abort = (why: Error): void => { context(() => { controller.abort(why) }) }
+    const task = { readOnly, abort, frame: `task<${++started}>` }
+    const named = { [task.frame]: async () => await fn(controller.signal) }
     this.#running.add(task)
     try {
       return await (named[task.frame] as () => Promise<Result>)()
@@ -46,7 +50,7 @@ export class Tasks {
   /** Aborts the tasks of one kind. Resolves with true when they have ended, or with false after `timeoutMs`. */
   finish (readOnly: boolean, why: Error, timeoutMs: number): Promise<boolean> {
     const tasks = [...this.#running].filter(task => task.readOnly === readOnly)
-    for (const { controller } of tasks) controller.abort(why)
+    for (const { abort } of tasks) abort(why)
     // One that has ended does not come back, so each is looked at until then, and no longer.
     const haveEnded = (): boolean => {
       while (tasks.length > 0 && !this.#running.has(tasks.at(-1) as Task)) tasks.pop()
@@ -67,7 +71,7 @@ export class Tasks {
     for (const task of this.#running) {
       if (!stack.includes(task.frame)) continue
       this.#forget(task)
-      task.controller.abort(why)
+      task.abort(why)
     }
   }
 

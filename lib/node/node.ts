@@ -4,6 +4,7 @@ import { Core } from '../core/core.ts'
 import type { Input } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { View } from '../core/model/view.ts'
+import type { Context } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import { closedError, codes } from '../base/errors.ts'
@@ -49,6 +50,7 @@ export class Node {
   readonly #network: Network
   readonly #settings: Settings
   readonly #env: Environment
+  readonly #context: Context
   readonly #events: NodeEvents
   readonly #life: NodeLife
 
@@ -84,6 +86,7 @@ export class Node {
     network: Network,
     settings: Settings,
     env: Environment,
+    context: Context,
     trace: Trace,
     events: NodeEvents,
     life: NodeLife,
@@ -94,6 +97,7 @@ export class Node {
     this.#network = network
     this.#settings = settings
     this.#env = env
+    this.#context = context
     this.#events = events
     this.#life = life
     this.#settling = new Conditions(env, () => { this.#armTimer() })
@@ -347,8 +351,8 @@ export class Node {
 
   // What happens.
 
-  /** Gives an input to the core. */
-  input (input: Input): void { this.#steps.take(input) }
+  /** Gives an input to the core. What follows serves all callers, so it leaves the async context of this one. */
+  input (input: Input): void { this.#context(() => { this.#steps.take(input) }) }
 
   /** A caller waits from now on. */
   onWaiting (): void { this.#armTimer() }
