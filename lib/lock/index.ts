@@ -1,5 +1,6 @@
 import { asyncDispose } from '../base/async-dispose.ts'
 import { abortError, assertSignal } from '../base/abort-error.ts'
+import { captureContext } from '../base/context.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
@@ -31,6 +32,8 @@ export class Lock {
   readonly #replicator: Replicated
   readonly #place: Place
   readonly #controller = new AbortController()
+  /** The listeners of `signal` run in the async context of the holder. */
+  readonly #context = captureContext()
 
   /** `owning`: aborts when what this node owns may be gone. */
   constructor (replicator: Replicated, name: string, place: Place, token: number, owning: AbortSignal) {
@@ -76,12 +79,12 @@ export class Lock {
   }
 
   #end (why: string): void {
-    this.#controller.abort(abortError(why, undefined))
+    if (!this.signal.aborted) this.#context(() => { this.#controller.abort(abortError(why, undefined)) })
   }
 }
 
-/** The locks that each node holds or waits for. */
-const linesOf = new WeakMap<Replicated, string[]>()
+/** For each node: how many of its callers hold or wait for the lock of each name. */
+const linesOf = new WeakMap<Replicated, Map<string, number>>()
 
 /**
  * Waits until this node holds the lock of this name, also while the cluster is away. One caller in the cluster holds it
@@ -144,7 +147,10 @@ async function runTurn<Result> (
   fn: (signal: AbortSignal, lock: Lock) => Promise<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
 ): Promise<Turn<Result>> {
   const over = new AbortController()
-  const ends = [lock.signal, closing, signal].map(end => end && onAbort(end, () => { over.abort(end.reason) }))
+  const context = captureContext()
+  const ends = [lock.signal, closing, signal].map(end => end && onAbort(end, () => {
+    context(() => { over.abort(end.reason) })
+  }))
   let ending = {}
   try {
     if (!over.signal.aborted) ending = { result: await fn(over.signal, lock) }
@@ -193,20 +199,23 @@ async function stand (
   const signal = options.signal ?? undefined
   assertSignal(signal)
   assertName(name, 'second')
-  const lines = linesOf.get(replicator) ?? []
+  const lines = linesOf.get(replicator) ?? new Map<string, number>()
   linesOf.set(replicator, lines)
-  if (lines.includes(name) && !queue) {
+  if (lines.has(name) && !queue) {
     throw new ReplicatorError(
       codes.lockHeld,
       `This node holds the lock ${JSON.stringify(name)} already, or waits for it, ` +
         'and might wait for itself: release it first, or say queue: true'
     )
   }
-  lines.push(name)
+  lines.set(name, (lines.get(name) ?? 0) + 1)
   let isThere = true
   const forget = (): void => {
-    if (isThere) lines.splice(lines.indexOf(name), 1)
+    if (!isThere) return
     isThere = false
+    const count = lines.get(name) ?? 0
+    if (count > 1) lines.set(name, count - 1)
+    else lines.delete(name)
   }
   try {
     for (;;) {

@@ -1,7 +1,11 @@
 import type { AnyLevel } from '../base/any-level.ts'
+import type { Context } from '../base/context.ts'
+import { captureContext } from '../base/context.ts'
+import type { Environment } from '../base/env.ts'
 import { environmentOf } from '../base/env.ts'
 import { codes } from '../base/errors.ts'
-import { backoff, nextTurnOf, onAbort, retry } from '../base/wait.ts'
+import { abortable, backoff, nextTurnOf, onAbort, retry } from '../base/wait.ts'
+import { Arrivals } from './arrivals.ts'
 import type { OwnSublevel } from './own-sublevel.ts'
 import { ownSublevel } from './own-sublevel.ts'
 
@@ -44,29 +48,22 @@ export class Place {
     forget: () => void
   ): Promise<Place> {
     const line = lineOf(replicator)
-    const prefix = prefixOf(name)
-    const id = crypto.randomUUID()
-    let key = ''
-    await replicator
-      .transaction(
-        async tx => {
-          const [last = ''] = (await tx
-            .keys({ db: line, gte: prefix, lt: `${prefix}~`, reverse: true, limit: 1 })
-            .all()) as string[]
-          const number = Number(last.slice(prefix.length).split('-')[0]) + 1
-          key = `${prefix}${String(number).padStart(16, '0')}-${id}`
-          // Also valid where the whole database is read as JSON.
-          tx.put(key, '0', { db: line, ephemeral: true })
-        },
-        { signal }
-      )
-      .catch((error: unknown) => {
+    const entrant = { id: randomId(environmentOf(replicator)), key: '', signal, context: captureContext() }
+    const { done, isShared } = await arrivalsOf(replicator, name).join(entrant)
+    const entered = done.catch(async (error: { code?: unknown }) => {
+      if (!isShared || error.code !== codes.tooLarge) throw error
+      await enter(replicator, prefixOf(name), [entrant])
+    })
+    const takeBack = (): void => { persist(replicator, async () => { await line.del(entrant.key) }).catch(() => {}) }
+    await abortable(entered, isShared ? signal : undefined).catch((error: unknown) => {
+      entered.then(takeBack, (error: unknown) => {
         // It may get into the line yet, and keep the others waiting; but what this node writes later comes behind it.
         const isThere = (error as { outcome?: string }).outcome === 'unknown'
-        if (isThere) persist(replicator, async () => { await line.del(key) }).catch(() => {})
-        throw error
+        if (isThere) takeBack()
       })
-    const place = new Place(replicator, name, line, key, forget)
+      throw error
+    })
+    const place = new Place(replicator, name, line, entrant.key, forget)
     place.#owning = await ownsNow(replicator)
     return place
   }
@@ -144,6 +141,54 @@ export class Place {
   }
 }
 
+/** A caller that is to get a place. */
+interface Entrant {
+  readonly id: string
+  /** Set by each run of the transaction. */
+  key: string
+  readonly signal: AbortSignal | undefined
+  /** For the hooks and events of the database. */
+  readonly context: Context
+}
+
+/** About how much one transaction writes for its entrants. */
+const GROUP_BYTES = 16 * 1024
+
+const arrivals = new WeakMap<Replicated, Map<string, Arrivals<Entrant>>>()
+
+function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
+  const all = arrivals.get(replicator) ?? new Map<string, Arrivals<Entrant>>()
+  arrivals.set(replicator, all)
+  const prefix = prefixOf(name)
+  const known = all.get(name) ?? new Arrivals<Entrant>(
+    entrants => (entrants[0] as Entrant).context(() => enter(replicator, prefix, entrants)),
+    GROUP_BYTES / (prefix.length + 64),
+    () => { all.delete(name) }
+  )
+  all.set(name, known)
+  return known
+}
+
+/** Adds their entries behind all others. */
+async function enter (replicator: Replicated, prefix: string, entrants: readonly Entrant[]): Promise<void> {
+  const line = lineOf(replicator)
+  await replicator.transaction(
+    async tx => {
+      const [last = ''] = (await tx
+        .keys({ db: line, gte: prefix, lt: `${prefix}~`, reverse: true, limit: 1 })
+        .all()) as string[]
+      let number = Number(last.slice(prefix.length).split('-')[0])
+      for (const entrant of entrants) {
+        entrant.key = `${prefix}${String(++number).padStart(16, '0')}-${entrant.id}`
+        // Also valid where the whole database is read as JSON.
+        entrant.context(() => tx.put(entrant.key, '0', { db: line, ephemeral: true }))
+      }
+    },
+    // The signal of one must not end the wait of the others.
+    { signal: entrants.length === 1 ? entrants[0]?.signal : undefined }
+  )
+}
+
 /**
  * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
  * are deleted anyway.
@@ -174,6 +219,11 @@ async function ownsNow (replicator: Replicated): Promise<AbortSignal | null> {
 export function isClosed (error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return code === codes.closed || code === 'LEVEL_DATABASE_NOT_OPEN'
+}
+
+/** Not `crypto.randomUUID()`: a page that is served by plain HTTP lacks it. */
+function randomId (env: Environment): string {
+  return Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
 }
 
 function lineOf ({ db }: Replicated): OwnSublevel<string> {

@@ -24,13 +24,13 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a lock that whoever coordinates holds',
     file: 'lib/lock/index.ts',
-    find: '  const lines = linesOf.get(replicator) ?? []\n',
-    replace: `  const lines: string[] = []
+    find: '  const lines = linesOf.get(replicator) ?? new Map<string, number>()\n',
+    replace: `  const lines = new Map<string, number>()
   const leads = (): boolean => (replicator.stats() as unknown as { isCoordinator: boolean }).isCoordinator
   if (!leads()) return null
   const controller = new AbortController()
   replicator.on('change', () => { if (!leads()) controller.abort() })
-  if (lines.length === 0) return { token: performance.now(), signal: controller.signal, get held () { return leads() && !controller.signal.aborted }, release: async () => { controller.abort() } } as unknown as Lock
+  if (lines.size === 0) return { token: performance.now(), signal: controller.signal, get held () { return leads() && !controller.signal.aborted }, release: async () => { controller.abort() } } as unknown as Lock
 `,
     focus: { ...competing, locks: 1 }
   },
@@ -81,15 +81,15 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a place in the line that nobody takes back',
     file: 'lib/lock/place.ts',
-    find: 'if (isThere) persist(',
-    replace: 'if (!isThere) persist(',
+    find: 'if (isThere) takeBack(',
+    replace: 'if (!isThere) takeBack(',
     focus: { ...competing, writeTimeoutMs: 300, faults: { hangDisk: 0.2, cutLink: 0.2 } }
   },
   {
     name: 'a place in the line that is taken back only if it can be seen',
     file: 'lib/lock/place.ts',
-    find: 'persist(replicator, async () => { await line.del(key) })',
-    replace: 'persist(replicator, async () => { await replicator.transaction(async tx => { if (await tx.has(key, { db: line })) tx.del(key, { db: line }) }) })',
+    find: 'persist(replicator, async () => { await line.del(entrant.key) })',
+    replace: 'persist(replicator, async () => { await replicator.transaction(async tx => { if (await tx.has(entrant.key, { db: line })) tx.del(entrant.key, { db: line }) }) })',
     focus: { ...competing, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 0 }, writeTimeoutMs: 300, faults: { hangDisk: 0.3, reset: 0.1 } }
   },
   {
