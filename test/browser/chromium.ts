@@ -12,6 +12,10 @@ const run = promisify(execFile)
 // It is not to ask the network for anything.
 const args = ['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
 
+/** A name for the loopback address. Unlike with that address itself, its pages are no secure context. */
+export const INSECURE_HOST = 'insecure.test'
+args.push(`--host-resolver-rules=MAP ${INSECURE_HOST} 127.0.0.1`, '--no-proxy-server')
+
 /** A browser with storage of its own, until the test is over. */
 export async function startBrowser (lifetime: Lifetime): Promise<BrowserContext> {
   await run(process.execPath, ['scripts/install-chromium.js'])

@@ -3,6 +3,8 @@
  * same one; the databases of tabs that were closed are taken again by others.
  */
 export async function ownDatabase (): Promise<string> {
+  // A page that is served by plain HTTP has no locks, so it cannot tell which databases are in use: each load takes a new one.
+  if (!('locks' in navigator)) return `tab ${crypto.getRandomValues(new Uint32Array(1))[0]}`
   const remembered = sessionStorage.getItem('database')
   // After a reload, the browser may need a moment to take the lock from the page before; if another tab has it, it was opened as a copy of this one.
   let name = remembered !== null && await lock(remembered, { signal: AbortSignal.timeout(2000) }) ? remembered : ''

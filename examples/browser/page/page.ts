@@ -41,7 +41,8 @@ const statusView = new StatusView()
 
 const boardView = new BoardView(byId('board'), {
   add (column, text) {
-    const id = crypto.randomUUID()
+    // Not crypto.randomUUID(): a page that is served by plain HTTP lacks it.
+    const id = crypto.getRandomValues(new Uint32Array(4)).join('-')
     const inColumn = cards[column] ?? []
     void writes.write('add', id, text, add(id, text, { column, rank: rankAt(inColumn, inColumn.length) }))
   },

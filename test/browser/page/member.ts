@@ -1,6 +1,7 @@
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { Replicator } from 'quorum-level'
 import type { Address, DatabaseReplicator, ReplicatorOptions, ReplicatorStats, WriteOptions, WriteOutcome } from 'quorum-level'
+import { acquire, runOnOne, tryAcquire } from 'quorum-level/lock'
 import { messagePortStream } from 'quorum-level/transport/message-port'
 
 type Database = AnyLevel<string, string>
@@ -47,6 +48,26 @@ export class Member {
 
   async outcome (transaction: string): Promise<WriteOutcome> {
     return await this.#replicator.outcome(transaction)
+  }
+
+  /** Uses each feature that is built on the database once, and tells what came of it. */
+  async tour (): Promise<Record<string, unknown>> {
+    const replicator = this.#replicator
+    const feed = replicator.changes({ gte: 'tour', lte: 'tour' })
+    await feed.next()
+    await replicator.transaction(async tx => { tx.put('tour', `after ${await tx.get('tour')}`, { ttlMs: 60_000 }) }, { idempotencyKey: 'tour' })
+    const { value } = await feed.next()
+    await feed.return?.()
+    const lock = await acquire(replicator, 'tour')
+    const second = await tryAcquire(replicator, 'tour', { queue: true })
+    await lock.release()
+    return {
+      changes: value.changes,
+      expires: await replicator.timeLeft('tour') !== null,
+      second,
+      turn: await runOnOne(replicator, 'tour', async (_signal, { held }) => held),
+      entries: (await replicator.digest()).entries
+    }
   }
 
   async ready (): Promise<void> {

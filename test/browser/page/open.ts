@@ -9,7 +9,7 @@ export interface Configuration {
   store: 'memory' | 'indexeddb'
   /** The name of the database in IndexedDB. */
   location: string
-  options: Omit<ReplicatorOptions, 'transport' | 'secret'>
+  options: Omit<ReplicatorOptions, 'transport' | 'secret'> & { secret?: string }
   /** Servers are dialled by WebSocket, all other hosts by the name that they have here. Without, there is no transport. */
   isOnline: boolean
 }
