@@ -11,7 +11,8 @@ import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
 import { puts } from './scenarios/puts.ts'
 import { reads } from './scenarios/reads.ts'
+import { scaling } from './scenarios/scaling.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, puts, etcd, reads, views, catchUp, memory, fairness, transactions, changes, expiry, archive]
+export const scenarios: readonly Scenario[] = [machine, limits, puts, etcd, reads, views, catchUp, memory, fairness, transactions, changes, expiry, archive, scaling]

@@ -16,6 +16,8 @@ import { fill, Load } from './load.ts'
 import type { Fill, LoadMethods, LoadSpec } from './load.ts'
 import { timeReads } from './reads.ts'
 import type { ReadSpec } from './reads.ts'
+import { scalingMethods } from './scaling.ts'
+import type { ScalingMethods } from './scaling.ts'
 import { Scans } from './scans.ts'
 import { serve } from './serve.ts'
 import { counterKey, transactionWriters } from './transactions.ts'
@@ -38,7 +40,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -101,6 +103,7 @@ const methods: NodeMethods = {
   ...footprint,
   ...feedMethods(db, replicator),
   ...archiveMethods(replicator),
+  ...scalingMethods(db, replicator),
   ready: () => replicator.ready(),
   stats () {
     const { isCoordinator, end, committed, pendingWrites } = replicator.stats()
