@@ -168,6 +168,8 @@ export class KeyIndex {
       for (const key of chunk) if (!deleted.has(toHex(key))) this.#add(range, new Uint8Array(key))
     }
     index.deleted = null
+    // It serves the reads of these, too.
+    this.#ranges = this.#ranges.filter(other => other === range || !covers(range, [other.from, other.to]))
   }
 
   #drop (range: Watched): void {

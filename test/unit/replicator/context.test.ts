@@ -86,7 +86,7 @@ const cases: Case[] = [
   {
     name: 'the transport of an added peer, and the event of its error',
     expected: ['creator'],
-    options: see => ({ minConsensus: 1, transport: () => { see(); throw new Error('There is nobody') } }),
+    options: see => ({ consistency: 'strong', transport: () => { see(); throw new Error('There is nobody') } }),
     run: async ({ replicator, see }) => {
       const failed = next(replicator.on('error', see), 'error')
       replicator.addPeer({ host: '127.0.0.1', port: 1 })
