@@ -136,51 +136,80 @@ export function sendAll (
   return methods.batch.call(level, all, carrying(defaults, conditions, step, !isStandard(level, whole)))
 }
 
+type ChainedMethod = 'put' | 'del' | 'clear' | 'write'
+
+/** What is known of a chained batch. */
+interface Chain {
+  readonly level: PrivateLevel
+  readonly whole: PrivateLevel
+  readonly warn: (option: string) => void
+  readonly original: Record<ChainedMethod, Method>
+  conditions: Conditions | null
+  /** Of the caller's operations. `length` also counts those of hooks, which come last. */
+  count: number
+}
+
+const CHAIN = Symbol('chain')
+
+type Chained = Given & { [CHAIN]: Chain }
+
 /** Makes a chained batch read the options of its operations, and pass the result on with those of `write()`. */
 function chained (batch: Given, level: PrivateLevel, whole: PrivateLevel, warn: (option: string) => void): Given {
   const { put, del, clear, write } = batch
-  let conditions: Conditions = new Map()
-  /** `length` also counts what hooks add, which comes last. */
-  let count = 0
-  const read = (key: unknown, given: Given | undefined): Given | undefined => {
-    conditions.delete(count)
-    if (!isObject(given) || !needsReading(given)) return given
-    const options = routed(given, whole)
-    if (hasCondition(options)) note(conditions, count, level, { ...options, key })
-    return options
-  }
-  const counted = (result: unknown): unknown => {
-    count++
-    return result
-  }
-  batch['put'] = (key: unknown, value: unknown, given?: Given) => counted(put.call(batch, key, value, read(key, given)))
-  batch['del'] = (key: unknown, given?: Given) => {
-    const options = read(key, given)
+  const chain: Chain = { level, whole, warn, original: { put, del, clear, write }, conditions: null, count: 0 }
+  batch[CHAIN] = chain
+  return Object.assign(batch, chainedMethods)
+}
+
+const chainedMethods: Record<ChainedMethod, (this: Chained, ...args: any[]) => unknown> = {
+  put (key: unknown, value: unknown, given?: Given) {
+    const chain = this[CHAIN]
+    chain.original.put.call(this, key, value, readChained(chain, key, given))
+    chain.count++
+    return this
+  },
+  del (key: unknown, given?: Given) {
+    const chain = this[CHAIN]
+    const options = readChained(chain, key, given)
     // abstract-level would give the key both prefixes, and delete another one.
-    if (options?.['sublevel'] != null && !isWithin(options['sublevel'], level)) {
+    if (options?.['sublevel'] != null && !isWithin(options['sublevel'], chain.level)) {
       throw unsupported('del() of a chained batch cannot reach outside of its own sublevel: use batch([…])')
     }
-    return counted(del.call(batch, key, options))
+    chain.original.del.call(this, key, options)
+    chain.count++
+    return this
+  },
+  clear () {
+    const chain = this[CHAIN]
+    chain.original.clear.call(this)
+    chain.conditions = null
+    chain.count = 0
+    return this
+  },
+  write (given?: Given) {
+    const { level, whole, warn, original, conditions } = this[CHAIN]
+    if (isObject(given)) {
+      if (isAnySet(given, ofOperations)) return refuseWrite(this, given)
+      // Not refused: abstract-level allows them, and programs pass the same options to put() and write().
+      for (const option of ['keyEncoding', 'valueEncoding']) if (given[option] != null) warn(option)
+    }
+    const options = conditions === null ? given : carrying(given ?? {}, conditions, null, !isStandard(level, whole))
+    return original.write.call(this, options)
   }
-  batch['clear'] = () => {
-    clear.call(batch)
-    conditions = new Map()
-    count = 0
-    return batch
-  }
-  const refuse = async (options: Given): Promise<void> => {
-    await batch['close']()
-    assertNone(options, ofOperations, 'write()', 'give it to put() or del() of the batch')
-  }
-  batch['write'] = (given?: Given) => {
-    const options = isObject(given) ? given : {}
-    if (isAnySet(options, ofOperations)) return refuse(options)
-    // Not refused: abstract-level allows them, and programs pass the same options to put() and write().
-    for (const option of ['keyEncoding', 'valueEncoding']) if (options[option] != null) warn(option)
-    if (conditions.size === 0) return write.call(batch, given)
-    return write.call(batch, carrying(options, conditions, null, !isStandard(level, whole)))
-  }
-  return batch
+}
+
+function readChained (chain: Chain, key: unknown, given: Given | undefined): Given | undefined {
+  // Left by a call that threw.
+  chain.conditions?.delete(chain.count)
+  if (!isObject(given) || !needsReading(given)) return given
+  const options = routed(given, chain.whole)
+  if (hasCondition(options)) note(chain.conditions ??= new Map(), chain.count, chain.level, { ...options, key })
+  return options
+}
+
+async function refuseWrite (batch: Given, options: Given): Promise<void> {
+  await batch['close']()
+  assertNone(options, ofOperations, 'write()', 'give it to put() or del() of the batch')
 }
 
 const ofOperations = ['ifAbsent', 'ifValue', 'keepTtl', 'db', 'sublevel']
