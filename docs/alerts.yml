@@ -85,11 +85,30 @@ groups:
           summary: "The disk of {{ $labels.instance }} has been busy with one step for more than 5 s"
 
       - alert: QuorumLevelArchiveBehind
-        expr: max(quorum_level_archive_behind_seconds) > 900
+        # Each node checks its own folder, whether or not it writes there.
+        expr: max by (job) (quorum_level_archive_behind_seconds) > 900
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: The archive is more than a quarter of an hour behind
+
+      - alert: QuorumLevelArchiveFails
+        expr: avg_over_time(quorum_level_archive_failing[10m]) > 0.5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read or write the archive"
+          description: Its page names the error. Another node may have taken over.
+
+      - alert: QuorumLevelNobodyArchives
+        # Also for a day after the last node with an archive has gone, or was deployed without one.
+        expr: |
+          count by (job) (present_over_time(quorum_level_archive_running[1d]))
+          unless count by (job) (quorum_level_archive_running == 1)
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: No node has written the archive for a quarter of an hour
 
       - alert: QuorumLevelClocksWrong
         expr: quorum_level_time_ahead_seconds > 60

@@ -206,9 +206,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   /**
    * The log itself, after a `position` of `changes()` for the whole database: groups of encoded writes, for archives.
    * At the end of the log, it says so, and costs nothing until the caller asks for more. Ends if the log does not reach
-   * back any more.
+   * back any more. With `local`, it begins without the cluster, with what is applied here.
    */
-  log (since: string): AsyncIterable<LogNews> { return this.#feedsOf().log(since) }
+  log (since: string, { local = false }: { local?: boolean | undefined } = {}): AsyncIterable<LogNews> {
+    return this.#feedsOf().log(since, local)
+  }
 
   #feedsOf (): Changes {
     if (this.#runner.closed) throw closedError('replicator')

@@ -67,7 +67,10 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     server.close()
     ending.abort()
     await reports
+    // This stores the last writes in the backup, too.
     await db.close()
     server.closeAllConnections()
+    // It rejects if that has failed, which the archive has logged.
+    await backup?.close().catch(() => { process.exitCode = 1 })
   })
 }

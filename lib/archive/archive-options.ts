@@ -13,8 +13,8 @@ export interface ArchiveOptions {
    */
   keepMs?: number | undefined
   /**
-   * Called with each error that stops the archive, once per reason. The archive tries again by itself. Default: a
-   * warning of the process.
+   * Called with each error, but not again while the same one repeats. The archive retries by itself, except after
+   * LEVEL_ARCHIVE_BEHIND. Default: a warning of the process.
    */
   onError?: ((error: Error) => void) | undefined
 }
@@ -23,7 +23,7 @@ export interface ArchiveStats {
   folder: string
   /** Everything up to this position of the log is in the folder. */
   position: number
-  /** For how long, at most, the oldest write that is not in the folder has been waiting. */
+  /** For how long, at most, the oldest write that this node has not seen in the folder has been waiting. */
   behindMs: number
   behindEntries: number
   /**

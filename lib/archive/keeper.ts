@@ -26,18 +26,23 @@ export const realClock: Clock = {
 
 const RETRY_MS = 1000
 const RETRY_MS_MAX = 60_000
-/** The time-out of the last try, when an archive ends. */
+/** After so many failures in a row, another node should write, and an archive that is ending gives up. */
+export const ATTEMPTS = 3
+/** The timeout of each step of an archive that is ending. */
 const LAST_TRY_MS = 10_000
 
-/** Puts files into a folder, however long that takes. */
+/** Stores files, and keeps count of what fails. In all methods, `ending` aborts when the archive begins to end. */
 export class Keeper {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
   readonly clock: Clock
   readonly timers: Pick<Environment, 'setTimer'>
   readonly #onError: (error: Error) => void
-  /** Why the last try failed; null if it did not. */
+  /** Files that may be stored in part. */
+  readonly #unfinished: Array<{ readonly name: string, readonly bytes: Uint8Array }> = []
+  /** The last error, and how many came since the last success. */
   error: Error | null = null
+  failures = 0
 
   constructor (folder: Folder, key: Uint8Array | null, clock: Clock, onError: (error: Error) => void) {
     this.#folder = folder
@@ -47,63 +52,54 @@ export class Keeper {
     this.#onError = onError
   }
 
-  /** Resolves when the file is there. After `signal` has aborted, it tries once. */
-  async create (file: Unnamed, content: Uint8Array, signal: AbortSignal): Promise<ArchiveFile> {
+  /** Resolves when the file is stored. If that fails `attempts` times, the next call finishes this file first. */
+  async create (file: Unnamed, content: Uint8Array, ending: AbortSignal, attempts = ATTEMPTS): Promise<ArchiveFile> {
     const named = nameFile(file)
-    const bytes = await seal(named.name, content, this.#key)
-    await this.ask(() => this.#folder.create(named.name, bytes), signal)
+    const store = async (next: { name: string, bytes: Uint8Array }): Promise<void> => {
+      let failures = 0
+      const when = (error: Error): boolean => ++failures < attempts && !ending.aborted && this.report(error)
+      const attempt = (): Promise<void> => this.inTime(this.#folder.create(next.name, next.bytes), ending)
+      await retry(attempt, { when, pause: () => this.pause(ending) }).catch((error: unknown) => {
+        this.#unfinished.push(next)
+        throw error
+      })
+    }
+    for (let next; (next = this.#unfinished.shift()) !== undefined;) await store(next)
+    await store({ name: named.name, bytes: await seal(named.name, content, this.#key) })
+    this.failures = 0
     return named
   }
 
-  /** Calls `fn` until it does not reject, and `onFailure` each time that it does. */
-  async insist<Result> (fn: () => Promise<Result>, signal: AbortSignal, onFailure = (): void => {}): Promise<Result> {
-    let delayMs = RETRY_MS
-    const when = (error: Error): boolean => {
-      // Without an error, the folder has answered since the last one.
-      delayMs = this.error === null ? RETRY_MS : Math.min(delayMs * 2, RETRY_MS_MAX)
-      this.report(error)
-      onFailure()
-      return !signal.aborted
-    }
-    const result = await retry(fn, { when, pause: () => this.pause(delayMs, signal) })
-    this.error = null
-    return result
-  }
-
-  /** The same for what the folder has to answer. */
-  async ask<Result> (fn: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    return await this.insist(() => this.inTime(fn(), signal), signal)
-  }
-
-  /** Reports each error once, not with every try. */
-  report (error: Error & { code?: unknown }): void {
-    if (['LEVEL_ABORTED', 'LEVEL_DATABASE_NOT_OPEN', codes.closed].includes(String(error.code))) return
+  /** Counts a failure, and calls `onError` unless it is the same as the last. Returns true, to retry. */
+  report (error: Error): true {
     const isNew = this.error?.message !== error.message
     this.error = error
-    if (!isNew) return
+    this.failures++
     try {
-      this.#onError(error)
+      if (isNew) this.#onError(error)
     } catch (thrown) {
       // It must not end the archive: it throws in a turn of its own.
       setImmediate(() => { throw thrown })
     }
+    return true
   }
 
-  /** Ends early when `signal` aborts. */
-  async pause (delayMs: number, signal: AbortSignal): Promise<void> {
-    await Promise.allSettled([sleep(this.timers, delayMs, signal)])
+  /** Backs off before the next attempt, unless the archive is ending. */
+  async pause (ending: AbortSignal): Promise<void> {
+    await Promise.allSettled([sleep(this.timers, Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** (this.failures - 1)), ending)])
   }
 
-  /** From when `signal` aborts, the folder has 10 s to answer. */
-  async inTime<Result> (promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
+  /** Once the archive is ending, `promise` has 10 s to settle. */
+  async inTime<Result> (promise: Promise<Result>, ending: AbortSignal, who?: string): Promise<Result> {
     const late = new AbortController()
     let cancel = (): void => {}
-    const unlisten = onAbort(signal, () => { cancel = this.clock.setTimer(() => { late.abort() }, LAST_TRY_MS) })
+    const unlisten = onAbort(ending, () => { cancel = this.clock.setTimer(() => { late.abort() }, LAST_TRY_MS) })
     try {
       return await abortable(promise, late.signal)
     } catch (error) {
       if (!late.signal.aborted) throw error
-      throw new ReplicatorError(codes.timeout, `The folder ${this.#folder.toString()} did not answer within 10 s`)
+      const subject = who ?? `The folder ${this.#folder.toString()}`
+      throw new ReplicatorError(codes.timeout, `${subject} did not answer within 10 s`)
     } finally {
       unlisten()
       cancel()

@@ -45,27 +45,28 @@ export interface Logged {
 }
 
 /** The end of the log, so far. `late` resolves when the log is about to leave the reader behind. */
-interface Rest {
+export interface Rest {
   readonly late: Promise<void>
 }
 
 interface FeedOptions {
   readonly keyEncoding: 'view'
   readonly valueEncoding: 'view'
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 interface Fed {
   changes (options: FeedOptions): AsyncIterable<Item>
-  log (since: string): AsyncIterable<Logged | Rest>
+  /** `local`: the other nodes may be shutting down, too. */
+  log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
   lineage (): Array<{ readonly line: string, readonly from: number }>
-  stats (): ReturnType<Lockable['stats']> & { readonly logStart: number }
+  stats (): ReturnType<Lockable['stats']> & { readonly logStart: number, readonly status: string }
   ready (): Promise<void>
   sync (): Promise<void>
 }
 
 /** The part of a replicator that an archive uses. */
-export type Replicated = Omit<Lockable, 'stats'> & Fed
+export type Replicated = Omit<Lockable, 'stats'> & Required<Pick<Lockable, 'task'>> & Fed
 
 /** The operations that a file keeps. */
 export function operationsIn (item: Item): Operation[] {

@@ -90,6 +90,8 @@ export const codes = {
   archiveForked: 'LEVEL_ARCHIVE_FORKED',
   /** A time is ambiguous, incomplete or impossible. */
   invalidTime: 'LEVEL_INVALID_TIME',
+  /** An archive has ended, and may lack the last writes. */
+  archiveBehind: 'LEVEL_ARCHIVE_BEHIND',
   /** A witness holds no data: it can be neither read nor written. */
   witness: 'LEVEL_WITNESS'
 } as const

@@ -1,6 +1,6 @@
-import { setTimeout } from 'node:timers/promises'
 import { Replicator } from '../../index.ts'
 import { archive as keep } from '../archive/index.ts'
+import { codes } from '../base/errors.ts'
 import { command, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf, secretOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
@@ -57,19 +57,15 @@ export const archive = command({
       failed.catch(() => {})
       const kept = keep(replicator, folder, {
         key,
-        onError: error => { if (replicator.status !== 'failed') output.note(`Waiting: ${error.message}`) },
+        onError: (error: Error & { code?: unknown }) => {
+          // These two end the command, with their own message.
+          if (replicator.status === 'failed' || error.code === codes.archiveBehind) return
+          output.note(`Waiting: ${error.message}`)
+        },
         ...days === undefined ? {} : { keepMs: Number(days) * DAY_MS }
       })
-      closing.unshift(async () => { await kept.close() })
-      const tellIfItWaits = async (): Promise<void> => {
-        await replicator.ready()
-        await setTimeout(PATIENCE_MS, null, { signal: stop, ref: false })
-        const { running, error } = kept.stats()
-        if (!running && error === null) {
-          output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
-        }
-      }
-      tellIfItWaits().catch(() => {})
+      // On the way out after another error, that one is the cause.
+      closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
       const isThere = await Promise.race([kept.flush().then(() => true), stopped, failed])
       const stats = kept.stats()
       if (isThere === true) {
@@ -78,7 +74,17 @@ export const archive = command({
           .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
           .catch(() => {})
       }
-      await Promise.race([stopped, failed])
+      const waits = setTimeout(() => {
+        const { running, error } = kept.stats()
+        if (running || error !== null || isThere !== true) return
+        output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
+      }, PATIENCE_MS).unref()
+      await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
+      // An observer lags: what was acknowledged before the signal belongs into the archive, if the cluster still tells.
+      if (replicator.status === 'ready') {
+        await replicator.sync().catch(({ message }: Error) => { output.note(`There may be later writes: ${message}`) })
+      }
+      await kept.close()
     } finally {
       for (const close of closing) await close()
     }

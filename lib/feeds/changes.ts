@@ -202,11 +202,11 @@ export class Changes {
   }
 
   /** The log itself behind a `position` of the whole database. */
-  async * log (since: string): AsyncGenerator<LogNews, void, void> {
+  async * log (since: string, isLocal: boolean): AsyncGenerator<LogNews, void, void> {
     const { range } = decoderOf(this.#db, this.#db, {})
     const place = decodePlace(since, range)
     if (place === null || place.next !== null) return
-    for await (const news of followLog(await this.#followed(undefined, false), place)) {
+    for await (const news of followLog(await this.#followed(undefined, false, isLocal), place, isLocal)) {
       if ('late' in news) yield news
       else {
         const { place, ...logged } = news
@@ -216,13 +216,13 @@ export class Changes {
   }
 
   /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
-  async #followed (signal: AbortSignal | undefined, insists: boolean): Promise<Followed> {
+  async #followed (signal: AbortSignal | undefined, insists: boolean, isLocal = false): Promise<Followed> {
     const when = (error: Error): boolean => insists && isReadTimeout(error)
     const insist = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
     await insist(this.#opened)
     // One that was closed gets another when it opens again.
     const node = this.#nodeOf()
-    await insist(async () => { await reachLevel(node, 'Changes') })
+    if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes') })
     return {
       hub: this.#hubOf(node),
       store: this.#store,

@@ -29,13 +29,16 @@ export interface Rest {
 
 /**
  * The whole log from a place on, as it is on the disk: for readers that copy it, and need not have it at once. While it
- * rests, a write costs nothing more. Ends when the log does not reach back any more.
+ * rests, a write costs nothing more. Ends when the log does not reach back any more. `isLocal`: it asks the cluster
+ * only if this node has not applied the log up to that place.
  */
 export async function * followLog (
   { hub, sync, lineAt }: Pick<Followed, 'hub' | 'sync' | 'lineAt'>,
-  place: Place
+  place: Place,
+  isLocal = false
 ): AsyncGenerator<Logged | Rest, void, void> {
   const watch = hub.watch(null)
+  if (isLocal) watch.touched = null
   const isKnown = ({ line, first, skip }: Place): boolean =>
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 

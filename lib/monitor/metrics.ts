@@ -132,6 +132,7 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
 
   if (archive === null) return
   gauge('archive_running', 'Whether this node writes the archive.', () => Number(archive.stats().running))
+  gauge('archive_failing', 'Whether the archive has an error here.', () => Number(archive.stats().error !== null))
   gauge(
     'archive_behind_seconds',
     'How old the oldest write is that the archive lacks.',

@@ -217,21 +217,26 @@ function remarksOnTime ({ timeAheadMs }: ReplicatorStats): Remark[] {
       }]
 }
 
-/** One node at a time writes an archive. `isAll`: no other could write one. */
+/**
+ * Each node checks its own folder, and two may have one name: so one that is in trouble speaks for that name, else the
+ * one that writes. `isAll`: no other could write one.
+ */
 function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
-  const archives = new Map(selves.map(({ archive }) => archive).filter(({ folder }) => folder !== '')
-    .sort((a, b) => Number(a.running) - Number(b.running)).map(archive => [archive.folder, archive]))
-  return [...archives.values()].map(({ folder, behindMs, behindEntries, running, error }) => {
-    const isBehind = behindEntries > 0
+  const rank = ({ error, behindMs, running }: Self['archive']): number =>
+    4 * Number(error !== '') + 2 * Number(behindMs > ARCHIVE_BEHIND_MAX_MS) + Number(running)
+  const all = selves.map(({ archive }) => archive).filter(({ folder }) => folder !== '')
+  const archives = new Map(all.sort((a, b) => rank(a) - rank(b)).map(archive => [archive.folder, archive]))
+  return [...archives.values()].map(({ folder, behindMs, behindEntries, error }) => {
+    const running = all.some(other => other.folder === folder && other.running)
+    const isBehind = behindEntries > 0 || behindMs > 0
     const state = isBehind ? `is ${duration(behindMs)} and ${decimal(behindEntries)} writes behind` : 'has everything'
     if (error !== '') {
       return { health: 'fair', text: `The archive ${folder} ${isBehind ? `${state}, and ` : ''}waits: ${error}` }
     }
-    if (!running && !isAll) {
-      return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
-    }
-    if (!running) return { health: 'fair', text: `Nobody writes the archive ${folder}; it ${state}` }
-    return { health: behindMs > ARCHIVE_BEHIND_MAX_MS ? 'fair' : 'good', text: `The archive ${folder} ${state}` }
+    if (!running && isAll) return { health: 'fair', text: `Nobody writes the archive ${folder}; it ${state}` }
+    if (behindMs > ARCHIVE_BEHIND_MAX_MS) return { health: 'fair', text: `The archive ${folder} ${state}` }
+    if (!running) return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
+    return { health: 'good', text: `The archive ${folder} ${state}` }
   })
 }
 

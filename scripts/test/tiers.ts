@@ -27,6 +27,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/readiness',
   'sim/readme',
   'transcript/stalls',
+  'unit/archive/safe',
   'unit/browser/duplex',
   'unit/check/random-histories',
   'unit/command/archive',

@@ -67,6 +67,8 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="+Inf"}`]: '0+100x60',
   [`quorum_level_peer_connected{instance="${instance}",peer="w"}`]: instance === 'a' ? '1x60' : '0x60',
   [`quorum_level_disk_busy_seconds{instance="${instance}"}`]: '0x60',
+  [`quorum_level_archive_running{instance="${instance}"}`]: instance === 'a' ? '1x60' : '0x60',
+  [`quorum_level_archive_failing{instance="${instance}"}`]: '0 1 0x58',
   [`quorum_level_archive_behind_seconds{instance="${instance}"}`]: '10x60'
 })))
 
@@ -106,6 +108,8 @@ const cases: Case[] = [
   { alert: 'QuorumLevelSlowWrites', series: { 'quorum_level_write_duration_seconds_bucket{instance="a",le="1"}': '0+90x60' }, minutes: 20 },
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
   { alert: 'QuorumLevelArchiveBehind', series: both('archive_behind_seconds', '', '1000x60'), minutes: 6 },
+  { alert: 'QuorumLevelArchiveFails', series: { 'quorum_level_archive_failing{instance="b"}': '1x60' }, minutes: 6 },
+  ...['0x60', '1x5 stale'].map((values) => ({ alert: 'QuorumLevelNobodyArchives', series: both('archive_running', '', values), minutes: 25 })),
   { alert: 'QuorumLevelClocksWrong', series: { 'quorum_level_time_ahead_seconds{instance="a"}': '3600x60' }, minutes: 6 }
 ]
 

@@ -24,12 +24,24 @@ const archiving: Focus = {
 /** Mistakes in what an archive takes for kept, and in how one goes on behind another. */
 export const archiveMutants: readonly Mutant[] = [
   {
-    name: 'an archive that takes for kept what is on its way into the folder',
-    file: 'lib/archive/spool.ts',
-    find:
-      'await this.#host.keeper.create(file, content, this.#signal)\n' +
-      '        await this.#host.onKept(file.end)\n        this.kept = file.end',
-    replace: 'this.kept = file.end\n        await this.#host.keeper.create(file, content, this.#signal)',
+    name: 'an archive that takes its own files for granted',
+    file: 'lib/archive/inventory.ts',
+    find: 'await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)',
+    replace: '',
+    focus: archiving
+  },
+  {
+    name: 'a node that does not write takes the archive for complete',
+    file: 'lib/archive/rounds.ts',
+    find: 'if (!this.#running && !helps) return isStored',
+    replace: 'if (!this.#running) return true',
+    focus: archiving
+  },
+  {
+    name: 'an archive that ends without a last round',
+    file: 'lib/archive/rounds.ts',
+    find: 'const wanted = isLast ||',
+    replace: 'if (isLast) return\n        const wanted = isLast ||',
     focus: archiving
   },
   {
@@ -41,9 +53,9 @@ export const archiveMutants: readonly Mutant[] = [
   },
   {
     name: 'a state that was kept in half is a history of its own',
-    file: 'lib/archive/archive.ts',
-    find: 'await this.#link(all, last, signal)',
-    replace: 'await this.#link(catalog, last, signal)',
+    file: 'lib/archive/inventory.ts',
+    find: 'this.loose = all.heads',
+    replace: 'this.loose = catalog.heads',
     focus: archiving
   }
 ]

@@ -5,6 +5,7 @@ import { toText } from '../../lib/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
 import { Random } from '../../lib/sim/random.ts'
 import { appliedKey, decodeApplied } from '../../lib/store/layout.ts'
+import { Claims } from './archive-claims.ts'
 import { clusterOf } from './cluster-of.ts'
 import { Nemesis } from './nemesis.ts'
 import { NodeErrors } from './node-errors.ts'
@@ -24,7 +25,8 @@ const applied = toText(appliedKey)
 
 /**
  * A run of its own for archives: each process has one, into a folder that all share, under all faults. When all is well,
- * the folder has everything, and what is restored from it, to any moment, is what the disks had then.
+ * the folder has everything, and what is restored from it, to any moment, is what the disks had then. Whenever an
+ * archive has said that writes are safe, they could be restored.
  */
 export async function runArchive (settings: SimSettings, onLine: ((line: string) => void) | null): Promise<SimResult> {
   const cluster = clusterOf(settings)
@@ -32,6 +34,8 @@ export async function runArchive (settings: SimSettings, onLine: ((line: string)
   world.onLine = onLine
   const random = new Random(settings.seed ^ 0xf01de5)
   const folder = new SharedFolder(world, random)
+  if (machines.length > 1 && random.chance(0.3)) folder.refused = random.pick([...machines]).name
+  const claims = new Claims(folder)
   const errors = new NodeErrors()
   const problems: string[] = []
   const moments = new Moments(problems)
@@ -49,11 +53,31 @@ export async function runArchive (settings: SimSettings, onLine: ((line: string)
   nemesis.start()
   const archives = new Map<SimMachine['process'], Archive>()
   let isActive = true
+  /** A program that waits for its archive, and now and then closes it and begins another. */
+  const ask = async (machine: SimMachine): Promise<void> => {
+    const { process, replicator, name } = machine
+    for (;;) {
+      await new Promise<void>(resolve => { process.setTimer(resolve, random.below(30_000)) })
+      if (!isActive) return
+      const [archive, method] = [archives.get(process) as Archive, random.chance(0.25) ? 'close' : 'flush'] as const
+      const [{ applied, status }, lost] = [replicator.stats(), folder.lost.length]
+      const isSafe = await archive[method]().then(() => true, () => false)
+      if (isSafe && status === 'ready') claims.add(`${method}()`, name, applied, lost)
+      if (method === 'close' && machine.up && machine.process === process) archives.set(process, archiveOn(machine, folder))
+    }
+  }
   const look = (): void => {
     for (const machine of machines) {
-      if (!machine.up || archives.has(machine.process)) continue
+      if (!machine.up) continue
+      const archive = archives.get(machine.process)
+      // It tells what its last check has found, whatever has vanished since.
+      if (archive?.stats().behindMs === 0 && random.chance(0.1)) {
+        claims.add('stats()', machine.name, machine.replicator.stats().applied, 0)
+      }
+      if (archive !== undefined) continue
       archives.set(machine.process, archiveOn(machine, folder))
       void write(machine, settings, random, () => isActive)
+      void ask(machine)
     }
     world.schedule(LOOK_MS, 'looks at the archives', look)
   }
@@ -64,7 +88,8 @@ export async function runArchive (settings: SimSettings, onLine: ((line: string)
   nemesis.stop()
   isActive = false
   folder.isBad = false
-  const problem = await finish(cluster, folder, archives, moments)
+  const problem = await finish(cluster, folder, archives, moments) ?? await shutDown(cluster, folder, archives, claims)
+  problems.push(...await claims.judge(random, position => moments.at(position), textOf))
   if (problem === null) await moments.judge(folder, random, machines)
   else problems.push(problem)
   return {
@@ -120,13 +145,37 @@ async function finish (
   if (!await cluster.run(isReady, LIMIT_MS)) return 'archive: the nodes do not get ready again'
   await cluster.until((machines[0] as SimMachine).db.put('end', 'end'), LIMIT_MS)
   const { end } = moments
-  const isThere = (): boolean => machines.some(({ process }) => {
-    const { position = 0, behindMs = 0 } = archives.get(process)?.stats() ?? {}
+  const isThere = (): boolean => machines.every(({ process }) => {
+    const { position = 0, behindMs = 1 } = archives.get(process)?.stats() ?? {}
     // A folder that has lost its state gets another one.
     return position >= end && behindMs === 0
   })
   if (await cluster.run(isThere, LIMIT_MS)) return null
   return `archive: the folder does not get all: ${JSON.stringify(machines.map(({ process }) => archives.get(process)?.stats()))}`
+}
+
+/** Each node writes and flushes, also one that the folder refuses. Then each writes again, and all shut down at once. */
+async function shutDown (
+  cluster: SimCluster,
+  folder: SharedFolder,
+  archives: ReadonlyMap<SimMachine['process'], Archive>,
+  claims: Claims
+): Promise<string | null> {
+  for (const isLast of [false, true]) {
+    const positions = new Map<SimMachine, number>()
+    await cluster.until(Promise.all(cluster.machines.map(async machine => {
+      await machine.db.put(`last of ${machine.name}`, String(isLast))
+      positions.set(machine, machine.replicator.stats().applied)
+    })), LIMIT_MS)
+    if (isLast) folder.refused = null
+    const problem = await cluster.until(Promise.all([...positions].map(async ([machine, position]) => {
+      const archive = archives.get(machine.process) as Archive
+      await (isLast ? machine.db.close().then(() => archive.close()) : archive.flush())
+      claims.add(isLast ? 'db.close()' : 'the last flush()', machine.name, position, folder.lost.length)
+    })), LIMIT_MS).then(() => null, (error: Error) => `archive: ${isLast ? 'db.close()' : 'flush()'}: ${error.message}`)
+    if (problem !== null) return problem
+  }
+  return null
 }
 
 /** What each position of the log made of the data, as the disks say. */
@@ -150,6 +199,10 @@ class Moments {
       if (known !== undefined && known !== text) this.#fail(`position ${position} is ${text} on ${machine.name}, and was ${known}`)
       this.#states.set(position, text)
     }
+  }
+
+  at (position: number): string | undefined {
+    return this.#states.get(position)
   }
 
   /** Where the last write of all stands. */

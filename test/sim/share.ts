@@ -6,6 +6,10 @@ import type { Random } from '../../lib/sim/random.ts'
 export class SharedFolder {
   readonly files = new Map<string, Uint8Array>()
   readonly late = new Set<string>()
+  /** The files that have vanished, in that order. */
+  readonly lost: Array<[name: string, bytes: Uint8Array]> = []
+  /** The machine from which it takes no files. */
+  refused: string | null = null
   /** It takes its time, loses answers, keeps halves, and shows files late. */
   isBad = true
   /** It loses files that it had. */
@@ -16,11 +20,11 @@ export class SharedFolder {
   constructor (world: World, random: Random) {
     this.#world = world
     this.#random = random
-    this.#loses = random.chance(0.25)
+    this.#loses = random.chance(0.4)
   }
 
   /** As one machine reaches it, over a network of its own. */
-  on ({ process }: SimMachine): Folder {
+  on ({ process, name: machine }: SimMachine): Folder {
     const { files, late } = this
     const random = this.#random
     const pass = async (): Promise<void> => {
@@ -36,6 +40,10 @@ export class SharedFolder {
         await pass()
         return [...files.keys()].filter(name => !late.has(name))
       },
+      listFrom: async (first) => {
+        await pass()
+        return [...files.keys()].filter(name => name >= first && !late.has(name))
+      },
       read: async (name) => {
         await pass()
         const bytes = files.get(name)
@@ -43,6 +51,7 @@ export class SharedFolder {
         return bytes
       },
       create: async (name, bytes) => {
+        if (machine === this.refused) throw new Error('access denied')
         // From here on, a killed process leaves a half behind. If whole files were lost, too, nobody could tell which half
         // was never gone on from.
         if (this.isBad && random.chance(0.2) && !this.#loses) files.set(name, bytes.subarray(0, random.below(bytes.length)))
@@ -50,11 +59,23 @@ export class SharedFolder {
         files.set(name, bytes)
         await pass()
         if (!this.isBad || !random.chance(0.3)) return
-        if (this.#loses) files.delete(random.pick([...files.keys()].filter(name => name.includes('.log.')).concat(name)))
+        if (this.#loses) this.#lose()
         late.add(name)
         this.#world.schedule(random.below(30_000), 'a file shows up', () => { late.delete(name) })
       },
       delete: async (name) => { files.delete(name) }
+    }
+  }
+
+  /** One of the newest files, any file, or all. */
+  #lose (): void {
+    const all = [...this.files]
+    if (all.length === 0) return
+    const random = this.#random
+    for (const file of random.chance(0.05) ? all : [random.pick(random.chance(0.5) ? all.slice(-3) : all)]) {
+      this.#world.say(`${file[0]} vanishes`)
+      this.files.delete(file[0])
+      this.lost.push(file)
     }
   }
 }

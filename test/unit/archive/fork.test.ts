@@ -5,6 +5,7 @@ import { branches, restore } from '../../../lib/archive/index.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
 import type { SimMachine } from '../../../lib/sim/index.ts'
 import { rejection } from '../replicator/trio.ts'
+import { verdict } from '../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
 
 const timeout = 60_000
@@ -89,7 +90,7 @@ test('an archive that cannot use its folder says so, also where others could wri
     if (error === 'no right to list' && behindMs > 0) told++
   }
   t.ok(told > 30, `${told} of 40 times: not while it asks for its turn`)
-  await cluster.until(kept.close())
+  t.equal(await cluster.until(verdict(kept.close())), 'LEVEL_ARCHIVE_BEHIND -')
 })
 
 test('a cluster that was quiet is not taken for another that uses the same folder', { timeout }, async (t) => {

@@ -6,7 +6,7 @@ import test from 'tape'
 import { Archive } from '../../../lib/archive/archive.ts'
 import { DirectoryFolder } from '../../../lib/archive/folder.ts'
 import { archive } from '../../../lib/archive/index.ts'
-import { Keeper } from '../../../lib/archive/keeper.ts'
+import { nameFile } from '../../../lib/archive/names.ts'
 import { FILE_BYTES, Spool } from '../../../lib/archive/spool.ts'
 import { createMember, Switchboard, verdict } from '../replicator/trio.ts'
 import { fastClock, HandClock } from './clocks.ts'
@@ -33,7 +33,7 @@ test('an archive with another key waits, and says why', { timeout }, async (t) =
     const { onError, first } = trouble()
     const kept = archive(replicator, folder, { key: wrong, onError })
     t.match((await first).message, /another key|no key/)
-    await kept.close()
+    t.equal(await verdict(kept.close()), 'LEVEL_ARCHIVE_BEHIND -')
   }
   await round(replicator, folder, () => db.put('b', '1'), { key })
   t.equal(await restored(folder, { key }), 'a=1 b=1')
@@ -100,9 +100,9 @@ test('close() does not wait for a folder that does not answer', { timeout }, asy
     await db.put('a', '2')
     const flushed = verdict(kept.flush())
     await called
-    const closed = kept.close().then(() => true)
+    const closed = verdict(kept.close())
     while (!await Promise.race([closed, turn()])) clock.move(1000)
-    t.equal(await flushed, 'LEVEL_REPLICATOR_CLOSED -', method)
+    t.deepEqual([await flushed, await closed], ['LEVEL_REPLICATOR_CLOSED -', 'LEVEL_ARCHIVE_BEHIND -'], method)
   }
 })
 
@@ -150,17 +150,26 @@ test('where old files cannot be deleted, new copies are made all the same', { ti
 })
 
 test('after a success, the pauses between tries begin anew', { timeout }, async (t) => {
+  const { db, replicator } = alone(t)
+  const folder = new MemoryFolder()
   const pauses: number[] = []
   const { wall, setTimer } = fastClock()
-  const clock = { wall, setTimer: (fn: () => void, ms: number) => { pauses.push(ms); return setTimer(fn, ms) } }
-  const keeper = new Keeper(new MemoryFolder(), null, clock, () => {})
-  const { signal } = new AbortController()
-  let tries = 0
-  await keeper.insist(async () => {
-    if (++tries === 4) await keeper.insist(async () => {}, signal)
-    if (tries < 6) throw new Error('not yet')
-  }, signal)
-  t.deepEqual(pauses, [1000, 2000, 4000, 1000, 2000])
+  const notePause = (fn: () => void, ms: number): () => void => {
+    if (ms > 1e6) return () => {}
+    pauses.push(ms)
+    return setTimer(fn, ms)
+  }
+  const clock = { wall, setTimer: notePause }
+  const kept = new Archive(replicator, folder, { delayMs: 1e9, onError: () => {} }, clock)
+  await kept.flush()
+  pauses.length = 0
+  for (let failures of [4, 2]) {
+    folder.trouble = () => failures-- > 0 ? 'fail' : 'none'
+    await db.put('a', '1')
+    await kept.flush()
+  }
+  t.deepEqual(pauses, [1000, 2000, 4000, 8000, 1000, 2000])
+  await kept.close()
 })
 
 test('while a copy of all data is under way, no others are ordered', { timeout }, async (t) => {
@@ -168,10 +177,11 @@ test('while a copy of all data is under way, no others are ordered', { timeout }
   const folder = new MemoryFolder()
   await round(replicator, folder, () => db.put('a', '1'))
   const create = folder.create.bind(folder)
+  let begun = 0
   let release = (): void => {}
   const released = new Promise<void>(resolve => { release = resolve })
   folder.create = async (name, bytes) => {
-    if (name.includes('.state.')) await released
+    if (name.includes('.state.') && ++begun > 0) await released
     await create(name, bytes)
   }
   const kept = new Archive(replicator, folder, { delayMs: 1, stateEveryMs: 1 }, fastClock())
@@ -180,9 +190,11 @@ test('while a copy of all data is under way, no others are ordered', { timeout }
     await kept.flush()
     for (const now = Date.now(); Date.now() < now + 3;) await turn()
   }
+  t.equal(begun, 1)
   release()
+  while (folder.names('state').length < 3) await turn()
   for (let i = 0; i < 300; i++) await turn()
-  t.equal(folder.names('state').length, 2)
+  t.equal(begun, 2, 'one more, for the writes since')
   await kept.close()
 })
 
@@ -259,10 +271,9 @@ test('a checkpoint whose mark could not be written is marked by the next archive
 })
 
 test('a folder that is away costs no memory, also if somebody waits for it', { timeout }, async (t) => {
-  const keeper = { create: () => new Promise(() => {}) } as unknown as Keeper
   const end = { line: 'a'.repeat(16), number: 1 }
-  const host = { keeper, lineEnd: () => 0, checkpointIn: () => null, onKept: async () => {} }
-  const spool = new Spool(host, { since: '', end }, new AbortController().signal)
+  const last = nameFile({ kind: 'log', time: 1, end, id: end.line })
+  const spool = new Spool({ store: () => new Promise(() => {}), lineEnd: () => 0 }, { since: '', last })
   let taken = 0
   for (let number = 2; number < 20; number++) {
     const writes = [{ number, key: '', body: Buffer.alloc(2 ** 20, number) }]

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
+import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -75,10 +76,32 @@ test('a second one beside the same folder says that it waits', { timeout }, asyn
   for await (const line of createInterface(child.stderr)) if ((told = line).startsWith('Another')) break
   t.match(told, /^Another node writes the archive /)
   await first.close()
-  const [then] = await Promise.race([once(child.stdout, 'data'), exit]) as [Buffer]
-  t.match(String(then), /^Everything up to position \d+ is in /, 'and takes its place')
+  const before = (await readdir(folder)).length
+  await replicators[0]!.db.put('a', '1')
+  while ((await readdir(folder)).length === before) await setTimeout(50)
+  t.pass('and takes its place')
   child.kill('SIGTERM')
   t.equal((await exit)[0], 0)
+})
+
+test('the command fails if its last writes are not stored', { timeout }, async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
+  t.teardown(async () => { await rm(directory, { recursive: true }) })
+  const [port = 0] = await freePorts(1)
+  const replicator = Replicator(new MemoryLevel(), { host: '127.0.0.1', port })
+  t.teardown(async () => { await replicator.close() })
+  await replicator.listen({ host: '127.0.0.1', port })
+  const folder = join(directory, 'backup')
+  const args = ['archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')]
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const [told, exit] = [text(child.stderr), once(child, 'exit')]
+  await Promise.race([once(child.stdout, 'data'), exit])
+  await rm(folder, { recursive: true })
+  await writeFile(folder, 'no directory')
+  await replicator.db.put('a', '1')
+  child.kill('SIGTERM')
+  t.equal((await exit)[0], 2)
+  t.match(await told, /may lack the last writes: .*\(LEVEL_ARCHIVE_BEHIND\)\n$/)
 })
 
 test('an observer that has stopped ends the command', { timeout }, async (t) => {

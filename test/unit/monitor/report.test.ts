@@ -10,10 +10,10 @@ import { SimCluster } from '../../../lib/sim/index.ts'
 const timeout = 30_000
 
 /** What the monitor of a machine says, when the monitors of these others answer. `writer`: all keep an archive, and this one writes it. */
-async function lookAt (cluster: SimCluster, name: string, others: readonly string[] = [], failure = '', writer: string | null = null): Promise<Status> {
+async function lookAt (cluster: SimCluster, name: string, others: readonly string[] = [], failure = '', writer: string | null = null, trouble = {}): Promise<Status> {
   const selfOf = async (name: string) => {
     const { replicator } = cluster.machine(name)
-    const archive = { folder: '/backup', position: 1, behindMs: 0, behindEntries: 0, running: name === writer, error: null }
+    const archive = { folder: '/backup', position: 1, behindMs: 0, behindEntries: 0, running: name === writer, error: null, ...name === writer ? {} : trouble }
     return await describeSelf(replicator, new History(() => replicator.stats()), writer === null ? null : { stats: () => archive })
   }
   const { replicator } = cluster.machine(name)
@@ -109,6 +109,19 @@ test('a live member on which writes wait is not well', { timeout }, async (t) =>
   t.equal(health, 'fair')
   t.match(summary.text, /^Writes on c wait: minConsensus asks for 3 peers/)
   t.deepEqual(nodes.map(({ health }) => health), ['good', 'good', 'fair'])
+})
+
+test('an archive is in trouble if any node finds that, also one that does not write it', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, names: ['a', 'b'] })
+  cluster.start()
+  t.ok(await cluster.run(() => cluster.ready, 60_000))
+  for (const [trouble, expected] of [[{ behindMs: 600_000, behindEntries: 3 }, /3 writes behind/], [{ error: 'denied' }, /waits: denied/]] as const) {
+    for (const others of [[], ['b']]) {
+      const { health, remarks } = await lookAt(cluster, 'a', others, '', 'b', trouble)
+      t.equal(health, 'fair')
+      t.match(remarks.map(({ text }) => text).join(), expected)
+    }
+  }
 })
 
 test('an archive that another node writes is no reason to worry', { timeout }, async (t) => {
