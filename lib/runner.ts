@@ -418,7 +418,8 @@ export class Runner {
 
 /** What its caller may have had in mind. */
 function hintOf (option: string): string {
-  if (lifetimeOptions.includes(option)) return ' on a del'
+  if (lifetimeOptions.includes(option)) return ' on a deletion'
+  if (option === 'idempotencyKey') return ' here: give it to a whole put(), del() or batch(). clear() is several writes'
   if (option === 'keyEncoding' || option === 'valueEncoding') return ' on write(): give it to put() or del()'
   return /idem/i.test(option) ? ": write 'idempotencyKey'" : ''
 }

@@ -17,7 +17,7 @@ import { stepOf } from './transaction-view.ts'
 import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from './replica-iterator.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { Draft } from './submission.ts'
-import { assertNone, lifetimeOptions } from './write-options.ts'
+import { assertNone, isAnySet, lifetimeOptions } from './write-options.ts'
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
@@ -93,8 +93,10 @@ export class RangeReads {
   }
 
   async clear (view: View, options: PrivateRangeOptions): Promise<void> {
-    assertNone(options, ['ifAbsent', 'ifValue', ...lifetimeOptions], 'clear()', 'it is an option for single keys')
-    assertNone(options, ['idempotencyKey'], 'clear()', 'it is several writes. Call tx.clear() in a transaction')
+    assertNone(options, ['ifAbsent', 'ifValue'], 'clear()', 'it is an option for single keys')
+    for (const option of ['idempotencyKey', ...lifetimeOptions]) {
+      if (isAnySet(options, [option])) this.#gate.onUnknownOption(option)
+    }
     const step = stepOf(options)
     if (step !== null) return await this.#clearIn(step, view, options)
     const progress = { deleted: 0 }

@@ -70,7 +70,7 @@ export class Submission {
     const { key, value } = operations[length - 1] as PrivateOperation
     const bytes = (key?.length ?? 0) + (value?.length ?? 0)
     const writer = new Draft(length, Math.min(bytes, this.limits.writeBytesMax / length))
-    for (const op of operations) this.add(writer, op, options)
+    for (const op of operations) this.add(writer, op, options, length === 1)
     return this.submit(writer, options)
   }
 
@@ -83,12 +83,12 @@ export class Submission {
 
   /**
    * Adds an operation to a write. Throws as soon as one breaks a limit: what can only fail is not kept in memory.
-   * `call`: the options that it may have inherited.
+   * `call`: the options that it may have inherited. `isOnly`: these are for no other operation.
    */
-  add (writer: Draft, operation: PrivateOperation, call: CallOptions = noOptions): void {
+  add (writer: Draft, operation: PrivateOperation, call: CallOptions = noOptions, isOnly = false): void {
     const { type, key: given, value, sublevel, ttlMs, ephemeral, keepTtl, idempotencyKey, db } = operation
     if (idempotencyKey !== undefined && idempotencyKey !== call.idempotencyKey) {
-      throw new TypeError("An operation takes no 'idempotencyKey': give it to the whole write")
+      this.#gate.onUnknownOption('idempotencyKey')
     }
     if (db != null) throw notOfHooks('db', "name the sublevel with 'sublevel'")
     if (sublevel != null) {
@@ -115,9 +115,10 @@ export class Submission {
     }
     if (type === 'del') {
       // Not refused: programs spread the same options over puts and dels, and the key is gone either way.
-      if (ttlMs !== undefined && ttlMs !== call.ttlMs) this.#gate.onUnknownOption('ttlMs')
-      if (ephemeral === true && call.ephemeral !== true) this.#gate.onUnknownOption('ephemeral')
-      if (keepTtl === true && call.keepTtl !== true) this.#gate.onUnknownOption('keepTtl')
+      const meant = isOnly ? noOptions : call
+      if (ttlMs !== undefined && ttlMs !== meant.ttlMs) this.#gate.onUnknownOption('ttlMs')
+      if (ephemeral === true && meant.ephemeral !== true) this.#gate.onUnknownOption('ephemeral')
+      if (keepTtl === true && meant.keepTtl !== true) this.#gate.onUnknownOption('keepTtl')
       writer.add(key, null)
     } else {
       if (flagOf(keepTtl, 'keepTtl')) {

@@ -8,7 +8,7 @@ import type { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 import type { TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
-import { assertNone, isAnySet, lifetimeOptions } from './write-options.ts'
+import { assertNone, isAnySet } from './write-options.ts'
 
 /*
  * The private API gets keys with their prefixes, and a format in place of each encoding. So `ifValue`, `db` and
@@ -72,7 +72,7 @@ export function interceptWriteCalls (
     put: (key, value, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'put', key, value }, options)
       : put.call(level, key, value, options),
-    del: (key, options) => isObject(options) && (isSpecial(options) || hasLifetime(options)) && isNew(options)
+    del: (key, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'del', key }, options)
       : del.call(level, key, options),
     batch: (...args) => {
@@ -105,7 +105,6 @@ export function sendOne (
   step: TransactionStep | null
 ): Promise<void> {
   const { type, key, value } = operation
-  if (type === 'del') assertNone(options, lifetimeOptions, 'del()', 'it is an option of a put')
   if (isRouted(options) || isStandard(level, whole)) return sendAll(level, whole, methods, [operation], options, step)
   const conditions: Conditions = new Map()
   note(conditions, 0, level, { ...options, key })
@@ -289,8 +288,4 @@ function isSpecial (options: Given): boolean {
 /** A batch knows `sublevel` by itself. */
 function needsReading (options: unknown): boolean {
   return isObject(options) && (options['db'] != null || hasCondition(options))
-}
-
-function hasLifetime (options: Given): boolean {
-  return isAnySet(options, lifetimeOptions)
 }

@@ -1,4 +1,4 @@
-/** Each way to write with each option: the option is honoured or refused, never ignored. */
+/** Each way to write with each option: the option is honoured, refused or warned of, never ignored. */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -126,11 +126,12 @@ const lifetimes = ['ttlMs', 'keepTtl', 'ephemeral']
 /** Null: there is nothing to see. */
 function expected (way: string, type: string, option: string) {
   if (type === 'del' && option === 'valueEncoding') return null
-  if (option === 'idempotencyKey') return /on an operation|^tx/.test(way) ? 'refused' : 'honoured'
+  if (option === 'idempotencyKey' && way.includes('on an operation')) return way.startsWith('replicator') ? 'refused' : 'warned of'
+  if (option === 'idempotencyKey') return way.startsWith('tx') ? 'refused' : 'honoured'
   if (type === 'del' && lifetimes.includes(option)) {
     // On a batch, it is the default of the puts.
     if (/on the call|on write/.test(way)) return null
-    return /^(db.batch|chained|tx.batch)/.test(way) ? 'warned of' : 'refused'
+    return way.startsWith('replicator') ? 'refused' : 'warned of'
   }
   if (way !== 'chained, on write()' || option === 'ttlMs' || option === 'ephemeral') return 'honoured'
   return /^(key|value)Encoding/.test(option) ? 'warned of' : 'refused'
@@ -170,10 +171,12 @@ for (const place of places) {
         await clear({ [name]: s.other, keyEncoding: 'hex', gte: '61', lte: '61' })
         t.deepEqual([await s.at.get('a'), await s.other.get('a')], ['old', undefined], name)
       }
-      const meaningless = { ifAbsent: true, ifValue: 'old', ttlMs: 1, ephemeral: true, keepTtl: true, idempotencyKey: 'a' }
-      for (const [name, value] of Object.entries(meaningless)) t.equal(await outcomeOf(clear({ [name]: value })), 'refused', name)
+      for (const [name, value] of Object.entries({ ifAbsent: true, ifValue: 'old' })) t.equal(await outcomeOf(clear({ [name]: value })), 'refused', name)
       t.equal(await s.at.get('a'), 'old')
     }
+    const meaningless = { ttlMs: 1, ephemeral: true, keepTtl: true, idempotencyKey: 'a' }
+    await s.at.clear(meaningless)
+    t.deepEqual(Object.keys(meaningless).filter(name => !s.warnings.some((text: string) => text.includes(`'${name}'`))), [], 'warned of')
   })
 
   test(`hooks and events run once, and see only the caller's options: ${place}`, { timeout }, async (t) => {
