@@ -35,6 +35,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/directories',
   'unit/command/log',
   'unit/command/restore',
+  'unit/database/key-index',
   'unit/examples',
   'unit/going/going',
   'unit/links/old-addresses',

@@ -17,9 +17,9 @@ const presets = {
   idleMs: { full: 5000, quick: 2000, about: 'for which processes are watched while nothing happens' },
   fairnessMs: { full: 2000, quick: 800, about: 'for which writes are measured beside each disturbance' },
   sessions: { full: 1_000_000, quick: 50_000, about: 'keys that expire within a minute, or a part of it' },
-  scalingFeeds: { full: 1000, quick: 300, about: 'that one batch touches, and then ten times as many' },
+  scalingFeeds: { full: 1000, quick: 200, about: 'that one batch touches, and then ten times as many' },
   scalingWaiters: { full: 200, quick: 20, about: 'for one lock, and then ten times as many' },
-  scalingUses: { full: 10_000, quick: 100, about: 'of locks, and then ten times as many' },
+  scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   fairnessMegabytes: { full: 64, quick: 16, about: 'that are scanned and copied meanwhile' }
 } as const

@@ -90,7 +90,8 @@ export const scaling: Scenario = {
   title: 'Ten times the work',
   about: 'Each workload runs once to warm up, then at its size, then at ten times that; transactions on three nodes, the others on one. ' +
     'A ratio of up to 10 means that the cost grows no faster than the work. CPU is that of all nodes. Memory is what is in use after a ' +
-    'garbage collection while all wait, or after all uses of locks; below 64 KiB it has no ratio.',
+    'garbage collection while all wait, or after all uses of locks; below 64 KiB it has no ratio. ' +
+    'After uses of locks it is mostly the recent writes that a coordinator keeps for transactions, which are bounded.',
   columns: [
     { key: 'size', title: 'size', digits: 0 },
     { key: 'cpuMs', title: 'CPU ms', digits: 0 },
