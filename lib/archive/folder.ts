@@ -4,6 +4,7 @@ import { mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/pr
 import { dirname, join, resolve } from 'node:path'
 import { fileSlots } from './file-slots.ts'
 import { pathOf } from './location.ts'
+import { RecentNames } from './recent-names.ts'
 import { BucketFolder } from './s3-bucket.ts'
 import type { Variables } from './s3-url.ts'
 import { bucketOptionsOf } from './s3-url.ts'
@@ -40,6 +41,7 @@ const READ_MS = 600_000
  */
 export class DirectoryFolder implements Folder {
   readonly #path: string
+  readonly #recent: RecentNames
   #isReady = false
 
   constructor (path: string) {
@@ -47,6 +49,7 @@ export class DirectoryFolder implements Folder {
       throw new TypeError("The first argument 'path' must be that of a directory")
     }
     this.#path = resolve(path)
+    this.#recent = new RecentNames(this.#path)
   }
 
   toString (): string {
@@ -54,17 +57,19 @@ export class DirectoryFolder implements Folder {
   }
 
   async list (): Promise<string[]> {
-    return await fileSlots.run(this.#path, READ_MS, async () => {
-      const names = await readdir(this.#path).catch(unlessMissing)
-      // Without its parent, the disk may be away, and the archive with it.
-      if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
-      return names ?? []
-    })
+    return await fileSlots.run(this.#path, READ_MS, () => this.#list())
   }
 
-  /** A file system cannot begin in the middle: this only saves the caller's work on the older names. */
   async listFrom (first: string): Promise<string[]> {
-    return (await this.list()).filter(name => name >= first)
+    return await fileSlots.run(this.#path, READ_MS, () => this.#recent.from(first, () => this.#list()))
+  }
+
+  async #list (): Promise<string[]> {
+    const names = await readdir(this.#path).catch(unlessMissing)
+    // Without its parent, the disk may be away, and the archive with it.
+    if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
+    this.#recent.onListed(names ?? [])
+    return names ?? []
   }
 
   async read (name: string): Promise<Uint8Array> {
@@ -106,6 +111,7 @@ export class DirectoryFolder implements Folder {
       throw error
     }
     await syncDirectory(this.#path)
+    await this.#recent.onCreated(name)
   }
 
   /** Makes the directory durably, and removes unfinished files of processes that died. */
@@ -117,7 +123,7 @@ export class DirectoryFolder implements Folder {
     await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
       if (!['EACCES', 'EPERM', 'EROFS'].includes(error.code ?? '')) throw error
     })
-    for (const name of await readdir(this.#path)) {
+    for (const name of await this.#list()) {
       if (!UNFINISHED.test(name)) continue
       const path = join(this.#path, name)
       const file = await stat(path).catch(unlessMissing)
