@@ -51,7 +51,9 @@ function toEntries (runs: readonly Run[], moment: Moment, now: number): { entrie
   const entries: Entry[] = []
   const free: Run[] = []
   for (const run of runs) {
-    const { idempotencyKey: key, deadline, isRepeated } = run.call
+    const { idempotencyKey, deadline, isRepeated } = run.call
+    // One that has thrown has not taken effect, and may be called again.
+    const key = 'error' in run.result ? '' : idempotencyKey
     const last = entries.at(-1)
     const isReader = !run.writes && !isRepeated && (moment.snapshot !== null || (last !== undefined && key === ''))
     if (isReader) (last?.readers ?? free).push(run)
@@ -64,7 +66,7 @@ function toEntries (runs: readonly Run[], moment: Moment, now: number): { entrie
 }
 
 function isNear (leftMs: number, otherMs: number): boolean {
-  return Math.abs(leftMs - otherMs) <= DEADLINE_SHARE * otherMs
+  return leftMs === otherMs || Math.abs(leftMs - otherMs) <= DEADLINE_SHARE * Math.min(leftMs, otherMs)
 }
 
 function operationsIn ({ writers }: Entry): Parameters<TransactionsHost['submit']>[0] {

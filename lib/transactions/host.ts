@@ -3,7 +3,7 @@ import type { AnyLevel } from '../base/any-level.ts'
 import type { Core } from '../core/core.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import type { Deadline, ReadSet } from '../core/model/read-set.ts'
-import { NO_LINE, PROBE_POSITION, readBytes } from '../core/model/read-set.ts'
+import { hasExtras, NO_LINE, PROBE_POSITION, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { reachLevel } from '../node/reach-level.ts'
@@ -82,12 +82,14 @@ export function transactionsOf (db: AnyLevel, settings: Settings, env: Environme
     },
     hasKey: key => nodeOf().core?.hasKey(key) === true,
     waitingFor: () => nodeOf().waitingFor,
-    async probe ({ hashes, ranges }, favourMs, deadline) {
+    async probe ({ hashes, ranges, writes }, favourMs, deadline) {
       const node = nodeOf()
       const line = lineOf(node.core)
-      const reads = { line, position: PROBE_POSITION, keys: [...hashes], ranges: [...ranges], favourMs }
+      const copies = { keys: [...hashes], ranges: [...ranges], writes: [...writes] }
+      const reads = { line, position: PROBE_POSITION, favourMs, ...copies }
       // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
-      if (hashes.size + ranges.length > WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
+      const items = hashes.size + ranges.length + writes.length
+      if (items >= WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
       const probed = node.requests.probe(reads, deadline)
       return await probed.then(() => true, (error: ReplicatorError) => error.code !== codes.conflict)
     },
@@ -97,7 +99,7 @@ export function transactionsOf (db: AnyLevel, settings: Settings, env: Environme
         throw tooLarge(`writes ${operations.length} keys, and the limit is ${OPERATIONS_MAX}: split it`)
       }
       const read = reads.keys.length + reads.ranges.length
-      const extras = reads === given && reads.link === undefined ? 0 : 1 + (reads.deadlines?.length ?? 0)
+      const extras = hasExtras(reads) ? 1 + (reads.deadlines?.length ?? 0) : 0
       if (read + extras + operations.length > WRITE_ITEMS_MAX) {
         throw tooLarge(
           `has read ${read} keys and ranges, and the limit is ${WRITE_ITEMS_MAX}, with what it writes: ` +

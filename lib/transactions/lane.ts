@@ -133,6 +133,7 @@ export class Lane {
     const group = new Map<Run, Waiting>()
     const apart: Array<Promise<unknown>> = []
     await this.#fill(group, apart, moment, claimed)
+    this.#cutAtAborted(group)
     const ended = await this.#commit(group, moment, claimed !== null)
     void Promise.all(apart).then(() => moment.release())
     return [group.size, ended]
@@ -157,11 +158,13 @@ export class Lane {
       this.#queue.shift()
       this.#left++
       if (call.isOver) continue
-      const patienceMs = this.#patienceMs(call)
+      const [{ ranMs }, patienceMs] = [call, this.#patienceMs(call)]
       const run = await call.resume(() => new Run(call, this.#host, moment, writes))
       const isInTime = await run.endsWithin(patienceMs)
       if (!isInTime || call.isOver || call.isRepeated) {
-        apart.push(this.#finishApart(next, run, call.isRepeated || group.size === 0 ? moment : null))
+        // Until now, it may have waited for a call behind it: only the time from here on shows that it needs more.
+        const excusedMs = isInTime ? 0 : patienceMs - ranMs
+        apart.push(this.#finishApart(next, run, call.isRepeated || group.size === 0 ? moment : null, excusedMs))
         if (isInTime) continue
         return
       }
@@ -173,14 +176,29 @@ export class Lane {
     }
   }
 
+  /** A call may have ended while later ones ran. It is not submitted, and those have seen its writes. */
+  #cutAtAborted (group: Map<Run, Waiting>): void {
+    let isCut = false
+    for (const [run, waiting] of group) {
+      isCut ||= run.call.isOver
+      if (!isCut) continue
+      group.delete(run)
+      run.discard()
+      this.#lanes.enter(waiting, run)
+    }
+  }
+
   /** `moment`: null if the run may have seen writes that never happen. If it must run again, it does so last. */
-  async #finishApart (waiting: Waiting, run: Run, moment: Moment | null): Promise<void> {
+  async #finishApart (waiting: Waiting, run: Run, moment: Moment | null, excusedMs: number): Promise<void> {
     try {
       await run.done
     } catch (error) {
       return waiting.resolve({ error })
     }
-    const [ending] = moment === null || run.call.isOver ? [run.discard()] : commit(this.#host, [run], moment, 0)
+    const { call } = run
+    call.ranMs -= excusedMs
+    const claimMs = this.#claimMs(call)
+    const [ending] = moment === null || call.isOver ? [run.discard()] : commit(this.#host, [run], moment, claimMs)
     waiting.age = this.#lanes.next()
     const ended = await ending ?? null
     if (ended === null) this.#lanes.enter(waiting, run)

@@ -1,7 +1,7 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, isReadTimeout, notWritten, ReplicatorError } from '../base/errors.ts'
-import { Footprint } from '../core/model/footprint.ts'
+import { Footprint, rangesOf } from '../core/model/footprint.ts'
 import type { ReadSet } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Part } from '../core/model/part.ts'
@@ -97,7 +97,8 @@ export class Run {
   /** Once it is done. */
   get footprint (): Footprint {
     const { reads, writes } = this.view
-    return this.#footprint ??= new Footprint(reads.hashes, reads.ranges, [...writes.operations].map(({ key }) => key))
+    const keysOf = (): Uint8Array[] => [...writes.operations].map(({ key }) => key)
+    return this.#footprint ??= new Footprint(reads.hashes, reads.ranges, rangesOf(keysOf()))
   }
 
   /** Resolves with whether `done` settles within this time. */

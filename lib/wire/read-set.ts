@@ -1,4 +1,5 @@
 import type { Deadline, KeyRange, ReadSet } from '../core/model/read-set.ts'
+import { hasExtras } from '../core/model/read-set.ts'
 import { ByteReader, ByteWriter, compareBytes, ITEMS_MAX, readList } from './bytes.ts'
 import { LINE_BYTES } from './group.ts'
 import { fromHex, toHex } from './hex.ts'
@@ -14,12 +15,15 @@ const [LINKED, FOLLOWS] = [1, 2]
 
 export function writeReads (writer: ByteWriter, reads: ReadSet): void {
   const { line, position, keys, favourMs } = reads
-  const ranges = reads.link === undefined && reads.deadlines === undefined ? reads.ranges : withExtras(reads)
   writer.raw(fromHex(line))
   writer.varint(position)
   writer.varint(favourMs)
   writer.varint(keys.length)
   for (const key of keys) writer.u32(key)
+  writeRanges(writer, hasExtras(reads) ? withExtras(reads) : reads.ranges)
+}
+
+function writeRanges (writer: ByteWriter, ranges: readonly KeyRange[]): void {
   writer.varint(ranges.length)
   for (const [from, to] of ranges) {
     writer.bytes(from)
@@ -27,7 +31,7 @@ export function writeReads (writer: ByteWriter, reads: ReadSet): void {
   }
 }
 
-function withExtras ({ ranges, link, deadlines = [] }: ReadSet): KeyRange[] {
+function withExtras ({ ranges, link, deadlines = [], writes = [] }: ReadSet): KeyRange[] {
   const writer = new ByteWriter()
   writer.raw(MARK)
   writer.u8(link === undefined ? 0 : link.follows ? FOLLOWS : LINKED)
@@ -37,6 +41,7 @@ function withExtras ({ ranges, link, deadlines = [] }: ReadSet): KeyRange[] {
     writer.varint(index)
     writer.varint(age)
   }
+  writeRanges(writer, writes)
   const before = ranges
     .filter(([from]) => compareBytes(from, END) < 0)
     .map(([from, to]): KeyRange => [from, compareBytes(to, END) < 0 ? to : END])
@@ -48,6 +53,25 @@ export function readReads (reader: ByteReader): ReadSet {
   const position = reader.varint()
   const favourMs = reader.varint()
   const keys = readList(reader, 4, ITEMS_MAX, 'keys', () => reader.u32())
+  const ranges = readRanges(reader)
+  const [last] = ranges.at(-1) ?? []
+  const reads = { line, position, keys, ranges, favourMs }
+  if (last === undefined || compareBytes(last.subarray(0, MARK.length), MARK) !== 0) return reads
+  return { ...reads, ranges: ranges.slice(0, -1), ...readExtras(new ByteReader(last.subarray(MARK.length), reader)) }
+}
+
+function readExtras (reader: ByteReader): Pick<ReadSet, 'link' | 'deadlines' | 'writes'> {
+  const kind = reader.u8()
+  if (kind > FOLLOWS) reader.fail('unknown kind of link')
+  const link = kind === 0 ? {} : { link: { number: reader.varint(), follows: kind === FOLLOWS } }
+  const readDeadline = (): Deadline => ({ index: reader.varint(), age: reader.varint() })
+  const deadlines = readList(reader, 2, ITEMS_MAX, 'deadlines', readDeadline)
+  const writes = readRanges(reader)
+  reader.end()
+  return { ...link, ...deadlines.length === 0 ? {} : { deadlines }, ...writes.length === 0 ? {} : { writes } }
+}
+
+function readRanges (reader: ByteReader): KeyRange[] {
   const ranges = readList(reader, 2, ITEMS_MAX, 'ranges', () => [reader.bytes(), reader.bytes()] as const)
   ranges.forEach(([from, to], i) => {
     const [, before] = ranges[i - 1] ?? []
@@ -55,18 +79,5 @@ export function readReads (reader: ByteReader): ReadSet {
       reader.fail('ranges out of order')
     }
   })
-  const [last] = ranges.at(-1) ?? []
-  const reads = { line, position, keys, ranges, favourMs }
-  if (last === undefined || compareBytes(last.subarray(0, MARK.length), MARK) !== 0) return reads
-  return { ...reads, ranges: ranges.slice(0, -1), ...readExtras(new ByteReader(last.subarray(MARK.length), reader)) }
-}
-
-function readExtras (reader: ByteReader): Pick<ReadSet, 'link' | 'deadlines'> {
-  const kind = reader.u8()
-  if (kind > FOLLOWS) reader.fail('unknown kind of link')
-  const link = kind === 0 ? {} : { link: { number: reader.varint(), follows: kind === FOLLOWS } }
-  const readDeadline = (): Deadline => ({ index: reader.varint(), age: reader.varint() })
-  const deadlines = readList(reader, 2, ITEMS_MAX, 'deadlines', readDeadline)
-  reader.end()
-  return deadlines.length === 0 ? link : { ...link, deadlines }
+  return ranges
 }

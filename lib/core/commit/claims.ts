@@ -1,4 +1,4 @@
-import { Footprint } from '../model/footprint.ts'
+import { Footprint, rangesOf } from '../model/footprint.ts'
 import { Operations, touches } from '../model/operations.ts'
 import type { ReadSet } from '../model/read-set.ts'
 import { PROBE_POSITION } from '../model/read-set.ts'
@@ -76,8 +76,8 @@ function isProbe ({ reads }: Claimant): boolean {
   return reads.position === PROBE_POSITION
 }
 
-function footprintOf ({ body, reads: { keys, ranges } }: Claimant): Footprint {
+function footprintOf ({ body, reads: { keys, ranges, writes } }: Claimant): Footprint {
   const written: Uint8Array[] = []
   for (const operations = new Operations(body); operations.next();) written.push(operations.key)
-  return new Footprint(keys, ranges, written)
+  return new Footprint(keys, ranges, writes ?? rangesOf(written))
 }

@@ -6,59 +6,60 @@ import { joinRanges, rangeFinder, readHash } from './read-set.ts'
 const WRITES_MAX = 1000
 
 /**
- * What transactions read and write, to tell which of them contend. Two that only look up the same key do not. It
+ * What transactions read and write, to tell which of them contend: one writes what the other reads or writes. It
  * decides only who waits for whom, so it may err either way.
  */
 export class Footprint {
   /** The hashes of the keys that are looked up. */
   readonly hashes: Set<number>
-  /** The ranges that are read, and a range for each written key: rising, and apart from one another. */
+  /** The ranges that are read: rising, and apart from one another. */
   readonly ranges: KeyRange[]
-  /** The hash of the first key of each range, and so of each written key. */
-  readonly #firsts: Set<number>
+  /** The same for what is written: see `rangesOf`. */
+  readonly writes: KeyRange[]
+  /** The hash of the first key of each of those. */
+  readonly #written: Set<number>
 
-  constructor (hashes: Iterable<number> = [], ranges: readonly KeyRange[] = [], written: readonly Uint8Array[] = []) {
-    const all = [...ranges, ...written.length > WRITES_MAX ? [spanOf(written)] : written.map(key => spanOf([key]))]
+  constructor (hashes: Iterable<number> = [], ranges: readonly KeyRange[] = [], writes: readonly KeyRange[] = []) {
     this.hashes = new Set(hashes)
-    this.ranges = joinRanges(all)
-    this.#firsts = new Set(all.map(([from]) => readHash(from)))
+    this.ranges = joinRanges(ranges)
+    this.writes = joinRanges(writes)
+    this.#written = new Set(writes.map(([from]) => readHash(from)))
   }
 
   /** Whether a write of this key concerns it. */
   covers (key: Uint8Array): boolean {
-    return this.hashes.has(readHash(key)) || rangeFinder(this.ranges)(key)
+    return this.hashes.has(readHash(key)) || rangeFinder(this.ranges)(key) || rangeFinder(this.writes)(key)
   }
 
   /** Takes time by the size of the smaller one. */
   overlaps (other: Footprint): boolean {
-    if (intersect(this.hashes, other.#firsts) || intersect(this.#firsts, other.hashes)) return true
-    const [few, many] = this.ranges.length < other.ranges.length ? [this, other] : [other, this]
-    return few.ranges.some(([from, to]) => {
-      const next = many.ranges[many.#count(([, end]) => compareBytes(end, from) <= 0)]
-      return next !== undefined && compareBytes(next[0], to) < 0
-    })
+    return this.#disturbs(other) || other.#disturbs(this) || meet(this.writes, other.writes)
   }
 
   add (other: Footprint): void {
     for (const hash of other.hashes) this.hashes.add(hash)
-    for (const hash of other.#firsts) this.#firsts.add(hash)
-    for (const range of other.ranges) {
-      const first = this.#count(([, to]) => compareBytes(to, range[0]) < 0)
-      const end = this.#count(([from]) => compareBytes(from, range[1]) <= 0)
-      this.ranges.splice(first, end - first, ...joinRanges([range, ...this.ranges.slice(first, end)]))
-    }
+    for (const hash of other.#written) this.#written.add(hash)
+    for (const range of other.ranges) insert(this.ranges, range)
+    for (const range of other.writes) insert(this.writes, range)
   }
 
-  /** How many ranges at the beginning are like this. */
-  #count (isBefore: (range: KeyRange) => boolean): number {
-    let [low, high] = [0, this.ranges.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (isBefore(this.ranges[middle] as KeyRange)) low = middle + 1
-      else high = middle
-    }
-    return low
+  /** It writes what the other reads. */
+  #disturbs (other: Footprint): boolean {
+    return intersect(this.#written, other.hashes) || meet(this.writes, other.ranges)
   }
+}
+
+/** A range for each written key, in memory of its own. */
+export function rangesOf (keys: readonly Uint8Array[]): KeyRange[] {
+  return keys.length > WRITES_MAX ? [spanOf(keys)] : keys.map(key => spanOf([key]))
+}
+
+function spanOf (keys: readonly Uint8Array[]): KeyRange {
+  const first = keys.reduce((a, b) => compareBytes(a, b) <= 0 ? a : b)
+  const last = keys.reduce((a, b) => compareBytes(a, b) >= 0 ? a : b)
+  const end = new Uint8Array(last.length + 1)
+  end.set(last)
+  return [new Uint8Array(first), end]
 }
 
 function intersect (a: ReadonlySet<number>, b: ReadonlySet<number>): boolean {
@@ -67,11 +68,27 @@ function intersect (a: ReadonlySet<number>, b: ReadonlySet<number>): boolean {
   return false
 }
 
-/** The smallest range with these keys, in memory of its own. */
-function spanOf (keys: readonly Uint8Array[]): KeyRange {
-  const first = keys.reduce((a, b) => compareBytes(a, b) <= 0 ? a : b)
-  const last = keys.reduce((a, b) => compareBytes(a, b) >= 0 ? a : b)
-  const end = new Uint8Array(last.length + 1)
-  end.set(last)
-  return [new Uint8Array(first), end]
+function meet (a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
+  const [few, many] = a.length < b.length ? [a, b] : [b, a]
+  return few.some(([from, to]) => {
+    const next = many[count(many, ([, end]) => compareBytes(end, from) <= 0)]
+    return next !== undefined && compareBytes(next[0], to) < 0
+  })
+}
+
+function insert (ranges: KeyRange[], range: KeyRange): void {
+  const first = count(ranges, ([, to]) => compareBytes(to, range[0]) < 0)
+  const end = count(ranges, ([from]) => compareBytes(from, range[1]) <= 0)
+  ranges.splice(first, end - first, ...joinRanges([range, ...ranges.slice(first, end)]))
+}
+
+/** How many ranges at the beginning are like this. */
+function count (ranges: readonly KeyRange[], isBefore: (range: KeyRange) => boolean): number {
+  let [low, high] = [0, ranges.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (isBefore(ranges[middle] as KeyRange)) low = middle + 1
+    else high = middle
+  }
+  return low
 }

@@ -21,6 +21,8 @@ export interface ReadSet {
   readonly link?: { readonly number: number, readonly follows: boolean }
   /** Of puts that keep the TTL of their key, in the order of the operations. */
   readonly deadlines?: readonly Deadline[]
+  /** Of a probe: what its transactions are going to write. */
+  readonly writes?: readonly KeyRange[]
 }
 
 /** The key of the operation with this index expires at this age of the log. */
@@ -69,7 +71,16 @@ export function joinRanges (ranges: readonly KeyRange[]): KeyRange[] {
 /** About what it takes in memory and on the wire. */
 export function readBytes (reads: ReadSet | undefined): number {
   if (reads === undefined) return 0
-  const { keys, ranges, link, deadlines } = reads
-  const extras = link === undefined && deadlines === undefined ? 0 : 64 + 16 * (deadlines?.length ?? 0)
-  return ranges.reduce((bytes, [from, to]) => bytes + from.length + to.length + 32, 4 * keys.length + 32 + extras)
+  const { keys, ranges, deadlines, writes } = reads
+  const extras = hasExtras(reads) ? 64 + 16 * (deadlines?.length ?? 0) + rangeBytes(writes ?? []) : 0
+  return 32 + 4 * keys.length + rangeBytes(ranges) + extras
+}
+
+/** It has something that nodes of 9eaaaaf do not know. */
+export function hasExtras ({ link, deadlines, writes }: ReadSet): boolean {
+  return link !== undefined || deadlines !== undefined || writes !== undefined
+}
+
+function rangeBytes (ranges: readonly KeyRange[]): number {
+  return ranges.reduce((bytes, [from, to]) => bytes + from.length + to.length + 32, 0)
 }

@@ -2,7 +2,7 @@ import tape from 'tape'
 import type { Entry, Group } from '../../../lib/core/model/entry.ts'
 import type { Claimant } from '../../../lib/core/commit/claims.ts'
 import { Claims } from '../../../lib/core/commit/claims.ts'
-import { Footprint } from '../../../lib/core/model/footprint.ts'
+import { Footprint, rangesOf } from '../../../lib/core/model/footprint.ts'
 import { withTtls } from '../../../lib/core/model/operations.ts'
 import type { ReadSet } from '../../../lib/core/model/read-set.ts'
 import { joinRanges, PROBE_POSITION, rangeFinder, readHash } from '../../../lib/core/model/read-set.ts'
@@ -103,8 +103,7 @@ function claimant (origin: number, read: string[], written: string[], claimMs = 
 }
 
 function probe (origin: number, keys: string[], ranges: Array<[string, string]> = []): Claimant {
-  const points = keys.map((key): [string, string] => [key, `${key}\0`])
-  return { origin, body: bodyOf(), reads: reads(PROBE_POSITION, keys, [...ranges, ...points], 100) }
+  return { origin, body: bodyOf(), reads: { ...reads(PROBE_POSITION, keys, ranges, 100), writes: rangesOf(keys.map(bytes)) } }
 }
 
 /** Whether it passes, as a coordinator decides that. `isStale`: what it has read was written since. */
@@ -136,27 +135,26 @@ tape('the oldest claim is next, and has one turn', { timeout }, async (t) => {
   t.deepEqual([9, 7, 8].map(origin => decide(claims, probe(origin, ['a']), 4)), [false, false, true], 'a plain write has spoilt it')
 })
 
-tape('footprints overlap where one writes what the other touches, or both read a range', { timeout }, async (t) => {
+tape('footprints overlap where one writes what the other reads or writes', { timeout }, async (t) => {
   const random = new Random(2)
   const letters = [...'abcdefghijklmnopqrstuvwxyz']
   const some = (max: number): string[] => Array.from({ length: random.below(max + 1) }, () => letters[random.below(25)] as string)
   const make = () => {
-    const all = { footprint: new Footprint(), looked: new Set<string>(), touched: new Set<string>(), firsts: new Set<string>() }
+    const all = { footprint: new Footprint(), touched: new Set<string>(), written: new Set<string>() }
     for (let parts = 1 + random.below(3); parts > 0; parts--) {
       const [looked, written, firsts] = [some(2), some(1), some(1)]
       const ranges = firsts.map(first => [first, letters[Math.min(25, letters.indexOf(first) + 1 + random.below(3))] as string] as const)
-      all.footprint.add(new Footprint(looked.map(key => readHash(bytes(key))), ranges.map(([from, to]) => [bytes(from), bytes(to)]), written.map(bytes)))
-      for (const key of looked) all.looked.add(key)
-      for (const key of [...written, ...firsts]) all.firsts.add(key)
-      for (const key of letters) if (written.includes(key) || ranges.some(([from, to]) => from <= key && key < to)) all.touched.add(key)
+      all.footprint.add(new Footprint(looked.map(key => readHash(bytes(key))), ranges.map(([from, to]) => [bytes(from), bytes(to)]), rangesOf(written.map(bytes))))
+      for (const key of written) all.written.add(key)
+      for (const key of letters) if (looked.includes(key) || written.includes(key) || ranges.some(([from, to]) => from <= key && key < to)) all.touched.add(key)
     }
     return all
   }
   const counts = [0, 0]
   for (let run = 0; run < 2000; run++) {
     const [a, b] = [make(), make()]
-    const meet = letters.some(key => (a.touched.has(key) && b.touched.has(key)) || (a.firsts.has(key) && b.looked.has(key)) || (b.firsts.has(key) && a.looked.has(key)))
-    const covers = letters.every(key => a.footprint.covers(bytes(key)) === (a.looked.has(key) || a.touched.has(key)))
+    const meet = letters.some(key => (a.written.has(key) && b.touched.has(key)) || (b.written.has(key) && a.touched.has(key)))
+    const covers = letters.every(key => a.footprint.covers(bytes(key)) === a.touched.has(key))
     if (a.footprint.overlaps(b.footprint) !== meet || !covers) return t.fail(`run ${run}`)
     counts[Number(meet)]!++
   }

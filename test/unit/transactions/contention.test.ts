@@ -106,11 +106,11 @@ test('a function that hangs, awaits another transaction or dies holds up the oth
         await misbehave(a)
       }
       void tx.put('n', n ?? '0')
-    }, { timeoutMs: 1000 }))
-    await cluster.run(() => false, 2000)
+    }, { timeoutMs: 2000 }))
+    await cluster.run(() => false, 2500)
     state.isOver = true
     await cluster.until(others)
-    t.ok(state.misbehaved > 0 && state.longestMs < (name === 'dies' ? 1500 : 700), `${name}: ${Math.round(state.longestMs)} ms`)
+    t.ok(state.misbehaved > 0 && state.longestMs < (name === 'dies' ? 1500 : 400), `${name}: ${Math.round(state.longestMs)} ms`)
   }
 })
 
@@ -130,7 +130,7 @@ test('transactions with keys or timeouts of their own share round trips, and hav
 
 test('one with little time does not cut short those in its group', { timeout }, async (t) => {
   const [cluster, a, b, c] = await started(5, { minConsensus: 2 })
-  const calls = [10_000, 10_000, 10_000, 400, 10_000].map((timeoutMs, i) => verdict(a.replicator.transaction(async tx => {
+  const calls = [10_000, 10_000, Infinity, 400, 10_000].map((timeoutMs, i) => verdict(a.replicator.transaction(async tx => {
     void tx.put('n', String(Number(await tx.get('n') ?? 0) + 1))
     if (i === 4 && tx.attempt === 2) for (const other of [b, c]) other.pause()
   }, { timeoutMs })))
@@ -150,6 +150,40 @@ test('a key that plain writes keep changing does not hold up transactions that d
   t.equal(await cluster.until(doomed), 'LEVEL_CONFLICT aborted')
   state.isOver = true
   await cluster.until(flood)
+})
+
+test('a conflict does not make those queue that only read the same range', { timeout }, async (t) => {
+  const [cluster, a] = await started(7)
+  const update = (key: string): Promise<number> => a.replicator.transaction(async tx => {
+    await tx.iterator({ gte: 'settings/', lt: 'settings0' }).all()
+    const value = await tx.get(key)
+    await sleep(a.process, 25)
+    void tx.put(key, `${value}!`)
+    return tx.attempt
+  })
+  const colliding = Promise.all(Array.from({ length: 10 }, () => update('shared')))
+  const runs = await cluster.until(Promise.all(Array.from({ length: 10 }, async (_, i) => [await update(`own ${i}`), await update(`own ${i}`), await update(`own ${i}`)])))
+  t.deepEqual([new Set(runs.flat()), Math.max(...await cluster.until(colliding))], [new Set([1]), 2])
+})
+
+test('one that is aborted while the others of its group run is not written', { timeout }, async (t) => {
+  const [cluster, a] = await started(8)
+  const controller = new AbortController()
+  const verdicts = await cluster.until(Promise.all([0, 1, 2, 3].map(i => verdict(a.replicator.transaction(async tx => {
+    void tx.put('list', `${await tx.get('list') ?? ''}${i}`)
+    if (i === 3 && (await tx.get('list')).includes('2')) controller.abort()
+  }, i === 2 ? { signal: controller.signal } : {})))))
+  t.deepEqual([verdicts[2], [...await cluster.until(a.db.get('list')) ?? ''].sort()], ['LEVEL_ABORTED aborted', ['0', '1', '3']])
+})
+
+test('without snapshots, one that throws does not use up its idempotency key', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 9, names: ['a'], disk: { snapshots: false } })
+  cluster.start()
+  const [{ db, replicator }] = cluster.machines as [SimMachine]
+  const options = { idempotencyKey: 'order 1' }
+  await cluster.until(verdict(replicator.transaction(async tx => { await tx.get('a'); throw new Error('not yet') }, options)))
+  await cluster.until(replicator.transaction(tx => { void tx.put('a', '1') }, options))
+  t.equal(await cluster.until(db.get('a')), '1')
 })
 
 test('each run, and the hooks and events of its writes, are in the async context of its caller', { timeout }, async (t) => {

@@ -99,7 +99,8 @@ const submitted: fc.Arbitrary<SubmittedWrite> = fc.oneof(
     ranges: fc.array(fc.tuple(bytes, bytes), { maxLength: 4 }).map(pairs => joinRanges(pairs.map(([a, b]) => compareBytes(a, b) < 0 ? [a, b] as const : [b, Uint8Array.of(...a, 0)] as const)))
   }), fc.record({
     link: fc.record({ number: integer, follows: fc.boolean() }),
-    deadlines: fc.array(fc.record({ index: integer, age: integer }), { minLength: 1, maxLength: 3 })
+    deadlines: fc.array(fc.record({ index: integer, age: integer }), { minLength: 1, maxLength: 3 }),
+    writes: bytes.map(key => [[key, Uint8Array.of(...key, 0)] as const])
   }, { requiredKeys: [] })).map(([write, key, reads, extras]) => ({ ...write, kind: 'write' as const, key, reads: { ...reads, ...extras } })),
   fc.tuple(written, keyed, integer).map(([write, key, sessionMs]) => ({ ...write, kind: 'write' as const, key, sessionMs }))
 )
