@@ -24,6 +24,8 @@ export interface LaneHost {
   tripMs: number
   /** Counts up. */
   next (): number
+  /** One run outside of all lanes. Resolves with the run if it has to run again. */
+  runAlone (call: Call, isFirst: boolean): Promise<Ending | Run>
   /** Puts a call into the lane for what this run of it has touched. */
   enter (waiting: Waiting, run: Run): void
 }
@@ -195,14 +197,18 @@ export class Lane {
     } catch (error) {
       return waiting.resolve({ error })
     }
-    const { call } = run
+    const [{ call }, { env }] = [run, this.#host]
     call.ranMs -= excusedMs
     const claimMs = this.#claimMs(call)
     const [ending] = moment === null || call.isOver ? [run.discard()] : commit(this.#host, [run], moment, claimMs)
     waiting.age = this.#lanes.next()
-    const ended = await ending ?? null
-    if (ended === null) this.#lanes.enter(waiting, run)
-    else waiting.resolve(ended)
+    let last: Ending | Run = await ending ?? run
+    // If it awaits a call on the same keys, it can never commit in its turn, but may between those of others.
+    for (const until = env.now() + PATIENCE_MS; last instanceof Run && env.now() + call.ranMs < until;) {
+      last = await this.#lanes.runAlone(call, false).catch((error: unknown) => ({ error }))
+    }
+    if (last instanceof Run) this.#lanes.enter(waiting, last)
+    else waiting.resolve(last)
   }
 
   /** Resolves with how many have ended. */

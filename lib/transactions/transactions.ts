@@ -35,7 +35,7 @@ export class Transactions implements LaneHost {
     const age = this.next()
     this.#calls.add(call)
     try {
-      const first = await this.#first(call)
+      const first = await this.runAlone(call, true)
       const ending = first instanceof Run ? await this.#again(first, age) : first
       if ('error' in ending) throw ending.error
       return ending.value
@@ -61,14 +61,15 @@ export class Transactions implements LaneHost {
     for (const other of others) lane.absorb(other)
   }
 
-  /** Resolves with the run if it has to run again. */
-  async #first (call: Call): Promise<Ending | Run> {
+  async runAlone (call: Call, isFirst: boolean): Promise<Ending | Run> {
     const moment = await begin(this.host, call)
-    const run = new Run(call, this.host, moment, null)
+    const run = isFirst
+      ? new Run(call, this.host, moment, null)
+      : await call.resume(() => new Run(call, this.host, moment, null))
     try {
       await run.done
       // It does not overtake older calls.
-      if (run.writes && this.#lanesOf(run).length > 0) return run.discard() ?? run
+      if (isFirst && run.writes && this.#lanesOf(run).length > 0) return run.discard() ?? run
       const submitted = this.host.env.now()
       const ending = await commit(this.host, [run], moment, 0)[0] ?? null
       if (ending === null) this.tripMs = this.host.env.now() - submitted

@@ -152,6 +152,21 @@ test('a key that plain writes keep changing does not hold up transactions that d
   await cluster.until(flood)
 })
 
+test('one that awaits another on contended keys commits between the turns of others', { timeout }, async (t) => {
+  const [cluster, a] = await started(10)
+  const state = { isOver: false }
+  const others = Promise.all([1, 2, 3].map(async () => {
+    for (; !state.isOver; await sleep(a.process, 20)) await count(a, ['n', 'sequence'])
+  }))
+  const outer = await cluster.until(verdict(a.replicator.transaction(async tx => {
+    await count(a, ['sequence'])
+    void tx.put('n', String(Number(await tx.get('n') ?? 0) + 1))
+  })))
+  state.isOver = true
+  await cluster.until(others)
+  t.equal(outer, 'resolved')
+})
+
 test('a conflict does not make those queue that only read the same range', { timeout }, async (t) => {
   const [cluster, a] = await started(7)
   const update = (key: string): Promise<number> => a.replicator.transaction(async tx => {
