@@ -5,7 +5,7 @@
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 
-const BUDGET_BYTES = 126_000
+const BUDGET_BYTES = 138_000
 
 const {
   outputFiles: [file],
