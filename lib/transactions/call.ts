@@ -1,5 +1,6 @@
 import { abortError, assertSignal } from '../base/abort-error.ts'
 import { idempotencyKeyOf } from '../database/submission.ts'
+import type { Context } from '../base/context.ts'
 import type { Environment, Timer } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
@@ -34,6 +35,8 @@ export class Call {
   ranMs = 0
   /** It may be submitted in a group with others. */
   joins = true
+  /** Calls a function in the async context of the caller. It is captured only if the function has to run again. */
+  context: Context = fn => fn()
   /** A write with its key is in the log already: its function does not run again. */
   isRepeated = false
   /** Made when the function asks for its signal: most do not. */
@@ -41,8 +44,6 @@ export class Call {
   /** Why it is over, whatever its function does. */
   #interruption: Error | null = null
   #interrupt: ((error: Error) => void) | null = null
-  /** Calls a function in the async context of the caller, once. */
-  #resume: (job: () => void) => void = () => {}
   readonly #timer: Timer
   readonly #waitingFor: () => string
   readonly #unlisten: (() => void) | null
@@ -107,22 +108,6 @@ export class Call {
       })
       promise.then(resolve, reject)
     })
-  }
-
-  /**
-   * Keeps the async context in which this is called, such as the stores of AsyncLocalStorage. A promise runs its
-   * callback in the context of `then()`, whoever resolves it: so this needs no module of Node.js.
-   */
-  captureContext (): void {
-    void new Promise<() => void>(resolve => { this.#resume = resolve }).then(job => {
-      this.captureContext()
-      job()
-    })
-  }
-
-  /** Calls `fn`, which must not throw, in the context that was captured. One call at a time. */
-  resume<T> (fn: () => T): Promise<T> {
-    return new Promise(resolve => { this.#resume(() => { resolve(fn()) }) })
   }
 
   close (): void {

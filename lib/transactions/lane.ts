@@ -161,7 +161,7 @@ export class Lane {
       this.#left++
       if (call.isOver) continue
       const [{ ranMs }, patienceMs] = [call, this.#patienceMs(call)]
-      const run = await call.resume(() => new Run(call, this.#host, moment, writes))
+      const run = call.context(() => new Run(call, this.#host, moment, writes))
       const isInTime = await run.endsWithin(patienceMs)
       if (!isInTime || call.isOver || call.isRepeated) {
         // Until now, it may have waited for a call behind it: only the time from here on shows that it needs more.

@@ -1,3 +1,4 @@
+import { captureContext } from '../base/context.ts'
 import { Call } from './call.ts'
 import type { TransactionOptions } from './call.ts'
 import { commit } from './commit.ts'
@@ -63,9 +64,7 @@ export class Transactions implements LaneHost {
 
   async runAlone (call: Call, isFirst: boolean): Promise<Ending | Run> {
     const moment = await begin(this.host, call)
-    const run = isFirst
-      ? new Run(call, this.host, moment, null)
-      : await call.resume(() => new Run(call, this.host, moment, null))
+    const run = call.context(() => new Run(call, this.host, moment, null))
     try {
       await run.done
       // It does not overtake older calls.
@@ -82,7 +81,7 @@ export class Transactions implements LaneHost {
 
   #again (run: Run, age: number): Promise<Ending> {
     const { call, footprint } = run
-    call.captureContext()
+    call.context = captureContext()
     return new Promise(resolve => { this.enter({ call, age, entered: 0, footprint, resolve }, run) })
   }
 
