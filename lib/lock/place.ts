@@ -223,7 +223,9 @@ export function isClosed (error: unknown): boolean {
 
 /** Not `crypto.randomUUID()`: a page that is served by plain HTTP lacks it. */
 function randomId (env: Environment): string {
-  return Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
+  const hex = Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
+  // By the shape of a UUID, dump() of every version tells a place from a user's key.
+  return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
 function lineOf ({ db }: Replicated): OwnSublevel<string> {
