@@ -89,8 +89,9 @@ export class Hub implements LogWatcher {
     this.#index.remove(watch)
     this.#timely.delete(watch)
     this.#watches.delete(watch)
-    if (this.#index.size === 0) this.#reader.reset()
+    if (this.#index.size === 0) this.#reader.forget()
     if (this.#watches.size > 0) return
+    this.#reader.reset()
     this.#node.watch(null)
     this.#time = null
   }

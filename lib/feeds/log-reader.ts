@@ -45,6 +45,13 @@ export class LogReader {
     while (bytes > this.#recentBytesMax && this.#recent.length > 1) bytes -= (this.#recent.shift() as Stretch).bytes
   }
 
+  /** Frees the memory. */
+  forget (): void {
+    this.#recent = []
+    this.#chunks.length = 0
+  }
+
+  /** The log may be another one from here on. */
   reset (): void {
     this.#recent = []
     this.#chunks = []

@@ -37,3 +37,16 @@ test('the time is that of what is applied, also while more is being applied', { 
   hub.onApplied([groupAt(2, 'two')])
   t.equal(hub.time, 1002)
 })
+
+test('feeds that come and go do not make a reader of the log begin again', { timeout }, async (t) => {
+  const core = { applied: 1, base: { position: 0 }, lineageApplied: { stamp: { time: 1001, age: 1 }, lines: [] } }
+  let reads = 0
+  const readLog = async () => {
+    if (++reads < 5) hub.unwatch(hub.watch([bytes('a'), bytes('b')]))
+    return [groupAt(1, 'one')]
+  }
+  const hub: Hub = new Hub({ core, watch: () => {}, readLog } as unknown as Node, realEnvironment, 0, 1000)
+  hub.watch(null)
+  await hub.group(1)
+  t.equal(reads, 1)
+})
