@@ -24,22 +24,22 @@ export function interceptCloseCalls (level: PrivateLevel, gate: Closer): () => v
 }
 
 function watch (level: PrivateLevel): NonNullable<ReturnType<typeof watched.get>> {
-  const { open, close } = level
   const [gates, properties] = [new Set<Closer>(), new OwnProperties(level)]
+  const [open, close] = [properties.original('open'), properties.original('close')]
   /** Calls that wait do so in the same way, and so keep their order. */
   const after = (waits: Array<Promise<unknown> | null>, call: () => Promise<void>): Promise<void> =>
     waits.some(wait => wait !== null) ? Promise.all(waits).then(call) : call()
 
   const closeNow = (): Promise<void> => {
     // It is returned as it is: any later, and its caller would find that a queued `open()` has begun.
-    const closed = close.call(level)
+    const closed = close().call(level)
     const onSettled = (): void => { for (const gate of gates) gate.onCloseSettled() }
-    open.call(level, { passive: true }).then(onSettled, onSettled)
+    open().call(level, { passive: true }).then(onSettled, onSettled)
     return closed
   }
-  properties.define('close', () => after([...gates].map(gate => gate.onCloseCalled()), closeNow))
-  properties.define('open', (options?: { passive?: boolean }) =>
-    after(options?.passive === true ? [] : [...gates].map(gate => gate.drained), () => open.call(level, options))
+  properties.wrap('close', () => after([...gates].map(gate => gate.onCloseCalled()), closeNow))
+  properties.wrap('open', (options?: { passive?: boolean }) =>
+    after(options?.passive === true ? [] : [...gates].map(gate => gate.drained), () => open().call(level, options))
   )
   watched.set(level, { gates, properties })
   return { gates, properties }

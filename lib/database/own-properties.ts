@@ -1,7 +1,10 @@
+type Method = (this: any, ...args: any[]) => any
+
 /** Sets properties of an object that were (mostly) its prototype's, and puts back exactly what was there. */
 export class OwnProperties {
   readonly #target: object
   readonly #before = new Map<PropertyKey, PropertyDescriptor | undefined>()
+  readonly #wrappers = new Map<PropertyKey, Method>()
 
   constructor (target: object) {
     this.#target = target
@@ -12,8 +15,23 @@ export class OwnProperties {
     Object.defineProperty(this.#target, name, { value, configurable: true, enumerable: false, writable: true })
   }
 
+  /** For a public method, which programs patch, too. Theirs stays at `restore()`, and goes on calling the wrapper. */
+  wrap (name: PropertyKey, wrapper: Method): void {
+    this.define(name, wrapper)
+    this.#wrappers.set(name, wrapper)
+  }
+
+  /** What a call of this name would reach without the wrapper. The prototype may be patched at any time. */
+  original (name: PropertyKey): () => Method {
+    const target = this.#target as Record<PropertyKey, Method>
+    const own = Object.hasOwn(target, name) ? target[name] : undefined
+    const prototype = Object.getPrototypeOf(target) as Record<PropertyKey, Method>
+    return () => own ?? prototype[name] as Method
+  }
+
   restore (): void {
     for (const [name, descriptor] of this.#before) {
+      if (this.#wrappers.has(name) && this.#wrappers.get(name) !== Reflect.get(this.#target, name)) continue
       if (descriptor === undefined) Reflect.deleteProperty(this.#target, name)
       else Object.defineProperty(this.#target, name, descriptor)
     }

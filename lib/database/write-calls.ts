@@ -21,6 +21,7 @@ import { assertNone, isAnySet } from './write-options.ts'
 type Given = Record<PropertyKey, any>
 type Method = (this: unknown, ...args: any[]) => any
 type Methods = Record<'put' | 'del' | 'batch', Method>
+type Originals = [put: () => Method, del: () => Method, batch: () => Method, clear: () => Method]
 
 /** By the index of the operation. `ifValue` tells whether a hook has changed that option. */
 export type Conditions = Map<number, { readonly condition: Condition | null, readonly ifValue: unknown }>
@@ -33,10 +34,12 @@ export function conditionsIn (options: object): Conditions | undefined {
 }
 
 const [base, baseSublevel] = [AbstractLevel.prototype, AbstractSublevel.prototype] as unknown as [Given, Given]
-/** The methods of abstract-level, and our wrappers of them. */
+/** The methods of abstract-level, and ours: they pass options on as they are. */
 const standard = new WeakSet<Method>([
   base['put'], base['del'], base['batch'], baseSublevel['_put'], baseSublevel['_del'], baseSublevel['_batch']
 ])
+/** What each of our wrappers calls. */
+const wrapped = new WeakMap<Method, () => Method>()
 
 /** Replaces the public write methods of `level`, which is `whole` or a sublevel of it. No gate: it is released. */
 export function interceptWriteCalls (
@@ -45,8 +48,13 @@ export function interceptWriteCalls (
   properties: OwnProperties,
   gateOf: () => Pick<Gate, 'onUnknownOption'> | undefined
 ): void {
-  const { put, del, batch, clear } = level as unknown as Methods & { clear: Method }
-  const original = { put, del, batch }
+  const [put, del, batch, clear] = ['put', 'del', 'batch', 'clear'].map(name => properties.original(name)) as Originals
+  const original: Methods = {
+    put: (...args) => put().apply(level, args),
+    del: (...args) => del().apply(level, args),
+    batch: (...args) => batch().apply(level, args)
+  }
+  if (level === whole) for (const own of [level._put, level._del, level._batch]) standard.add(own)
   const isOn = (): boolean => gateOf() !== undefined
   const warn = (option: string): void => { gateOf()?.onUnknownOption(option) }
   /** A sublevel passes on options that are read already. */
@@ -71,27 +79,28 @@ export function interceptWriteCalls (
   const methods: Methods = {
     put: (key, value, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'put', key, value }, options)
-      : put.call(level, key, value, options),
+      : put().call(level, key, value, options),
     del: (key, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'del', key }, options)
-      : del.call(level, key, options),
+      : del().call(level, key, options),
     batch: (...args) => {
-      if (args.length === 0) return isOn() ? chained(batch.call(level), level, whole, warn) : batch.call(level)
+      if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, warn) : batch().call(level)
       const [operations] = args
       const options = isObject(args[1]) ? args[1] : {}
-      return Array.isArray(operations) && (needsReading(options) || operations.some(needsReading)) && isNew(options)
+      const isRead = needsReading(options) || options['keepTtl'] === true
+      return Array.isArray(operations) && (isRead || operations.some(needsReading)) && isNew(options)
         ? writeAll(operations, options)
-        : batch.apply(level, args)
+        : batch().apply(level, args)
     }
   }
-  for (const name of ['put', 'del', 'batch'] as const) {
-    if (standard.has(original[name])) standard.add(methods[name])
-    properties.define(name, methods[name])
+  for (const [name, original] of [['put', put], ['del', del], ['batch', batch]] as const) {
+    wrapped.set(methods[name], original)
+    properties.wrap(name, methods[name])
   }
-  properties.define('clear', (options?: Given) => {
-    if (!isObject(options)) return clear.call(level, options)
+  properties.wrap('clear', (options?: Given) => {
+    if (!isObject(options)) return clear().call(level, options)
     stepOf(options)?.hideIn(options)
-    return isRouted(options) && isOn() ? clearElsewhere(options) : clear.call(level, options)
+    return isRouted(options) && isOn() ? clearElsewhere(options) : clear().call(level, options)
   })
 }
 
@@ -122,17 +131,31 @@ export function sendAll (
   step: TransactionStep | null
 ): Promise<void> {
   const conditions: Conditions = new Map()
-  const defaults = routed(options, whole)
-  const isConditional = hasCondition(defaults)
+  // These go into the operations: a parent would give those of the call to what the hooks of a sublevel add, too.
+  const defaults = { ...routed(options, whole) }
+  const conditional = take(defaults, ['ifAbsent', 'ifValue'])
+  const kept = defaults['keepTtl'] === undefined ? {} : take(defaults, ['keepTtl', 'ttlMs'])
   const read = (given: Given, index: number): Given => {
     if (!isObject(given)) return given
-    const operation = routed(given, whole)
-    if (isConditional || hasCondition(operation)) note(conditions, index, level, { ...defaults, ...operation })
+    const operation = { ...conditional, ...given['type'] === 'put' || isOnly ? kept : {}, ...routed(given, whole) }
+    if (hasCondition(operation)) note(conditions, index, level, { ...defaults, ...operation })
     return operation
   }
+  const isOnly = operations?.length === 1
   // abstract-level has the error for what is no array.
   const all = Array.isArray(operations) ? operations.map(read) : operations
   return methods.batch.call(level, all, carrying(defaults, conditions, step, !isStandard(level, whole)))
+}
+
+/** Moves these properties into an object of their own. */
+function take (from: Given, names: readonly string[]): Given {
+  const taken: Given = {}
+  for (const name of names) {
+    if (!(name in from)) continue
+    taken[name] = from[name]
+    delete from[name]
+  }
+  return taken
 }
 
 type ChainedMethod = 'put' | 'del' | 'clear' | 'write'
@@ -200,7 +223,15 @@ const chainedMethods: Record<ChainedMethod, (this: Chained, ...args: any[]) => u
 function readChained (chain: Chain, key: unknown, given: Given | undefined): Given | undefined {
   // Left by a call that threw.
   chain.conditions?.delete(chain.count)
-  if (!isObject(given) || !needsReading(given)) return given
+  if (!isObject(given)) return given
+  // In a sublevel, `undefined` would win over the default that write() is given.
+  const unset = ['ttlMs', 'ephemeral'].filter(name => name in given && given[name] === undefined)
+  if (unset.length > 0) {
+    const others = { ...given }
+    take(others, unset)
+    return readChained(chain, key, others)
+  }
+  if (!needsReading(given)) return given
   const options = routed(given, chain.whole)
   if (hasCondition(options)) note(chain.conditions ??= new Map(), chain.count, chain.level, { ...options, key })
   return options
@@ -227,9 +258,13 @@ function carrying (options: Given, conditions: Conditions, step: TransactionStep
 /** No subclass or patch lies between `level` and the private API of `whole`. */
 function isStandard (level: PrivateLevel, whole: PrivateLevel): boolean {
   const { put, del, batch, _put, _del, _batch } = level as unknown as Given
-  if (!standard.has(put) || !standard.has(del) || !standard.has(batch)) return false
-  if (level === whole || level.parent === null) return true
-  return standard.has(_put) && standard.has(_del) && standard.has(_batch) && isStandard(level.parent, whole)
+  if (![put, del, batch, _put, _del, _batch].every(passesOn)) return false
+  return level === whole || level.parent === null || isStandard(level.parent, whole)
+}
+
+function passesOn (method: Method): boolean {
+  const original = wrapped.get(method)
+  return original === undefined ? standard.has(method) : passesOn(original())
 }
 
 /** The same options, with `db` under the name that abstract-level knows. */
@@ -260,13 +295,13 @@ function assertDirect ({ type, key, keyEncoding, valueEncoding, sublevel }: Give
 
 const formats = new Set(['utf8', 'buffer', 'view'])
 
-/** Whether the key begins like that of a sublevel: a separator, a name of higher bytes, and the separator again. */
+/** Whether the key begins like that of a sublevel: a punctuation mark, a name of higher bytes, and that mark again. */
 function hasPrefix (key: unknown): boolean {
   if (typeof key !== 'string' && !(key instanceof Uint8Array)) return false
   const at = (i: number): number => typeof key === 'string' ? key.charCodeAt(i) : key[i] ?? NaN
   let end = 1
   while (at(end) > at(0) + 1 && at(end) < 127) end++
-  return at(end) === at(0)
+  return end > 1 && at(end) === at(0) && /[ -/:-@[-`{-~]/.test(String.fromCharCode(at(0)))
 }
 
 function unsupported (message: string): ReplicatorError {
@@ -282,7 +317,7 @@ function isRouted (options: Given): boolean {
 }
 
 function isSpecial (options: Given): boolean {
-  return isRouted(options) || hasCondition(options)
+  return isRouted(options) || hasCondition(options) || options['keepTtl'] === true
 }
 
 /** A batch knows `sublevel` by itself. */

@@ -291,3 +291,53 @@ test('changes() takes sublevel', { timeout }, async (t) => {
   for await (const piece of replicator.changes({ sublevel: other, live: false })) entries.push(...piece.entries ?? [])
   t.deepEqual(entries, [['b', 'text']])
 })
+
+test('what the hook of a sublevel adds gets neither the condition nor the kept TTL of the call', { timeout }, async (t) => {
+  const { root, at, replicator } = await scene(t, 'nested sublevel')
+  const meta = root.sublevel('meta')
+  at.hooks.prewrite.add((op: any, batch: any) => { batch.add({ type: 'put', sublevel: meta, key: 'last', value: op.key }) })
+  await at.put('a', 1)
+  await at.put('b', 1, { ifAbsent: true })
+  await at.put('a', 2, { ifValue: 1 })
+  await at.batch([{ type: 'put', key: 'c', value: 1 }], { ifAbsent: true })
+  await replicator.transaction((tx: any) => { tx.put('d', 1, { db: at, ifAbsent: true }) })
+  await replicator.increment('n', 1, { db: at, ttlMs: 60_000 })
+  t.deepEqual([await at.values().all(), await meta.get('last'), await replicator.timeLeft('last', { db: meta })], [[2, 1, 1, 1, 1], 'n', null])
+  await at.batch().put('q', 1, { ttlMs: undefined }).write({ ttlMs: 60_000 })
+  t.deepEqual(await Promise.all(['n', 'q'].map(async key => await replicator.timeLeft(key, { db: at }) > 0)), [true, true])
+})
+
+test('ordinary keys are not taken for those of a sublevel', { timeout }, async (t) => {
+  const { root } = await scene(t, 'nested sublevel')
+  for (const key of ['0001', 'aaron', 'alpha', '--']) {
+    await root.put(key, 'old')
+    t.equal(await outcomeOf(root.put(key, 'new', { ifValue: 'old', keyEncoding: 'utf8', valueEncoding: 'utf8' })), 'written', key)
+  }
+})
+
+test('patches that are made after the wrapping are called, keep a write in its transaction, and stay', { timeout }, async (t) => {
+  const places = { prototype: (db: any) => Object.getPrototypeOf(db), instance: (db: any) => db }
+  for (const [place, name] of [['prototype', 'put'], ['prototype', 'batch'], ['instance', 'put'], ['instance', '_batch'], ['instance', '_put']] as const) {
+    const db: any = new (class extends MemoryLevel {})()
+    const replicator = Replicator(db)
+    await db.open()
+    const target = places[place](db)
+    const original = target[name]
+    let calls = 0
+    const patch = target[name] = function (this: any, ...args: any[]) {
+      calls++
+      return original.apply(this, [...args.slice(0, -1), { ...args.at(-1) }])
+    }
+    await db.put('a', '1', {})
+    await db.batch([{ type: 'put', key: 'b', value: '1' }], {})
+    t.equal(calls, 1, `${name} of the ${place}`)
+    await outcomeOf(replicator.transaction(async tx => {
+      await Promise.all([tx.put('c', '1'), tx.batch([{ type: 'put', key: 'd', value: '1' }])])
+      throw new Error('no')
+    }))
+    t.deepEqual(await db.keys().all(), ['a', 'b'])
+    await replicator.release()
+    t.equal(db[name] === patch, !name.startsWith('_'))
+    await db.close()
+  }
+})
