@@ -16,3 +16,5 @@ process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
 process.stderr.on('error', () => {})
 
 process.exitCode = await run(commands, process.argv.slice(2))
+// An upload that it has given up must not keep its supervisor from seeing the exit code.
+if (goesOn) setTimeout(() => { process.exit() }, 1000).unref()

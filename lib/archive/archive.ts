@@ -1,4 +1,5 @@
 import { asyncDispose } from '../base/async-dispose.ts'
+import { environmentOf } from '../base/env.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import { abortable, Conditions, onAbort, retry } from '../base/wait.ts'
@@ -77,19 +78,25 @@ export class Archive {
     if (this.#closing.signal.aborted) throw closedError()
     const flushed = this.#rounds.flush()
     this.#stir()
-    await flushed
+    await this.#keepAlive(flushed)
   }
 
   /** Stores the last writes, and ends the archive. Rejects with LEVEL_ARCHIVE_BEHIND if they may not be restorable. */
   async close (): Promise<void> {
     this.#closing.abort()
     this.#stir()
-    const failure = await this.#done
+    const failure = await this.#keepAlive(this.#done)
     if (failure !== null) throw failure
   }
 
   async [asyncDispose] (): Promise<void> {
     await this.close()
+  }
+
+  /** The timers of an archive keep no process alive, but a caller that waits does. */
+  async #keepAlive<Result> (promise: Promise<Result>): Promise<Result> {
+    const timer = environmentOf(this.#replicator).setTimer(() => {}, Number.MAX_SAFE_INTEGER)
+    return await promise.finally(() => { timer.cancel() })
   }
 
   readonly #stir = (): void => {

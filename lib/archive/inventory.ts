@@ -32,6 +32,8 @@ export class Inventory {
   stateTime = 0
   /** Ends of this history that do not lead to `place`: without a link, each looks like a history of its own. */
   loose: Point[] = []
+  /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
+  origins: Point[] = []
 
   constructor (folder: Folder, reader: Reader, keeper: Keeper) {
     this.#folder = folder
@@ -125,6 +127,8 @@ export class Inventory {
       }
       this.place = isEmpty ? null : { last, since: nexts.get(last.name) as string }
       this.stateTime = stateTime
+      const origins = isEmpty ? all.files.filter(({ kind, end }) => kind === 'origin' && isOurs(end)) : []
+      this.origins = origins.map(({ after }) => after)
       this.#from = isEmpty ? 0 : from
       // Damaged files count here: by their names, they would be histories of their own.
       this.loose = all.heads

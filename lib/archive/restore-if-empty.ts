@@ -1,10 +1,15 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import { Catalog } from './catalog.ts'
+import { ContentWriter } from './content.ts'
 import type { Folder } from './folder.ts'
 import { DirectoryFolder } from './folder.ts'
+import { randomId } from './keeper.ts'
+import { nameFile } from './names.ts'
+import { originsOf } from './origin.ts'
 import type { Restored, RestoreOptions } from './restore.ts'
 import { restore, restoreOptions } from './restore.ts'
+import { readKey, seal } from './seal.ts'
 import { Source } from './source.ts'
 import { Target } from './target.ts'
 import { timelinesOf } from './timelines.ts'
@@ -24,12 +29,33 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   const catalog = await Catalog.of(names)
   const timelines = timelinesOf(catalog)
   // The backup is that of this very cluster: it is empty because its keys were deleted.
-  const lineage = (options.into as { lineage?: () => Array<{ line: string }> }).lineage?.() ?? []
-  if (lineage.some(({ line }) => timelines.some(({ history }) => history.has(line)))) return null
+  if (lineageOf(options.into).some(({ line }) => timelines.some(({ history }) => history.has(line)))) return null
   // Parts of a first snapshot whose writer died are no backup.
-  if (catalog.files.some(({ kind, isLast }) => kind !== 'state' || isLast)) return await restore({ ...options, folder })
-  assertUnused(folder, names, catalog)
-  return null
+  if (!catalog.files.some(({ kind, isLast }) => kind !== 'state' || isLast)) {
+    assertUnused(folder, names, catalog)
+    return null
+  }
+  const restored = await restore({ ...options, folder })
+  await storeOrigin(options, folder, restored).catch(({ message }: Error) => {
+    process.emitWarning(`The restore is complete, but could not be noted in ${folder.toString()}: ${message}`)
+  })
+  return restored
+}
+
+/** The process may die before its first snapshot. The next one finds the database in use, and this in the folder. */
+async function storeOrigin ({ into, key }: RestoreOptions, folder: Folder, { time }: Restored): Promise<void> {
+  const newest = lineageOf(into).at(-1)
+  if (newest === undefined) return
+  const end = { line: newest.line, number: newest.from }
+  for (const after of originsOf(new Target(into).db, folder, new Map())) {
+    const { name } = nameFile({ kind: 'origin', time: time.getTime(), after, end, id: randomId() })
+    await folder.create(name, await seal(name, new ContentWriter().finish({}), readKey(key)))
+  }
+}
+
+/** Empty for a plain database. */
+function lineageOf (into: object): Array<{ line: string, from: number }> {
+  return (into as { lineage?: () => Array<{ line: string, from: number }> }).lineage?.() ?? []
 }
 
 function assertUnused (folder: Folder, names: readonly string[], { files }: Catalog): void {

@@ -199,6 +199,8 @@ export class Rounds {
       await this.#writer.storeState(ending)
       await this.#look('all', ending)
       if (inventory.place !== null) await this.#writer.storeLog(inventory.place, ending)
+      // A container that is restarted often never comes to a regular one.
+      if (!ending.aborted && this.#aside === null) this.#prune(Promise.resolve(), ending)
     }
     await this.#writer.storeLinks(ending)
   }
@@ -208,12 +210,13 @@ export class Rounds {
     // Until the next look, the inventory does not know of a snapshot that has just been stored.
     if (this.#aside !== null || this.#checkedAt === -Infinity) return
     if (place === null || place.last.time - stateTime < this.#schedule.stateEveryMs) return
-    const store = async (): Promise<void> => {
-      await this.#writer.storeState(ending, ending)
-      this.#checkedAt = -Infinity
-      await this.#keeper.inTime(this.#schedule.prune(this.#writer.history), ending)
-    }
-    this.#aside = store()
+    this.#prune(this.#writer.storeState(ending, ending).then(() => { this.#checkedAt = -Infinity }), ending)
+  }
+
+  /** In the background, once a snapshot is stored. */
+  #prune (stored: Promise<void>, ending: AbortSignal): void {
+    this.#aside = stored
+      .then(async () => { await this.#keeper.inTime(this.#schedule.prune(this.#writer.history), ending) })
       .catch(async (error: Error) => {
         if (ending.aborted) return
         this.#keeper.report(error)

@@ -122,7 +122,7 @@ export class Writer {
         if (!isLast && content.length < FILE_BYTES) continue
         const end = { line: item.line, number: item.number }
         const file = { kind: 'state', time: item.time, end, id, part, isLast } as const
-        for (const after of isLast ? originsOf(this.#replicator.db, this.#folder, this.history) : []) {
+        for (const after of isLast ? this.#origins() : []) {
           const origin = { kind: 'origin', time: item.time, after, end, id: randomId() } as const
           await this.#store(origin, new ContentWriter(), {}, ending)
         }
@@ -135,6 +135,12 @@ export class Writer {
     } finally {
       void items.return?.()
     }
+  }
+
+  /** Of a restore by this process; or else by an earlier one, or another node. */
+  #origins (): readonly Point[] {
+    const own = originsOf(this.#replicator.db, this.#folder, this.history)
+    return own.length > 0 ? own : this.#inventory.origins
   }
 
   /** Links the loose ends that the place has passed. */

@@ -1,6 +1,6 @@
 import { Replicator } from '../../index.ts'
 import { archive as keep } from '../archive/index.ts'
-import { codes } from '../base/errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { command, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf, secretOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
@@ -80,11 +80,15 @@ export const archive = command({
         output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
       }, PATIENCE_MS).unref()
       await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
-      // An observer lags: what was acknowledged before the signal belongs into the archive, if the cluster still tells.
-      if (replicator.status === 'ready') {
-        await replicator.sync().catch(({ message }: Error) => { output.note(`There may be later writes: ${message}`) })
-      }
+      // An observer lags: what was acknowledged before the signal belongs into the archive.
+      const doubt = replicator.status === 'ready'
+        ? await replicator.sync().then(() => null, ({ message }: Error) => message)
+        : replicator.stats().waitingFor
       await kept.close()
+      if (doubt !== null) {
+        const held = kept.stats().position === 0 ? 'Nothing was archived' : 'The last writes may be missing'
+        throw new ReplicatorError(codes.archiveBehind, `${held}, since the cluster could not be asked: ${doubt}`)
+      }
     } finally {
       for (const close of closing) await close()
     }

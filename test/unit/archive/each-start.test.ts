@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Archive } from '../../../lib/archive/archive.ts'
-import { archive, branches, prune, restoreIfEmpty, verify } from '../../../lib/archive/index.ts'
+import { archive, branches, restoreIfEmpty, verify } from '../../../lib/archive/index.ts'
+import { forgetOrigin } from '../../../lib/archive/origin.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
 import { rejection, verdict } from '../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
@@ -20,7 +21,7 @@ async function start (t: Test, folder: MemoryFolder, options = {}): Promise<Retu
   return node
 }
 
-test('many starts, some with wrong clocks, leave a whole archive that prune() keeps small', { timeout }, async (t) => {
+test('many starts, some with wrong clocks, leave a whole archive that keepMs keeps small', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   const times: number[] = []
   let most = 0
@@ -36,19 +37,19 @@ test('many starts, some with wrong clocks, leave a whole archive that prune() ke
       const timer = process.setTimer(fn, delayMs)
       return () => { timer.cancel() }
     }
-    const backup = new Archive(replicator, folder, {}, { wall: () => process.wall(), setTimer })
+    const backup = new Archive(replicator, folder, { keepMs: DAY }, { wall: () => process.wall(), setTimer })
     await cluster.until(backup.flush())
     await cluster.until(db.put(`start ${i}`, '1'))
     await cluster.until(backup.flush())
     times.push(process.wall())
+    await cluster.until(backup.close())
     node.kill()
-    await prune(folder, { keepMs: DAY })
     const { problems, forked } = await verify(folder)
     if (problems.length > 0 || forked) t.fail(`start ${i}: ${problems.join()}, forked: ${forked}`)
     most = Math.max(most, folder.names('state').length)
   }
   t.equal((await restored(folder)).match(/=1/g)?.length, 30)
-  t.ok(most <= 12 && folder.names('state').length <= 8, `at most ${most} snapshots, now ${folder.names('state').length}`)
+  t.ok(most <= 12 && folder.names('state').length <= 10, `at most ${most} snapshots, now ${folder.names('state').length}`)
   t.equal((await restored(folder, { to: new Date((times[27] as number) + HOUR) })).match(/=1/g)?.length, 28, 'a time between two starts')
 })
 
@@ -62,6 +63,21 @@ test('a start that dies before its snapshot is stored leaves no trace', { timeou
     for (const name of folder.files.keys()) if (!before.has(name) && !name.includes('.origin.')) folder.files.delete(name)
   }
   t.deepEqual([await restored(folder), (await verify(folder)).whole], ['a=1 b=1', true])
+})
+
+test('a start that ends before its snapshot goes on at the next, on the same disk', { timeout }, async (t) => {
+  const folder = new MemoryFolder()
+  const first = await start(t, folder)
+  await round(first.replicator, folder, () => first.db.put('a', '1'))
+  const { db, replicator } = await start(t, folder)
+  // As another process, which knows only the disk and the folder.
+  forgetOrigin(db, folder)
+  await db.close()
+  await db.open()
+  t.equal(await restoreIfEmpty({ folder, into: replicator }), null)
+  await round(replicator, folder, () => db.put('b', '1'))
+  const { whole, forked } = await verify(folder)
+  t.deepEqual([whole, forked, await contents((await start(t, folder)).db)], [true, false, 'a=1 b=1'])
 })
 
 test('containers that overlap are a fork, until a start chooses', { timeout }, async (t) => {

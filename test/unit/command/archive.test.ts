@@ -124,6 +124,20 @@ test('an observer that has stopped ends the command', { timeout }, async (t) => 
   t.match(err, /^quorum-level: This node would join a cluster, and its database has data of its own.*\(LEVEL_HAS_DATA\)\n$/)
 })
 
+test('stopped before it has reached its cluster, it does not exit with 0', { timeout }, async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
+  t.teardown(async () => { await rm(directory, { recursive: true }) })
+  const [port = 0] = await freePorts(1)
+  const args = ['archive', join(directory, 'backup'), `127.0.0.1:${port}`, '--data', join(directory, 'archived')]
+  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
+  let told = ''
+  child.stderr.on('data', chunk => { told += String(chunk) })
+  await once(child.stderr, 'data')
+  child.kill('SIGTERM')
+  t.equal((await once(child, 'close'))[0], 2)
+  t.match(told, /Nothing was archived.*LEVEL_ARCHIVE_BEHIND/)
+})
+
 test('what is wrong is told before anything begins', { timeout }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
   t.teardown(async () => { await rm(directory, { recursive: true }) })

@@ -64,6 +64,18 @@ test('a process ends by itself after it has used a lock', { timeout }, async (t)
   `), [0, 'released'])
 })
 
+test('a process that waits for flush() lives while the folder fails', { timeout }, async (t) => {
+  t.deepEqual(await run(`
+    const { archive } = await import(${JSON.stringify(new URL('../../../lib/archive/index.ts', import.meta.url).href)})
+    const files = new Map()
+    let failures = 2
+    const list = async () => { if (failures-- > 0) throw new Error('away'); return [...files.keys()] }
+    const folder = { list, read: async name => files.get(name), create: async (name, bytes) => { files.set(name, bytes) }, delete: async () => {}, toString: () => 'folder' }
+    const backup = archive(Replicator(db), folder, { onError () {} })
+    db.put('a', '1').then(() => backup.flush()).then(() => backup.close()).then(() => { say('stored') })
+  `), [0, 'stored'])
+})
+
 test('a process ends by itself after db.close()', { timeout }, async (t) => {
   t.deepEqual(await run(`
     const replicator = Replicator(db)
