@@ -98,7 +98,8 @@ export class Run {
   get footprint (): Footprint {
     const { reads, writes } = this.view
     const keysOf = (): Uint8Array[] => [...writes.operations].map(({ key }) => key)
-    return this.#footprint ??= new Footprint(reads.hashes, reads.ranges, rangesOf(keysOf()))
+    this.#footprint ??= new Footprint(reads.hashes, reads.ranges, rangesOf(keysOf()))
+    return this.#footprint
   }
 
   /** Resolves with whether `done` settles within this time. */
