@@ -37,7 +37,9 @@ export const seconds: Readonly<Record<string, number>> = {
   'unit/going/going': 15,
   'unit/replicator/exit': 15,
   'unit/replicator/logger': 30,
-  'unit/replicator/notices': 40
+  'unit/replicator/notices': 40,
+  'unit/transactions/contention': 40,
+  'unit/transactions/ttl': 15
 }
 
 /** Groups that never wait for a real timer. */

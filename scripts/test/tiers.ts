@@ -12,13 +12,16 @@ export const fullTierOnly: readonly string[] = [
   'unit/archive/s3',
   'unit/archive/s3-proxy',
 
-  // These take more than a few seconds, and are no search that `test/support/tier.ts` could scale down.
+  // These take more than a few seconds, even where `test/support/tier.ts` scales them down.
   'fuzz/connection',
+  'fuzz/decoders',
   'interop/child-process',
   'interop/global-websocket',
   'interop/message-port',
   'interop/readme',
   'interop/transports',
+  'property/founding-chaos',
+  'property/hub',
   'sim/cluster',
   'sim/crowd',
   'sim/disk-use',
@@ -26,7 +29,11 @@ export const fullTierOnly: readonly string[] = [
   'sim/mutants',
   'sim/readiness',
   'sim/readme',
+  'transcript/admission',
   'transcript/stalls',
+  'transcript/survivors',
+  'unit/archive/archive',
+  'unit/archive/each-start',
   'unit/archive/safe',
   'unit/browser/duplex',
   'unit/check/random-histories',
@@ -39,16 +46,22 @@ export const fullTierOnly: readonly string[] = [
   'unit/examples',
   'unit/going/going',
   'unit/links/old-addresses',
+  'unit/lock/lock',
   'unit/net/exit',
   'unit/net/strangers',
+  'unit/replicator/close',
   'unit/replicator/exit',
   'unit/replicator/limits',
   'unit/replicator/logger',
   'unit/replicator/notices',
   'unit/replicator/observer',
   'unit/replicator/one-node',
+  'unit/store/file-log',
   'unit/store/going',
-  'unit/system-files'
+  'unit/system-files',
+  'unit/transactions/contention',
+  'unit/transactions/options',
+  'unit/transactions/ttl'
 ]
 
 /** In the quick tier although their folder is not. */

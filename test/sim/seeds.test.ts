@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import tape from 'tape'
-import { isQuick, scaled } from '../support/tier.ts'
+import { isQuick } from '../support/tier.ts'
 import { runSeed } from './run-seed.ts'
 import type { SimSettings } from './settings.ts'
 import { drawSettings, faultKinds, readSettings } from './settings.ts'
@@ -12,7 +12,7 @@ const folder = new URL('./seeds/', import.meta.url)
 tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   // A few seeds are not worth a second worker. The default is one per CPU.
   const workers = isQuick ? ['--workers', '1'] : []
-  const args = ['--import', 'tsx', 'test/sim/main.ts', '--seeds', String(scaled(30)), '--from', '1', ...workers]
+  const args = ['--import', 'tsx', 'test/sim/main.ts', '--seeds', isQuick ? '2' : '30', '--from', '1', ...workers]
   const output = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { maxBuffer: 1e8 }, (error, stdout, stderr) => { resolve(error === null ? stdout : `${stdout}\n${stderr}\n${error.message}`) })
   })
