@@ -41,7 +41,7 @@ export class Archive {
       }
     }
     if (typeof onError !== 'function') throw new TypeError("The option 'onError' must be a function")
-    if (typeof replicator?.task !== 'function') {
+    if (typeof replicator?.log !== 'function') {
       throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
     }
     this.#replicator = replicator
@@ -107,13 +107,15 @@ export class Archive {
   /** One task for each time that the database is open. */
   async #run (): Promise<Error | null> {
     const replicator = this.#replicator
+    // A user's wrapper of a replicator may lack task(). A shutdown then does not wait for the archive.
+    const serve = (shutdown = new AbortController().signal): Promise<Error | null> => this.#serve(shutdown)
     let failure: Error | null | undefined
     for (;;) {
       const isLast = this.#closing.signal.aborted
       const stirs = this.#stirs
       let reason: unknown
       try {
-        failure = await replicator.task(shutdown => this.#serve(shutdown), { readOnly: true })
+        failure = await (replicator.task?.(serve, { readOnly: true }) ?? serve())
         if (this.#closing.signal.aborted) break
       } catch (error) {
         reason = (error as { reason?: unknown }).reason

@@ -52,7 +52,7 @@ export interface Rest {
 interface FeedOptions {
   readonly keyEncoding: 'view'
   readonly valueEncoding: 'view'
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: AbortSignal
 }
 
 interface Fed {
@@ -60,13 +60,13 @@ interface Fed {
   /** `local`: the other nodes may be shutting down, too. */
   log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
   lineage (): Array<{ readonly line: string, readonly from: number }>
-  stats (): ReturnType<Lockable['stats']> & { readonly logStart: number, readonly status: string }
+  stats (): ReturnType<Lockable['stats']> & { readonly logStart: number, readonly status?: string }
   ready (): Promise<void>
   sync (): Promise<void>
 }
 
 /** The part of a replicator that an archive uses. */
-export type Replicated = Omit<Lockable, 'stats'> & Required<Pick<Lockable, 'task'>> & Fed
+export type Replicated = Omit<Lockable, 'stats'> & Fed
 
 /** The operations that a file keeps. */
 export function operationsIn (item: Item): Operation[] {

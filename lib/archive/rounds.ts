@@ -93,7 +93,8 @@ export class Rounds {
     const when = (error: Error & { code?: unknown }): boolean => {
       this.#writer.stop()
       this.#checkedAt = -Infinity
-      if (['failed', 'closed'].includes(this.#replicator.stats().status)) return false
+      const { status } = this.#replicator.stats()
+      if (status === 'failed' || status === 'closed') return false
       if (ending.aborted && (++lastAttempts >= ATTEMPTS || error.code === codes.timeout)) return false
       keeper.report(error)
       // The writer has the same time to repair a loss as to begin.

@@ -108,7 +108,7 @@ export class Writer {
 
   /** Stores a snapshot of all data. `signal` abandons it. */
   async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
-    const feed = this.#replicator.changes({ keyEncoding: 'view', valueEncoding: 'view', signal })
+    const feed = this.#replicator.changes({ keyEncoding: 'view', valueEncoding: 'view', ...signal && { signal } })
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
     try {

@@ -309,3 +309,20 @@ test('where a file is missing or damaged, an older moment is not taken for the n
   t.equal((await verify(folder)).whole, false)
   t.equal(await verdict(restored(folder)), 'LEVEL_ARCHIVE_DAMAGED -')
 })
+
+test('a wrapper of a replicator that lacks task() is archived', { timeout }, async (t) => {
+  const { db, replicator } = alone(t)
+  const folder = new MemoryFolder()
+  const wrapper = new Proxy(replicator, {
+    get (target, name) {
+      const value = name === 'task' ? undefined : Reflect.get(target, name)
+      return typeof value === 'function' ? value.bind(target) : value
+    }
+  })
+  const backup = archive(wrapper, folder)
+  await db.put('a', '1')
+  await backup.flush()
+  await db.put('b', '2')
+  await backup.close()
+  t.equal(await restored(folder), await contents(db))
+})
