@@ -4,6 +4,7 @@ import { isNamedBy, nameOf } from './tiers.ts'
 /** Seconds in the full tier, of a file, or of each other file of a group. The default is 1. */
 export const seconds: Readonly<Record<string, number>> = {
   browser: 30,
+  'browser/board': 120,
   cluster: 30,
   'cluster/catch-up': 60,
   'cluster/disks': 120,
@@ -25,8 +26,8 @@ export const seconds: Readonly<Record<string, number>> = {
   'property/core-chaos': 90,
   released: 10,
   sim: 5,
-  'sim/mutants': 120,
-  'sim/seeds': 160,
+  'sim/mutants': 60,
+  'sim/seeds': 100,
   transcript: 5,
   'transcript/admission': 35,
   'transcript/crash-matrix': 55,
@@ -34,11 +35,12 @@ export const seconds: Readonly<Record<string, number>> = {
   'transcript/observers': 25,
   'transcript/survivors': 35,
   'unit/archive/s3': 20,
+  'unit/command/archive': 20,
   'unit/going/going': 15,
   'unit/replicator/exit': 15,
   'unit/replicator/logger': 30,
   'unit/replicator/notices': 40,
-  'unit/transactions/contention': 40,
+  'unit/transactions/contention': 20,
   'unit/transactions/ttl': 15
 }
 

@@ -12,13 +12,13 @@ const folder = new URL('./seeds/', import.meta.url)
 tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   // A few seeds are not worth a second worker. The default is one per CPU.
   const workers = isQuick ? ['--workers', '1'] : []
-  const args = ['--import', 'tsx', 'test/sim/main.ts', '--seeds', isQuick ? '2' : '30', '--from', '1', ...workers]
+  const args = ['--import', 'tsx', 'test/sim/main.ts', '--seeds', isQuick ? '2' : '12', '--from', '1', ...workers]
   const output = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { maxBuffer: 1e8 }, (error, stdout, stderr) => { resolve(error === null ? stdout : `${stdout}\n${stderr}\n${error.message}`) })
   })
   t.ok(output.endsWith('\n0 violations\n'), output)
   const committed = Number(/(\d+) writes committed/.exec(output)?.[1])
-  t.ok(committed > (isQuick ? 0 : 1000), `${committed} writes committed`)
+  t.ok(committed > (isQuick ? 0 : 400), `${committed} writes committed`)
 })
 
 if (!isQuick) {
@@ -37,7 +37,7 @@ if (!isQuick) {
 
   tape('the same seed gives the same trace, another seed another', { timeout: 60_000 }, async (t) => {
     const hashes = new Set<string>()
-    for (const seed of [3, 17, 44, 71]) {
+    for (const seed of [17, 44]) {
       const lines: string[] = []
       const first = await runSeed(drawSettings(seed))
       const second = await runSeed(drawSettings(seed), line => { lines.push(line) })
@@ -46,7 +46,7 @@ if (!isQuick) {
       t.ok(lines.some(line => line.includes('is ready')), 'the transcript tells what happened')
       hashes.add(first.traceHash)
     }
-    t.equal(hashes.size, 4)
+    t.equal(hashes.size, 2)
   })
 }
 

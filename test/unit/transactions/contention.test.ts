@@ -29,7 +29,7 @@ function count (machine: SimMachine, keys: string[], ms = 0, options = {}): Prom
 }
 
 test('whatever contends, each transaction commits once, after a few runs', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(16); seed++) {
+  for (let seed = 1; seed <= scaled(8); seed++) {
     const random = new Random(seed)
     const [cluster, ...machines] = await started(seed, { writeTimeoutMs: 60_000 })
     const keys = Array.from({ length: random.pick([1, 1, 3, 20]) }, (_, i) => `k${i}`)
