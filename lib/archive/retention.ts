@@ -62,9 +62,10 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
 
 /**
  * Walks back from the end of a history, in the order of the log, and on through those that it has replaced. Between two
- * files a day passes at most, and time never runs backwards: a wrong clock does not make everything old.
+ * files a day passes at most, and none where the clock jumps backwards or into the future: a wrong clock does not make
+ * everything old.
  */
-function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates }: Policy): Window {
+function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }: Policy): Window {
   const anchors = new Map<Timeline, State | null>()
   let [isOpen, lacksBeginning] = [false, false]
   const walks = new Map([[head, { age: 0, time: head.lastTime, states: keepStates }]])
@@ -73,7 +74,8 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates }: Poli
     let { age, time } = walk
     let oldEnough = -1
     for (const file of [...timeline.files].reverse()) {
-      age += Math.min(Math.max(0, time - file.time), DAY_MS)
+      const jumpsToFuture = time > wall + DAY_MS && file.time <= wall
+      if (!jumpsToFuture) age += Math.min(Math.max(0, time - file.time), DAY_MS)
       time = file.time
       if (age >= keepMs) oldEnough = Math.max(oldEnough, file.end.number)
     }

@@ -118,7 +118,7 @@ test('what was written before the clocks were ahead for a moment is not old for 
   t.deepEqual(await prune(folder, { keepMs: 20 * DAY }), { marked: 0, deleted: 0 })
   await prune(folder, { keepMs: 5 * DAY })
   const [branch] = await branches(folder)
-  t.deepEqual(branch?.moments[0]?.from.getTime(), (before[0]?.moments[0]?.from.getTime() ?? 0) + 6 * DAY, 'the leap counts as a day')
+  t.deepEqual(branch?.moments[0]?.from.getTime(), (before[0]?.moments[0]?.from.getTime() ?? 0) + 5 * DAY, 'the leap counts as no time')
 })
 
 test('the only copy stays, also if files behind it are missing, or its history ended long ago', { timeout }, async (t) => {

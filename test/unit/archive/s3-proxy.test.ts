@@ -74,9 +74,11 @@ test('a bucket behind a proxy', { timeout }, async (t) => {
     const errors: Failure[] = []
     proxy.intercept = ({ method }, response) => method === 'PUT' && errors.length === 0 && answer(response, 200, '<html>')
     const kept = archive(replicator, folder, { onError: error => errors.push(error) })
-    t.teardown(async () => { await kept.close(); await replicator.close() })
     await replicator.db.put('a', '1')
     await kept.flush()
+    // Not in a teardown: that of the proxy comes first.
+    await kept.close()
+    await replicator.close()
     t.match(errors[0]?.message ?? '', /does not confirm an upload/)
     t.ok((await direct.list()).length > 0)
   })
