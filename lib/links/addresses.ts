@@ -153,6 +153,15 @@ export class Addresses {
     this.#onLocated(link)
   }
 
+  /** A connection has ended. If it was the last, what its peer advertised may be the only way to the others. */
+  onDisconnected ({ advertised }: Link): void {
+    if (this.#links.size === 0) {
+      const others = without(advertised, [this.#own, ...this.#remembered.map(({ address }) => address)])
+      this.#remembered = [...this.#remembered, ...others.map(address => ({ address, id: null }))]
+    }
+    this.update()
+  }
+
   /** A node has answered there. */
   onResolve (address: Address, id: MemberId): void {
     const isNew = this.#resultOf(address).id !== id

@@ -9,7 +9,7 @@ import { sameAddress } from '../wire/identity.ts'
 /** More addresses than a cluster has; a bound on what peers can make us dial. */
 export const ADDRESSES_MAX = fixedLimits.addresses.value
 
-/** An address at which a node was reached. `id` is null if that was in an earlier run: ids are not stored. */
+/** Where a node was. `id` is null if that was in an earlier run, or if the last peer only advertised it. */
 export interface Place {
   readonly address: Address
   readonly id: MemberId | null

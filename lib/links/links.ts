@@ -225,7 +225,7 @@ export class Links implements NetworkHandler {
     this.#trace?.record('down', { peer: session.peer.id, code: error.code, message: error.message })
     this.#events.onInput({ type: 'down', peer: session.peer.id })
     if (link.address !== null) this.#events.onDisconnect(link.address)
-    this.#addresses.update()
+    this.#addresses.onDisconnected(link)
   }
 
   onDialledAs (address: Address): void { this.#addresses.onDialledAs(address) }

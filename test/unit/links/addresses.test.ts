@@ -129,8 +129,22 @@ test('addresses: one that a peer advertises is dialled as long as it does, since
   t.same(dialled(), [2, 3])
   hear(a, 2)
   t.same(dialled(), [2])
+  accept('b')
   network.lose(a)
   t.same(dialled(), [])
+})
+
+test('addresses: what the only peer advertised is still dialled after it has died', { timeout }, async (t) => {
+  const { network, dialled, accept, hear, fail } = start({ members: ['a', 'b'] })
+  const a = accept('a')
+  hear(a, 2, 3)
+  network.lose(a)
+  t.same(dialled(), [2, 3])
+  fail(2, 3)
+  t.same(dialled(), [2, 3], 'while members are missing')
+  accept('a')
+  accept('b')
+  t.same(dialled(), [], 'and no longer')
 })
 
 test('addresses: peers are told when a node comes or goes, and of no observer', { timeout }, async (t) => {
