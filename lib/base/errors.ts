@@ -92,6 +92,14 @@ export const codes = {
   invalidTime: 'LEVEL_INVALID_TIME',
   /** An archive has ended, and may lack the last writes. */
   archiveBehind: 'LEVEL_ARCHIVE_BEHIND',
+  /** A delta or a file of an exchange is damaged, or is encrypted with another key. */
+  exchangeDamaged: 'LEVEL_EXCHANGE_DAMAGED',
+  /** Two sites, or two exchanges of one database, disagree on a name or a range. */
+  exchangeMismatch: 'LEVEL_EXCHANGE_MISMATCH',
+  /** An exchange has found most of its keys deleted, and waits for `accept()` or `reset()`. */
+  exchangeHeld: 'LEVEL_EXCHANGE_HELD',
+  /** The `merge` function of an exchange has thrown, or its result cannot be stored. */
+  mergeFailed: 'LEVEL_MERGE_FAILED',
   /** A witness holds no data: it can be neither read nor written. */
   witness: 'LEVEL_WITNESS'
 } as const

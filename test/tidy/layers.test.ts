@@ -35,6 +35,10 @@ const rooms: Record<string, string[]> = {
   'lib/monitor/': ['index.ts', 'node:'],
   'lib/archive/': ['lib/lock/', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['abstract-level'],
+  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
+  'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
+  'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
+  'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/sim/': ['lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
@@ -88,8 +92,8 @@ test('no file is part of an import cycle, type imports included', { timeout }, a
   t.deepEqual(cycles, [])
 })
 
-test('the core and the wire format are pure', { timeout }, async (t) => {
-  const sources = [...listFiles('lib/core'), ...listFiles('lib/wire')].filter((path) => path.endsWith('.ts')).map(readSource)
+test('the core, the wire format and the model of the exchange are pure', { timeout }, async (t) => {
+  const sources = ['lib/core', 'lib/wire', 'lib/exchange/model'].flatMap(folder => listFiles(folder)).filter((path) => path.endsWith('.ts')).map(readSource)
   t.ok(sources.length > 0, 'there are sources')
 
   for (const source of sources) {
