@@ -34,7 +34,7 @@ export interface OptionLimit extends Limit {
   readonly max: number
 }
 
-/** No write is larger, whatever the options say: it has to fit into a frame. */
+/** No write of a user is larger, whatever the options say. */
 export const WRITE_BYTES_LIMIT = 24 * MIB
 
 const TIMER_MS_MAX = 2 ** 31 - 1
@@ -69,6 +69,8 @@ export const optionLimits = {
 } as const satisfies Record<string, OptionLimit>
 
 export const fixedLimits = {
+  /** a write of this package that has hidden keys, whatever `writeBytesMax` says | LEVEL_PROTOCOL_ERROR */
+  hiddenWriteBytes: { value: 28 * MIB },
   /** operations of a write | LEVEL_TOO_LARGE */
   operations: { value: OPERATIONS_MAX },
   /** operations of a write, with the keys and ranges that its transaction has read | LEVEL_TOO_LARGE */

@@ -6,7 +6,6 @@ import type { Node } from './node/node.ts'
 import type { Settings } from './options/options.ts'
 import type { DiskPace } from './node/tracer.ts'
 import type { Latency } from './base/latency.ts'
-import { NEWEST_LEVEL } from './core/model/level.ts'
 import { nameOf as memberName } from './core/model/view.ts'
 import { version } from './base/version.ts'
 import { ownVersions } from './wire/handshake.ts'
@@ -64,11 +63,11 @@ export interface ReplicatorStats {
   start: number
   /** 32 hex digits; empty until a cluster has formed. */
   cluster: string
-  /** The level of the protocol at which the cluster works: the newest that all its members know; 0 if there is none. */
+  /** The level of the protocol at which the cluster works; 0 if there is none. */
   level: number
   /**
-   * The members that keep `level` below what this node supports, by name, or by id if they have none: they are older,
-   * or away.
+   * The members that keep `level` below 2, or below what a member asks for; by name, or by id if they have none. They
+   * are older, or away.
    */
   heldBackBy: string[]
   /** The version of the application's data that all members read; 0 if there is no cluster. */
@@ -208,10 +207,7 @@ export function statsOf (
     start: standing.start,
     cluster: knownView?.cluster ?? '',
     level: knownView?.level ?? 0,
-    heldBackBy: [
-      ...settings.level === core?.knownView?.level && settings.level < NEWEST_LEVEL ? [core.self] : [],
-      ...core?.agreement.holdingBack ?? []
-    ].map(id => nameOf(id) || id),
+    heldBackBy: core?.agreement.holdingBack.map(id => nameOf(id) || id) ?? [],
     schema: knownView?.schema ?? 0,
     timeAheadMs: core?.clock.aheadMs ?? 0,
     epoch: view?.epoch ?? 0,

@@ -250,6 +250,9 @@ export class Core implements Host {
         if (ownViews.knownView === null) agreement.announce()
         else agreement.evaluate()
         break
+      case 'rise':
+        agreement.ask(input.level)
+        break
       case 'remove':
         ownViews.onRemove(input.id, input.force, input.wanted)
         agreement.onWish()

@@ -50,6 +50,9 @@ export class Delivery {
       case 'schema':
         agreement.onSchema(from, message)
         break
+      case 'rise':
+        agreement.onRise(from, message.level)
+        break
       case 'propose':
         agreement.acceptor.onPropose(from, message)
         break

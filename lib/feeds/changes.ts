@@ -222,7 +222,7 @@ export class Changes {
     await insist(this.#opened)
     // One that was closed gets another when it opens again.
     const node = this.#nodeOf()
-    if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes') })
+    if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
     return {
       hub: this.#hubOf(node),
       store: this.#store,

@@ -1,4 +1,4 @@
-import { isReserved } from '../store/keys.ts'
+import { isHidden, isReserved } from '../store/keys.ts'
 import { isGoing } from '../store/layout.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { WireMessage } from '../wire/messages.ts'
@@ -6,7 +6,7 @@ import { readMessages } from '../wire/messages.ts'
 import type { Group } from '../core/model/entry.ts'
 import { touches } from '../core/model/operations.ts'
 
-/** Decodes a frame. Throws a WireError on an invalid one, and on one that reaches into the reserved key space. */
+/** Decodes a frame. Throws a WireError on an invalid one, and on one that reaches into the node's own records. */
 export function readFrame (body: Uint8Array): WireMessage[] {
   const messages = readMessages(body)
   for (const message of messages) {
@@ -39,10 +39,15 @@ function refuseGroup (group: Group): void {
 }
 
 function refuseReserved (body: Uint8Array): void {
-  if (touches(body, isReserved)) throw new WireError('an operation on a reserved key')
+  if (touches(body, isLocal)) throw new WireError('an operation on a reserved key')
 }
 
 function refuseKey (key: Uint8Array): void {
   // But for what goes with the user's keys.
-  if (isReserved(key) && !isGoing(key)) throw new WireError('a copy of a reserved key')
+  if (isLocal(key) && !isGoing(key)) throw new WireError('a copy of a reserved key')
+}
+
+/** The node's own records, which no write changes. */
+function isLocal (key: Uint8Array): boolean {
+  return isReserved(key) && !isHidden(key)
 }

@@ -1,6 +1,6 @@
 import type { CoreConfig } from '../core/model/config.ts'
 import type { MemberId } from '../core/model/entry.ts'
-import { fixedLimits, WRITE_BYTES_LIMIT } from '../limits.ts'
+import { fixedLimits } from '../limits.ts'
 import type { Settings } from '../options/options.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
@@ -26,6 +26,7 @@ export function coreConfig (
     witness: settings.role === 'witness',
     observer: isObserver,
     level: settings.level,
+    wantedLevel: settings.wantedLevel,
     schema: settings.schema,
     part: settings.part,
     compares: own.compares,
@@ -50,7 +51,7 @@ export function coreConfig (
     submitBytesMax: fixedLimits.submitBytes.value,
     incomingMax: fixedLimits.incoming.value,
     incomingBytesMax: fixedLimits.incomingBytes.value,
-    bodyBytesMax: WRITE_BYTES_LIMIT,
+    bodyBytesMax: fixedLimits.hiddenWriteBytes.value,
     recentBytesMax: fixedLimits.recentBytes.value,
     changedKeysMax: fixedLimits.changedKeys.value,
     withdrawMs: Math.min(fixedLimits.withdrawMs.value, Math.ceil(settings.writeTimeoutMs / 4))

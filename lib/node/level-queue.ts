@@ -20,14 +20,15 @@ export class LevelQueue {
 
   write (node: Node, body: Uint8Array, key: string, level: number, owns: boolean): Promise<void> {
     const held = this.#held
-    const suffices = level === 1 || node.standing.knownView?.level === level
+    const suffices = level === 1 || (node.standing.knownView?.level ?? 0) >= level
     if (suffices && held.size === 0) return node.requests.write(body, key, owns)
     const refusal = fullError(held, body.length, this.#settings)
     if (refusal !== null) return refuse(this.#env, refusal)
     held.size++
     held.bytes += body.length
     // All wait at the same time: where the cluster is away, their timeouts would else add up.
-    const reached = Promise.resolve().then(() => suffices ? null : reachLevel(node, 'Keys that go by themselves'))
+    const reached = Promise.resolve().then(() =>
+      suffices ? null : reachLevel(node, 'Keys that go by themselves', level))
     const turn = Promise.allSettled([this.#last, reached]).then(() => reached)
     const written = turn.then(() => node.requests.write(body, key, owns), error => { throw notWritten(error) })
     this.#last = Promise.allSettled([turn]).then(() => {

@@ -1,37 +1,57 @@
-import { NEWEST_LEVEL } from '../core/model/level.ts'
+import { AUTOMATIC_LEVEL } from '../core/model/level.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import { nameOf } from '../core/model/view.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Node } from './node.ts'
 
 /**
- * Null, or resolves when everything up to now is applied, and the cluster can do what this needs. Throws at once if
- * some member is too old.
+ * Null, or resolves when everything up to now is applied, and the cluster works at `level`. Up to `AUTOMATIC_LEVEL`,
+ * throws at once if it does not. Beyond, asks the cluster to rise, and rejects if it cannot.
  */
-export function reachLevel (node: Node, what: string): Promise<void> | null {
-  assertLevel(node, what)
+export function reachLevel (node: Node, what: string, level: number): Promise<void> | null {
+  if (isBelow(node, level)) {
+    if (level > AUTOMATIC_LEVEL) return rise(node, what, level)
+    throw upgradeError(node, what, level)
+  }
   const waiting = node.requests.waitForAll()
-  return waiting === null
-    ? null
-    : waiting.then(() => {
-      assertLevel(node, what)
-      // The level may have risen in the meantime: then the log that is applied has no name yet.
-      return hasName(node) ? undefined : reachLevel(node, what) ?? undefined
-    })
+  // The view may be known only now. If the level has risen in the meantime, the log that is applied has no name yet.
+  return waiting?.then(() =>
+    !isBelow(node, level) && hasName(node) ? undefined : reachLevel(node, what, level) ?? undefined) ?? null
+}
+
+async function rise (node: Node, what: string, level: number): Promise<void> {
+  if (!node.standing.isObserver) {
+    node.input({ type: 'rise', level })
+    // A member that is away may come back in time; one that is too old has to be upgraded first.
+    await node.requests.until(({ agreement }) => !isBelow(node, level) || agreement.tooOld.length > 0)
+  }
+  if (isBelow(node, level)) throw upgradeError(node, what, level)
+  await reachLevel(node, what, level)
 }
 
 function hasName ({ core }: Node): boolean {
   return core !== null && lineAt(core.lineageApplied, core.applied) !== null
 }
 
-function assertLevel ({ core }: Node, what: string): void {
-  const knownView = core?.knownView ?? null
-  if (core === null || knownView === null || knownView.level >= NEWEST_LEVEL) return
-  const names = core.agreement.holdingBack.map(id => nameOf(knownView, id) || id)
-  const remedy = names.length === 0 ? 'it rises as soon as all members are connected' : `upgrade ${names.join(', ')}`
-  throw new ReplicatorError(
+/** False while no view is known. */
+function isBelow ({ core }: Node, level: number): boolean {
+  return (core?.knownView?.level ?? level) < level
+}
+
+function upgradeError (node: Node, what: string, level: number): ReplicatorError {
+  return new ReplicatorError(
     codes.upgrade,
-    `${what} need level ${NEWEST_LEVEL}, and this cluster works at level ${knownView.level}: ${remedy}`,
+    `${what} need level ${level}, and this cluster works at level ${node.core?.knownView?.level}: ` +
+      remedyOf(node, level),
     { outcome: 'aborted' }
   )
+}
+
+function remedyOf ({ core, standing }: Node, level: number): string {
+  const knownView = core?.knownView ?? null
+  if (standing.isObserver && level > AUTOMATIC_LEVEL) return `give a member the option level: ${level}`
+  const names = knownView === null ? [] : core?.agreement.holdingBack.map(id => nameOf(knownView, id) || id) ?? []
+  if (names.length === 0) return 'it rises as soon as all members are connected'
+  const isAway = level > AUTOMATIC_LEVEL && core?.agreement.tooOld.length === 0
+  return `${isAway ? 'it rises as soon as all members are connected, also' : 'upgrade'} ${names.join(', ')}`
 }

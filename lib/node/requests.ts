@@ -6,7 +6,7 @@ import type { ReadSet } from '../core/model/read-set.ts'
 import { readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { nextTurnOf, Positions } from '../base/wait.ts'
+import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
 import type { Settings } from '../options/options.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
@@ -51,6 +51,7 @@ export class Requests {
   /** Callers of `sync()` on an observer, by their numbers. */
   readonly #syncs: Positions
   #lastSync = 0
+  readonly #conditions: Conditions
   readonly #host: RequestHost
   readonly #env: Environment
   readonly #settings: Settings
@@ -63,20 +64,30 @@ export class Requests {
     this.reads = new Reads(host, env, settings.readTimeoutMs)
     this.#asking = new Positions(env)
     this.#syncs = new Positions(env, () => { host.onWaiting() })
+    this.#conditions = new Conditions(env, () => { host.onWaiting() })
   }
 
-  get size (): number { return this.callers.size + this.reads.queue.size + this.#asking.size + this.#syncs.size }
+  get size (): number {
+    return this.callers.size + this.reads.queue.size + this.#asking.size + this.#syncs.size + this.#conditions.size
+  }
 
   /** Something may have been applied, or have become readable. */
   onChange (core: Core): void {
     this.reads.onChange()
     this.#asking.advance(core.applied)
     this.#syncs.advance(core.synced)
+    this.#conditions.check()
   }
 
   /** Rejects all that wait for something other than a write. */
   end (error: Error): void {
-    for (const queue of [this.reads.queue, this.#asking, this.#syncs]) queue.end(error)
+    for (const queue of [this.reads.queue, this.#asking, this.#syncs, this.#conditions]) queue.end(error)
+  }
+
+  /** Resolves with true once the core is in some state, or with false after as long as a write may take. */
+  until (holds: (core: Core) => boolean): Promise<boolean> {
+    const isDue = (): boolean => this.#host.core !== null && holds(this.#host.core)
+    return this.#conditions.until(isDue, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 
   /** `owns`: some of its keys go with this node. */

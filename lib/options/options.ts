@@ -131,9 +131,8 @@ export interface ReplicatorOptions {
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**
-   * The newest level of the protocol that this node may use: the cluster uses the newest that all members may use, and
-   * never goes back. While you try a new version of this package, keep the level that `stats().level` gives. Default:
-   * the newest.
+   * The level of the protocol: the cluster rises to it once all members can, goes no further, and never goes back.
+   * Default: a new cluster starts at the newest level; an existing one rises to 2, and to 3 when a feature needs that.
    */
   level?: number | undefined
   /**
@@ -192,6 +191,8 @@ export interface Settings {
   readonly replaces: string
   readonly coordinator: 'auto' | 'fixed'
   readonly level: number
+  /** This node asks an existing cluster to rise to it. */
+  readonly wantedLevel: number
   readonly schema: Schema
   readonly logger: Logger | null
 }

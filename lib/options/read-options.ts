@@ -1,5 +1,5 @@
 import type { Schema } from '../core/model/level.ts'
-import { NEWEST_LEVEL } from '../core/model/level.ts'
+import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits, optionLimits } from '../limits.ts'
 import { integer, oneOf } from './option-values.ts'
@@ -167,6 +167,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     replaces,
     coordinator,
     level: integer('level', options.level === undefined ? NEWEST_LEVEL : options.level, 1, NEWEST_LEVEL),
+    wantedLevel: options.level ?? AUTOMATIC_LEVEL,
     schema: readSchema(options.schema),
     logger: readLogger(options.logger)
   }

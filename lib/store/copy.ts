@@ -3,8 +3,8 @@ import type { Operation } from '../wire/operations.ts'
 import { Digest } from './digest.ts'
 import type { ByteRange } from './keys.ts'
 import { goingOperations } from './going.ts'
-import { isReserved, RESERVED } from './keys.ts'
-import { copyKey, decodeGoing, encodeCopy, goingEnd, goingStart, userKeyOf } from './layout.ts'
+import { HIDDEN, HIDDEN_END, RESERVED } from './keys.ts'
+import { copyKey, decodeGoing, encodeCopy, goingEnd, goingStart, isGoing, userKeyOf } from './layout.ts'
 import type { Store } from './store.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
@@ -12,6 +12,9 @@ import { compareBytes } from '../wire/bytes.ts'
 const ENTRY_BYTES = 8
 /** Where a chunk ends whose only key is the empty one: if it ended with that, the next would begin with it again. */
 const BEHIND_EMPTY = new Uint8Array(1)
+
+/** What replicas have in common: the user's data, the records of expiring keys, and the hidden space. */
+const COPIED = [[new Uint8Array(0), RESERVED], [goingStart, goingEnd], [HIDDEN, HIDDEN_END]] as const
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 
@@ -63,7 +66,7 @@ export async function restore (store: Store, effect: Effect & { type: 'restore' 
   }
 
   const operations = entries.flatMap(([key, value]): Operation[] =>
-    isReserved(key) ? goingOperations(userKeyOf(key), decodeGoing(value)) : [{ type: 'put', key, value }])
+    isGoing(key) ? goingOperations(userKeyOf(key), decodeGoing(value)) : [{ type: 'put', key, value }])
   operations.push({ type: 'put', key: copyKey, value: encodeCopy(copy) })
   await store.batch(operations, { sync: true })
 }
@@ -92,31 +95,24 @@ export async function digestData (
  */
 export async function verificationDigest (store: Store, isStopping?: () => boolean): Promise<string> {
   if (!store.snapshots) return ''
-  // Both are asked for, and so their snapshots taken, before anything is awaited.
-  const [data, going] = await Promise.all([
+  // All are asked for, and so their snapshots taken, before anything is awaited.
+  const [data, going, hidden] = await Promise.all([
     digestData(store, isStopping),
-    digestData(store, isStopping, { gte: goingStart, lt: goingEnd })
+    digestData(store, isStopping, { gte: goingStart, lt: goingEnd }),
+    digestData(store, isStopping, { gte: HIDDEN, lt: HIDDEN_END })
   ])
-  return `${data.entries}:${data.digest}${going.digest}`
+  return `${data.entries}:${data.digest}${going.digest}${hidden.digest}`
 }
 
-/** The user's data, and behind them the records of expiring keys: after one key, and through another. */
+/** The parts of `COPIED` after one key (empty: from the very first), and through another. */
 function copiedRanges (after: Uint8Array, through: Uint8Array | null): ByteRange[] {
-  const end = through === null ? {} : { lte: through }
-  const ranges: ByteRange[] = []
-  if (!isReserved(after)) {
-    ranges.push({
-      ...after.length > 0 ? { gt: after } : {},
-      ...through === null || isReserved(through) ? { lt: RESERVED } : end
-    })
-  }
-  if (through === null || isReserved(through)) {
-    ranges.push({
-      ...isReserved(after) ? { gt: after } : { gte: goingStart },
-      ...through === null ? { lt: goingEnd } : end
-    })
-  }
-  return ranges
+  return COPIED.flatMap(([gte, lt]): ByteRange[] => {
+    if (compareBytes(after, lt) >= 0 || (through !== null && compareBytes(through, gte) < 0)) return []
+    return [{
+      ...after.length > 0 && compareBytes(after, gte) >= 0 ? { gt: after } : gte.length > 0 ? { gte } : {},
+      ...through !== null && compareBytes(through, lt) < 0 ? { lte: through } : { lt }
+    }]
+  })
 }
 
 /** One after the other. */

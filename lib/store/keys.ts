@@ -21,6 +21,20 @@ export function isReserved (key: Uint8Array): boolean {
   return true
 }
 
+/**
+ * The hidden key space, from level 3 on: kind 21 of the reserved space. It is replicated like the user's data, and no
+ * public read sees it. The next byte of a key names its owner.
+ */
+export const HIDDEN: Uint8Array = Uint8Array.of(...RESERVED, 21)
+export const HIDDEN_END: Uint8Array = Uint8Array.of(...RESERVED, 22)
+
+export const hiddenOwners = { archive: 0x61, locks: 0x6c, exchange: 0x78 } as const
+
+/** True if `key` lies in the hidden key space. */
+export function isHidden (key: Uint8Array): boolean {
+  return key[8] === HIDDEN[8] && isReserved(key)
+}
+
 /** A function that tells whether a key lies in a range. */
 export function rangeFilter ({ gte, gt, lte, lt }: ByteRange): (key: Uint8Array) => boolean {
   return (key) =>

@@ -50,7 +50,8 @@ const kinds = {
   lineage: 17,
   going: 18,
   goingByTime: 19,
-  goingByOwner: 20
+  goingByOwner: 20,
+  hidden: 21
 } as const
 
 export const identityKey = key(kinds.identity)
@@ -78,7 +79,7 @@ export const lineageEnd = key(kinds.lineage + 1)
 
 export const goingStart = key(kinds.going)
 export const goingEnd = key(kinds.going + 1)
-export const reservedEnd = key(kinds.goingByOwner + 1)
+export const reservedEnd = key(kinds.hidden + 1)
 
 /** The record of when this key of the user expires. */
 export function goingKey (userKey: Uint8Array): Uint8Array {

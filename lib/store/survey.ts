@@ -1,9 +1,10 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { reapply } from './apply.ts'
 import type { FileLog } from './file-log.ts'
+import { digestData } from './copy.ts'
 import { Digest } from './digest.ts'
 import { GoingKeys, goingIfSound } from './going.ts'
-import { isReserved } from './keys.ts'
+import { HIDDEN, HIDDEN_END, isReserved } from './keys.ts'
 import {
   appliedKey,
   decodeApplied,
@@ -19,6 +20,7 @@ import {
 import { recover } from './recovery.ts'
 import type { Store } from './store.ts'
 import { compareBytes } from '../wire/bytes.ts'
+import { fromHex } from '../wire/hex.ts'
 
 /** What a replica holds at one applied position. Replicas at the same position have equal digests. */
 export interface ReplicaDigest {
@@ -26,7 +28,7 @@ export interface ReplicaDigest {
   position: number
   /** How many entries the user's data have. */
   entries: number
-  /** A digest of the user's data. */
+  /** A digest of the user's data, and of the hidden space. */
   data: string
   /** A digest of the table of origins. */
   table: string
@@ -34,6 +36,18 @@ export interface ReplicaDigest {
 
 /** Reads the data and what belongs to them, from one snapshot. Not the log, which begins elsewhere on each replica. */
 export async function digestReplica (store: Store): Promise<ReplicaDigest> {
+  // Both are asked for, and so their snapshots taken, before anything is awaited.
+  const [visible, hidden] = await Promise.all([
+    digestVisible(store),
+    digestData(store, undefined, { gte: HIDDEN, lt: HIDDEN_END })
+  ])
+  const { position, data, table } = visible
+  const { entries } = data
+  if (hidden.entries > 0) data.add(HIDDEN, fromHex(hidden.digest))
+  return { position, entries, data: data.hex(), table: table.hex() }
+}
+
+async function digestVisible (store: Store): Promise<{ position: number, data: Digest, table: Digest }> {
   const data = new Digest()
   const table = new Digest()
   let position = 0
@@ -47,7 +61,7 @@ export async function digestReplica (store: Store): Promise<ReplicaDigest> {
       else if (compareBytes(key, originsStart) > 0) table.add(key, encodeRow(decodeRow(value)))
     }
   }
-  return { position, entries: data.entries, data: data.hex(), table: table.hex() }
+  return { position, data, table }
 }
 
 /**

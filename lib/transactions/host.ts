@@ -68,7 +68,7 @@ export function transactionsOf (db: AnyLevel, settings: Settings, env: Environme
     part,
     sync (isKeyed) {
       const node = nodeOf()
-      const waiting = reachLevel(node, 'Transactions')
+      const waiting = reachLevel(node, 'Transactions', 2)
       if (!isKeyed || !node.standing.isObserver) return waiting
       // An earlier call under this key may have taken effect, and an observer not know it yet.
       return Promise.all([waiting, node.requests.sync()]).then(() => {})

@@ -28,7 +28,7 @@ import {
 
 /** Messages by which nodes agree on who takes part. */
 export const agreement: Formats<
-  'status' | 'propose' | 'promise' | 'refuse' | 'accept' | 'accepted' | 'lead' | 'view' | 'deny' | 'schema'
+  'status' | 'propose' | 'promise' | 'refuse' | 'accept' | 'accepted' | 'lead' | 'view' | 'deny' | 'schema' | 'rise'
 > = {
   status: {
     code: 0x01,
@@ -165,5 +165,11 @@ export const agreement: Formats<
       writer.varint(oldest)
     },
     read: reader => ({ type: 'schema', ...readSchema(reader) })
+  },
+
+  rise: {
+    code: 0x0b,
+    write (writer, { level }) { writer.varint(level) },
+    read: reader => ({ type: 'rise', level: reader.varint() })
   }
 }

@@ -144,7 +144,7 @@ export class Generator {
     const live = ids.map(id => ({ id, since: this.random.chance(0.5) ? epoch : 1 + this.random.below(Math.min(epoch, 1000)) }))
     return {
       epoch,
-      ...this.flag() ? { level: 1, schema: 1 } : { level: 2, schema: 1 + this.random.below(4) },
+      ...this.flag() ? { level: 1, schema: 1 } : { level: 2 + this.random.below(2), schema: 1 + this.random.below(4) },
       cluster: this.cluster(),
       members,
       before: this.sortedIds(),
@@ -355,6 +355,7 @@ export class Generator {
 
   #makers (): Makers {
     return {
+      rise: () => ({ type: 'rise', level: this.random.below(5) }),
       schema: () => ({ type: 'schema', newest: 3 + this.random.below(3), oldest: 1 + this.random.below(3) }),
       status: () => ({
         type: 'status',

@@ -10,6 +10,8 @@ interface Peer {
   readonly observer: boolean
   /** The newest level that both sides know. */
   readonly level: number
+  /** The level that it has asked for in this session; 0: none. */
+  wanted: number
   schema: Schema
   status: StatusMessage | null
   /** When something was last heard of it. */
@@ -51,6 +53,7 @@ export class Peers {
       up: true,
       observer,
       level,
+      wanted: 0,
       schema: firstSchema,
       status: null,
       heard: awake,
@@ -90,6 +93,17 @@ export class Peers {
   onSchema (id: MemberId, schema: Schema): void {
     const peer = this.#peers.get(id)
     if (peer !== undefined) peer.schema = schema
+  }
+
+  onRise (id: MemberId, level: number): void {
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer.wanted = level
+  }
+
+  /** The level that it asks for; 0 if none, or while it is away. */
+  wanted (id: MemberId): number {
+    const peer = this.#peers.get(id)
+    return peer?.up === true ? peer.wanted : 0
   }
 
   /** The newest level that both sides know; 0 while it is away. */

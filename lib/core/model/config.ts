@@ -62,6 +62,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly observer: boolean
   /** The newest level that this node may use. */
   readonly level: number
+  /** The level that it asks an existing cluster for, from its start. Default: `AUTOMATIC_LEVEL`. */
+  readonly wantedLevel?: number
   /** The versions of the application's data that this node can read and write. */
   readonly schema: Schema
   /** An observer may hold only a part of the data; null: all of them. */

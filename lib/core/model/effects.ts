@@ -152,6 +152,8 @@ export type Input =
   | { readonly type: 'question', readonly origin: number, readonly number: number }
   /** These keys were due when everything up to `position` was applied. */
   | { readonly type: 'due', readonly position: number, readonly keys: readonly Uint8Array[] }
+  /** A feature needs this level: the cluster is to rise once all members can. */
+  | { readonly type: 'rise', readonly level: number }
   /** This node is about to stop: its own keys can go. */
   | { readonly type: 'resign' }
   /** What is known of the configured peers. */

@@ -1,8 +1,14 @@
 /**
  * A level says which messages, records and entries the nodes of a cluster use. A node knows all levels up to its own; a
- * cluster works at the lowest that its members know, and says so in its view. See `spec/protocol.md`, "Levels".
+ * cluster works at one that all its members know, and says so in its view. See `spec/protocol.md`, "Levels".
  */
-export const NEWEST_LEVEL = 2
+export const NEWEST_LEVEL = 3
+
+/** An existing cluster rises to this level by itself, and further only when a member asks for it. */
+export const AUTOMATIC_LEVEL = 2
+
+/** From this level on, writes may have keys in the hidden space. */
+export const HIDDEN_LEVEL = 3
 
 /** The versions of the application's data that one node can read and write. */
 export interface Schema {

@@ -132,6 +132,8 @@ export type Message =
    * are others than version 1.
    */
   | { readonly type: 'schema', readonly newest: number, readonly oldest: number }
+  /** The sender asks the cluster to rise to this level, for as long as this session lasts. */
+  | { readonly type: 'rise', readonly level: number }
   | PromiseMessage
   /**
    * Asks for the promise of epoch `epoch`. `known`: the epoch of the newest view that the proposer knows to be chosen,
@@ -295,6 +297,7 @@ export function levelOf (message: Message): number {
   if (message.type === 'submit') {
     return message.writes.some(({ reads, sessionMs }) => reads !== undefined || sessionMs !== undefined) ? 2 : 1
   }
+  if (message.type === 'rise') return 3
   if (message.type === 'renew' || message.type === 'renewed') return 2
   const view = message.type === 'promise' ? message.accepted : 'view' in message ? message.view : null
   return view?.level ?? 1

@@ -9,7 +9,7 @@ import type { Host } from '../model/host.ts'
 import type { InitiativeConfig } from './initiative.ts'
 import { Initiative } from './initiative.ts'
 import type { Schema } from '../model/level.ts'
-import { firstSchema } from '../model/level.ts'
+import { AUTOMATIC_LEVEL, firstSchema } from '../model/level.ts'
 import { Membership } from './membership.ts'
 import type { StatusMessage } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
@@ -136,6 +136,7 @@ export class Agreement {
     }
     // Do not announce observers to the other nodes.
     if (observer) return this.#host.send(peer, this.status)
+    this.#tellWanted(peer)
     this.#membership.onUp(peer)
     this.announce()
   }
@@ -150,6 +151,24 @@ export class Agreement {
   }
 
   onSchema (from: MemberId, schema: Schema): void { this.#peers.onSchema(from, schema) }
+
+  /** This node needs a level. It asks for it until it stops. */
+  ask (level: number): void {
+    if (level <= this.proposer.wantedLevel) return
+    this.proposer.wantedLevel = level
+    for (const peer of this.#peers.connected) this.#tellWanted(peer)
+    this.evaluate()
+  }
+
+  onRise (from: MemberId, level: number): void {
+    this.#peers.onRise(from, level)
+    this.evaluate()
+  }
+
+  #tellWanted (peer: MemberId): void {
+    const level = this.proposer.wantedLevel
+    if (level > AUTOMATIC_LEVEL && this.#peers.level(peer) >= level) this.#host.send(peer, { type: 'rise', level })
+  }
 
   onStatus (from: MemberId, status: StatusMessage): void {
     if (!this.isPossible(from, Math.max(status.promised, status.view?.epoch ?? 0), status.founding !== null)) return
@@ -199,8 +218,11 @@ export class Agreement {
   /** Why no view is proposed, for people. */
   get waitingFor (): string { return this.#initiative.waitingFor }
 
-  /** Members that keep the cluster below this node's level: they do not know that level, or are away. */
+  /** Members that keep the cluster below the level that it is to have: they do not know that, or are away. */
   get holdingBack (): MemberId[] { return this.#initiative.holdingBack }
+
+  /** Those of them that are not away. */
+  get tooOld (): MemberId[] { return this.holdingBack.filter(id => this.proposer.termsOf(id).level > 0) }
 }
 
 function sameSchema (a: Schema, b: Schema): boolean { return a.newest === b.newest && a.oldest === b.oldest }

@@ -12,7 +12,7 @@ import type { Proposer } from './proposer.ts'
 import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
 import type { Change } from './succession.ts'
-import { isAnyLeaving, isSurvivor, risen } from './succession.ts'
+import { isAnyLeaving, isSurvivor, risen, wantedLevel } from './succession.ts'
 import type { View } from '../model/view.ts'
 import { holders, isEverybody, isLive, isQuorum, majority, sameMembers, sameRoles, since } from '../model/view.ts'
 
@@ -386,16 +386,19 @@ export class Initiative {
     return wantsMove || (strict && members.every(id => this.#isReachable(id)))
   }
 
-  /** Members that keep the cluster below this node's level: they do not know that level, or are away. */
+  /** Members that keep the cluster below the level that it is to have: they do not know that, or are away. */
   get holdingBack (): MemberId[] {
     const { knownView } = this.#ownViews
-    const { level } = this.#proposer.termsOf(this.#host.self)
-    return knownView === null || knownView.level >= level
-      ? []
-      : knownView.members.filter(id => this.#proposer.termsOf(id).level < level)
+    if (knownView === null) return []
+    const { self } = this.#host
+    const wanted = wantedLevel(knownView.members.map(id => this.#proposer.termsOf(id)))
+    if (knownView.level >= wanted) return []
+    // What the others know beyond this node's own level, it cannot tell.
+    const level = Math.min(wanted, this.#proposer.termsOf(self).level)
+    return knownView.level >= level ? [self] : knownView.members.filter(id => this.#proposer.termsOf(id).level < level)
   }
 
-  /** All members know more than the view lets them use. */
+  /** All members know more than the view lets them use, and it is wanted. */
   #canRise (knownView: View): boolean {
     if (!knownView.members.every(id => this.#isReachable(id))) return false
     const areConnected = (a: MemberId, b: MemberId): boolean => this.#peers.areConnected(a, b, this.#host.self)

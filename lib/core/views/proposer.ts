@@ -6,7 +6,7 @@ import type { PromiseMessage } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
-import type { Change, FoundingView } from './succession.ts'
+import type { Change, FoundingView, Terms } from './succession.ts'
 import { succeed } from './succession.ts'
 import type { View } from '../model/view.ts'
 import { isQuorum, sameMembers } from '../model/view.ts'
@@ -15,7 +15,7 @@ import { isQuorum, sameMembers } from '../model/view.ts'
 const PROPOSAL_MS = 3000
 
 type ProposerParts = Readonly<{ ownViews: OwnViews, peers: Peers, heartbeats: Heartbeats, preference: Preference }>
-export type ProposerConfig = Pick<CoreConfig, 'level' | 'schema' | 'failureTimeoutMs'>
+export type ProposerConfig = Pick<CoreConfig, 'level' | 'wantedLevel' | 'schema' | 'failureTimeoutMs'>
 
 /** The view that is wanted. */
 export interface Plan {
@@ -63,6 +63,8 @@ export class Proposer {
   #lastEpoch = 0
   /** A view that was accepted by this node, or by others, as promises have told, and is newer than the one known. */
   accepted: View | null = null
+  /** The level that this node asks an existing cluster for. */
+  wantedLevel: number
 
   /** `onFailed`: a proposal has led to nothing; null: a member has refused. */
   constructor (
@@ -79,6 +81,7 @@ export class Proposer {
     this.#config = config
     this.#patienceMs = Math.max(PROPOSAL_MS, 2 * config.failureTimeoutMs)
     this.#onFailed = onFailed
+    this.wantedLevel = config.wantedLevel ?? 0
   }
 
   /** What is proposed at the moment. */
@@ -89,12 +92,12 @@ export class Proposer {
     return Math.max(this.#ownViews.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
   }
 
-  /** What a node knows: the newest level, and the newest version of the application's data. */
-  termsOf (id: MemberId): { level: number, schema: number } {
+  /** The newest level and version of the application's data that a node knows, and the level that it asks for. */
+  termsOf (id: MemberId): Terms {
     const { level, schema } = this.#config
     return id === this.#host.self
-      ? { level, schema: schema.newest }
-      : { level: this.#peers.level(id), schema: this.#peers.schema(id).newest }
+      ? { level, schema: schema.newest, wanted: this.wantedLevel }
+      : { level: this.#peers.level(id), schema: this.#peers.schema(id).newest, wanted: this.#peers.wanted(id) }
   }
 
   /** Asks these for their promises, unless that is under way. */

@@ -1,6 +1,7 @@
 import type { MemberId } from '../model/entry.ts'
 import { compareNames } from '../model/entry.ts'
 import { LEASE_LEFT_MAX_MS } from '../members/leases.ts'
+import { AUTOMATIC_LEVEL } from '../model/level.ts'
 import type { PromiseMessage } from '../model/messages.ts'
 import type { View } from '../model/view.ts'
 import { holders, isQuorum, majority, nameOf, since } from '../model/view.ts'
@@ -40,7 +41,7 @@ export interface Candidacy {
   /** The start of each node that was asked. */
   readonly starts: ReadonlyMap<MemberId, number>
   readonly areConnected: (a: MemberId, b: MemberId) => boolean
-  /** The newest level, and the newest version of the application's data, that a node knows. */
+  /** What a node knows, and asks for. */
   readonly termsOf: (id: MemberId) => Terms
 }
 
@@ -49,8 +50,8 @@ export type Succession =
   /** `previous`: the view from which to go on, if that is known. */
   | { readonly view: null, readonly why: string, readonly previous: View | null }
 
-/** What a view says may be used. */
-type Terms = Pick<View, 'level' | 'schema'>
+/** What a view says may be used; of a node, also the level that it asks for. */
+export type Terms = Pick<View, 'level' | 'schema'> & { readonly wanted?: number }
 
 type Voters = Pick<View, 'cluster' | 'members' | 'before' | 'witnesses' | 'names' | 'seeder'>
 
@@ -184,9 +185,15 @@ export function isAnyLeaving (
   )
 }
 
-/** What may be used where all members have promised, and know this. It never falls. */
+/** The level that an existing cluster with these members is to rise to. */
+export function wantedLevel (terms: readonly Terms[]): number {
+  return Math.max(AUTOMATIC_LEVEL, ...terms.map(({ wanted = 0 }) => wanted))
+}
+
+/** What is used where all members have promised, and know this. It never falls. */
 export function risen (previous: View | null, terms: readonly Terms[]): Terms {
-  const level = Math.max(previous?.level ?? 1, Math.min(...terms.map(({ level }) => level)))
+  const known = Math.min(...terms.map(({ level }) => level))
+  const level = previous === null ? known : Math.max(previous.level, Math.min(known, wantedLevel(terms)))
   // A view of level 1 has no room for it.
   const schema = level === 1 ? 1 : Math.max(previous?.schema ?? 1, Math.min(...terms.map(({ schema }) => schema)))
   return { level, schema }

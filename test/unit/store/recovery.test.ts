@@ -122,7 +122,7 @@ for (const [name, key] of Object.entries({ identity: identityKey, view: viewKey,
   tape(`an ${name} record of a newer format is refused`, { timeout: 30_000 }, async (t) => {
     const db = await used()
     const record = (await db.get(key) as Uint8Array).slice()
-    record[0] = 3
+    record[0] = 4
     await db.put(key, record)
     await refuses(t, db, 'LEVEL_LOG_FORMAT', `in its record '${name}'`)
   })
@@ -313,7 +313,7 @@ for (const [name, key, record] of [
     const damaged = record.slice()
     damaged[4] = (damaged[4] as number) ^ 0x40
     const newer = record.slice()
-    newer[0] = 3
+    newer[0] = 4
     for (const [value, code] of [[record, 'none'], [damaged, 'LEVEL_LOG_CORRUPT'], [newer, 'LEVEL_LOG_FORMAT']] as const) {
       const store = await openStore()
       await store.batch([...startBatch(identity, false), { type: 'put', key, value }], { sync: true })

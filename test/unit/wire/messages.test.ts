@@ -220,6 +220,7 @@ const arbitraries: Arbitraries = {
   ack: fc.record({ type: fc.constant('ack'), epoch: integer, end: integer, installed: fc.boolean() }),
   commit: fc.record({ type: fc.constant('commit'), epoch: integer, committed: integer }),
   register,
+  rise: fc.record({ type: fc.constant('rise'), level: positive }),
   schema: fc.record({ type: fc.constant('schema'), newest: fc.integer({ min: 5, max: 2 ** 40 }), oldest: fc.integer({ min: 1, max: 5 }) }),
   submit,
   withdraw,

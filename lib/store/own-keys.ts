@@ -1,0 +1,31 @@
+// Below level 3, locks and archives keep their records among the user's keys.
+
+/** The name of the sublevel of archives and restores. No application chooses it. */
+export const ARCHIVE_SUBLEVEL = 'quorum-level-archive'
+
+const encoder = new TextEncoder()
+const ARCHIVE = encoder.encode(`!${ARCHIVE_SUBLEVEL}!`)
+const LOCKS = encoder.encode('!locks!')
+/** The end of a place in the line for a lock: a slash, a time and a UUID. */
+const PLACE = /^\/\d{16}-[\da-f-]{36}$/
+const PLACE_BYTES = 54
+
+/** Whether this is a key of the package outside the reserved space: of the archive's sublevel, or a lock's place. */
+export function isLegacyOwnKey (key: Uint8Array): boolean {
+  return isArchiveKey(key) || isLegacyPlace(key)
+}
+
+export function isArchiveKey (key: Uint8Array): boolean {
+  return beginsWith(key, ARCHIVE)
+}
+
+/** Other keys of a sublevel `locks` are the user's. */
+export function isLegacyPlace (key: Uint8Array): boolean {
+  if (!beginsWith(key, LOCKS) || key.length < LOCKS.length + PLACE_BYTES) return false
+  return PLACE.test(String.fromCharCode(...key.subarray(-PLACE_BYTES)))
+}
+
+export function beginsWith (key: Uint8Array, prefix: Uint8Array): boolean {
+  for (let i = 0; i < prefix.length; i++) if (key[i] !== prefix[i]) return false
+  return true
+}
