@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { fileSlots } from './file-slots.ts'
 import { pathOf } from './location.ts'
 import { RecentNames } from './recent-names.ts'
@@ -20,14 +21,15 @@ export interface Folder {
    * running archive costs the same however old that is.
    */
   listFrom? (first: string): Promise<string[]>
-  read (name: string): Promise<Uint8Array>
+  /** May reject with LEVEL_TOO_LARGE, rather than load a file of more than `bytesMax`. */
+  read (name: string, bytesMax?: number): Promise<Uint8Array>
   /** Resolves when the file is stored. If that is not certain, it is called again with the same name and bytes. */
   create (name: string, bytes: Uint8Array): Promise<void>
   /** A missing file is no error. */
   delete (name: string): Promise<void>
 }
 
-const UNFINISHED = /^\.(.+\.qla)\.part$/
+const UNFINISHED = /^\.(.+\.ql[ax])\.part$/
 const DAY_MS = 86_400_000
 /** The timeout of a write, to which its size adds. */
 const WRITE_MS = 60_000
@@ -72,8 +74,14 @@ export class DirectoryFolder implements Folder {
     return names ?? []
   }
 
-  async read (name: string): Promise<Uint8Array> {
-    return await fileSlots.run(this.#path, READ_MS, async () => await readFile(join(this.#path, name)))
+  async read (name: string, bytesMax?: number): Promise<Uint8Array> {
+    const path = join(this.#path, name)
+    return await fileSlots.run(this.#path, READ_MS, async () => {
+      if (bytesMax !== undefined && (await stat(path)).size > bytesMax) {
+        throw new ReplicatorError(codes.tooLarge, `${name} has more than ${bytesMax} bytes`)
+      }
+      return await readFile(path)
+    })
   }
 
   async create (name: string, bytes: Uint8Array): Promise<void> {

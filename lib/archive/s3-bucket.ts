@@ -39,8 +39,8 @@ export class BucketFolder {
     return await this.#list('', first.slice(0, -1))
   }
 
-  async read (name: string): Promise<Uint8Array> {
-    const answer = await this.#client.send('GET', this.#prefix + name)
+  async read (name: string, bytesMax?: number): Promise<Uint8Array> {
+    const answer = await this.#client.send('GET', this.#prefix + name, undefined, bytesMax)
     if (!isObject(answer)) throw this.#unexpected('does not send its files', answer)
     return answer.body
   }

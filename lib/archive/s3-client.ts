@@ -73,14 +73,14 @@ export class S3Client {
   }
 
   /** Resolves with an answer of status 2xx, which the caller still has to recognize as that of S3. */
-  async send (method: string, path: string, upload?: Upload): Promise<Answer> {
+  async send (method: string, path: string, upload?: Upload, bytesMax = Infinity): Promise<Answer> {
     let [tries, timeouts] = [0, 0]
     let isTransient = true
     return await retry(async () => {
       const [region, skewMs] = [this.#region, this.#skewMs]
       tries++
       try {
-        return await this.#sendOnce(method, path, upload)
+        return await this.#sendOnce(method, path, upload, bytesMax)
       } catch (error) {
         isTransient = region !== this.#region || skewMs !== this.#skewMs || this.#isTransient(error)
         throw error
@@ -102,13 +102,13 @@ export class S3Client {
     return new URL(bucketUrl({ ...this.#options, region: this.#region }) + path)
   }
 
-  async #sendOnce (method: string, path: string, upload: Upload | undefined): Promise<Answer> {
+  async #sendOnce (method: string, path: string, upload: Upload | undefined, bytesMax: number): Promise<Answer> {
     const credentials = await this.#credentials()
     const url = this.#url(path)
     const request = await this.#sign(method, url, credentials, upload)
     const what = `${method} ${path.startsWith('?') ? 'of the listing' : path}`
     const sendingMs = Math.ceil((upload?.body.length ?? 0) / SLOWEST_BYTES_PER_MS)
-    const answer = await this.#fetch(request, `${what} at ${url.host}`, sendingMs)
+    const answer = await this.#fetch(request, `${what} at ${url.host}`, sendingMs, bytesMax)
     if (answer.status >= 200 && answer.status < 300) return answer
 
     const xml = answer.body.toString()
@@ -173,7 +173,7 @@ export class S3Client {
   }
 
   /** A large file may take long, on a slow line or beside others, as long as more of it comes. */
-  async #fetch (signed: Request, request: string, sendingMs: number): Promise<Answer> {
+  async #fetch (signed: Request, request: string, sendingMs: number, bytesMax: number): Promise<Answer> {
     const controller = new AbortController()
     const wait = (ms: number): { cancel (): void } => realEnvironment.setTimer(() => {
       controller.abort(new BucketError('ETIMEDOUT', `${this.#name} has sent nothing for ${secondsOf(ms)}: ${request}`))
@@ -182,7 +182,11 @@ export class S3Client {
     try {
       const { status, headers, body } = await fetch(signed, { signal: controller.signal, redirect: 'manual' })
       const pieces: Uint8Array[] = []
+      let bytes = 0
       for await (const piece of body ?? []) {
+        if ((bytes += piece.length) > bytesMax) {
+          throw new ReplicatorError(codes.tooLarge, `${request} gives more than ${bytesMax} bytes`)
+        }
         timer.cancel()
         timer = wait(this.#timeoutMs)
         pieces.push(piece)
@@ -190,6 +194,7 @@ export class S3Client {
       return { request, status, headers, body: Buffer.concat(pieces) }
     } catch (error) {
       if (controller.signal.aborted) throw controller.signal.reason
+      if (error instanceof ReplicatorError) throw error
       const { code = 'ConnectionFailed', message } = rootCauseOf(error as Error)
       const cause = message.includes(code) ? message : `${message} (${code})`
       throw new BucketError(code, `${this.#name} cannot be reached for ${request}: ${cause.trim()}`, { cause: error })

@@ -52,21 +52,36 @@ export async function seal (name: string, content: Uint8Array, key: Uint8Array |
   return Buffer.concat([...parts, digestOf(name, parts)])
 }
 
+/** Why a file cannot be unsealed. */
+export type Flaw = 'damaged' | 'newer' | 'key' | 'large'
+
+/** For files that are not those of an archive. */
+export interface UnsealOptions {
+  readonly contentBytesMax?: number
+  readonly errorOf?: (flaw: Flaw, why: string, cause?: unknown) => Error
+}
+
 /** The inverse. Rejects with LEVEL_ARCHIVE_DAMAGED if these are not the bytes of that file, or the key is wrong. */
-export async function unseal (name: string, bytes: Uint8Array, key: Uint8Array | null): Promise<Uint8Array> {
+export async function unseal (
+  name: string, bytes: Uint8Array, key: Uint8Array | null, options: UnsealOptions = {}
+): Promise<Uint8Array> {
+  const {
+    contentBytesMax: maxOutputLength = CONTENT_BYTES_MAX,
+    errorOf = (flaw, why, cause) => flaw === 'key' ? new KeyError(name, why, cause) : damagedError(name, why, cause)
+  } = options
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = file.length - DIGEST_BYTES
   if (end < HEAD_BYTES || !file.subarray(0, 3).equals(MAGIC)) {
-    throw damagedError(name, 'it is incomplete, or something else')
+    throw errorOf('damaged', 'it is incomplete, or something else')
   }
   if (!digestOf(name, [file.subarray(0, end)]).equals(file.subarray(end))) {
-    throw damagedError(name, 'its checksum is wrong')
+    throw errorOf('damaged', 'its checksum is wrong')
   }
   const [format, flags] = [file[3] as number, file[4] as number]
-  if (format > FORMAT || flags > ENCRYPTED) throw damagedError(name, 'a newer version of this package has written it')
+  if (format > FORMAT || flags > ENCRYPTED) throw errorOf('newer', 'a newer version of this package has written it')
   let compressed = file.subarray(HEAD_BYTES, end)
   if (flags === ENCRYPTED) {
-    if (key === null) throw new KeyError(name, 'it is encrypted, and there is no key')
+    if (key === null) throw errorOf('key', 'it is encrypted, and there is no key')
     try {
       const decipher = createDecipheriv('aes-256-gcm', key, compressed.subarray(0, NONCE_BYTES), {
         authTagLength: TAG_BYTES
@@ -76,15 +91,17 @@ export async function unseal (name: string, bytes: Uint8Array, key: Uint8Array |
         .setAuthTag(compressed.subarray(-TAG_BYTES))
       compressed = Buffer.concat([decipher.update(compressed.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()])
     } catch (error) {
-      throw new KeyError(name, 'it was encrypted with another key', error)
+      throw errorOf('key', 'it was encrypted with another key', error)
     }
   }
   try {
-    const options = { maxOutputLength: CONTENT_BYTES_MAX }
-    if (compressed.length <= SMALL_BYTES / 4) return brotliDecompressSync(compressed, options)
-    return await expandApart(compressed, { ...options, chunkSize: CHUNK_BYTES })
+    if (compressed.length <= SMALL_BYTES / 4) return brotliDecompressSync(compressed, { maxOutputLength })
+    return await expandApart(compressed, { maxOutputLength, chunkSize: CHUNK_BYTES })
   } catch (error) {
-    throw damagedError(name, 'its content cannot be expanded', error)
+    if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {
+      throw errorOf('large', `its content has more than ${maxOutputLength} bytes`, error)
+    }
+    throw errorOf('damaged', 'its content cannot be expanded', error)
   }
 }
 

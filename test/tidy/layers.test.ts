@@ -42,7 +42,7 @@ const rooms: Record<string, string[]> = {
   'lib/sim/': ['lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
-  'lib/browser/': ['lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
+  'lib/browser/': ['lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
   'lib/life/': ['lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
   'lib/': ['lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
   'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
@@ -93,7 +93,7 @@ test('no file is part of an import cycle, type imports included', { timeout }, a
 })
 
 test('the core, the wire format and the model of the exchange are pure', { timeout }, async (t) => {
-  const sources = ['lib/core', 'lib/wire', 'lib/exchange/model'].flatMap(folder => listFiles(folder)).filter((path) => path.endsWith('.ts')).map(readSource)
+  const sources = ['lib/core', 'lib/wire', 'lib/exchange/model'].flatMap(folder => listFiles(folder)).concat('lib/exchange/folder/plan.ts').filter((path) => path.endsWith('.ts')).map(readSource)
   t.ok(sources.length > 0, 'there are sources')
 
   for (const source of sources) {

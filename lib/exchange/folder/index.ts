@@ -1,0 +1,31 @@
+/** The courier that carries deltas through a directory or a bucket. */
+import type { Folder } from '../../archive/folder.ts'
+import { DirectoryFolder, folderOf } from '../../archive/folder.ts'
+import type { Key } from '../../archive/seal.ts'
+import { readKey } from '../../archive/seal.ts'
+import type { Courier, CourierHost } from '../courier.ts'
+import { FolderCourier } from './courier.ts'
+
+export { s3 } from '../../archive/s3.ts'
+export type { BucketOptions, Credentials } from '../../archive/s3.ts'
+export type { Folder, Key }
+
+export interface FolderOptions {
+  /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
+  readonly folder: Folder | string
+  /** Encrypts the files. All sites need the same. */
+  readonly key?: Key | undefined
+  /** The pause between two rounds of reading and writing. Default: 1000 for a directory, otherwise 5000. */
+  readonly intervalMs?: number | undefined
+}
+
+/** Throws if an option is invalid, before anything has started. */
+export function folderCourier (host: CourierHost, options: FolderOptions): Courier {
+  const [folder, key] = [folderOf(options.folder), readKey(options.key)]
+  const { intervalMs = folder instanceof DirectoryFolder ? 1000 : 5000 } = options
+  if (typeof intervalMs !== 'number') throw new TypeError("The option 'intervalMs' must be a number")
+  if (!Number.isFinite(intervalMs) || intervalMs < 1) {
+    throw new RangeError("The option 'intervalMs' must be finite, and at least 1")
+  }
+  return new FolderCourier(host, folder, key, intervalMs)
+}
