@@ -193,5 +193,15 @@ export const fixedLimits = {
   /** a piece of a copy, or one larger entry | the next piece */
   chunkBytes: { value: MIB },
   /** what is read of the log at once for a member that is behind | the next read */
-  loadBytes: { value: MIB }
+  loadBytes: { value: MIB },
+  /** connections of an exchange on one node, beside those to its `peers` | LEVEL_QUEUE_FULL, the other tries again */
+  exchangeSessions: { value: 4096 },
+  /** pieces of a delta that are sent on a connection and not stored yet, and one piece more | the sender waits */
+  exchangeWindowBytes: { value: 4 * MIB },
+  /** pieces of large deltas that a node holds for all connections of an exchange | the connections take turns */
+  exchangePieces: { value: 64 },
+  /** unfinished deltas that a node keeps for lost connections | the oldest starts over */
+  exchangeResumable: { value: 64 },
+  /** how long it keeps one | it starts over */
+  exchangeResumeMs: { value: 600_000 }
 } as const satisfies Record<string, Limit>

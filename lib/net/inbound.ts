@@ -11,6 +11,7 @@ import type { Hello, Welcome } from '../wire/handshake.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Method } from '../wire/rpc-frame.ts'
 import type { NetContext } from './context.ts'
+import { mismatchOf } from './kinds.ts'
 import { log } from './log.ts'
 import type { Identity } from './network.ts'
 import { reasonFor } from './refusal.ts'
@@ -150,6 +151,13 @@ export class Inbound implements LinkHandler {
       return codes.self
     }
     if (peer.id === own.id) return codes.staleIdentity
+
+    const mismatch = mismatchOf(own, peer)
+    if (mismatch !== null) {
+      // Either side may be the one whose options are wrong.
+      this.#context.report(new ReplicatorError(mismatch.code, `Cannot accept a connection: ${mismatch.message}`), null)
+      return codes.clusterMismatch
+    }
 
     const code = handler.judge(peer)
     if (code !== null) return code

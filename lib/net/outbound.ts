@@ -13,6 +13,7 @@ import type { LiveSession } from './live-session.ts'
 import { log } from './log.ts'
 import type { Address, Identity } from './network.ts'
 import { explainFailure } from './diagnosis.ts'
+import { mismatchOf } from './kinds.ts'
 import { reasonFor } from './refusal.ts'
 import { RpcLink } from './rpc-link.ts'
 import type { LinkHandler } from './rpc-link.ts'
@@ -206,6 +207,13 @@ export class Outbound implements LinkHandler {
     }
     if (peer.id === own.id) return this.#refused(codes.staleIdentity, null)
 
+    const mismatch = mismatchOf(own, peer)
+    if (mismatch !== null) {
+      // An older node that has no cluster yet lets anyone in.
+      if (welcome.code === null) this.#sayNo(link, codes.clusterMismatch)
+      return this.#fail(mismatch.code, mismatch.message)
+    }
+
     this.#events.onResolve(peer.id)
     if (this.#done) return
     if (welcome.code === codes.self) throw new WireError('the peer takes us for itself')
@@ -252,10 +260,14 @@ export class Outbound implements LinkHandler {
   }
 
   #refuse (link: RpcLink, code: ErrorCode): void {
+    this.#sayNo(link, code)
+    this.#conclude(code, `this node refuses that one, ${reasonFor(code)}`)
+  }
+
+  #sayNo (link: RpcLink, code: ErrorCode): void {
     link.send('start', encodeVerdict({ code, order: 0 }))
     link.handler = ignore
     link.end(new ReplicatorError(code, `refused: ${code}`))
-    this.#conclude(code, `this node refuses that one, ${reasonFor(code)}`)
   }
 
   /** `peer`: the node that refuses us; null if not known. */

@@ -1,5 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { mismatchOf } from '../net/kinds.ts'
 import type { Address, Identity, NetworkHandler } from '../net/network.ts'
 import { withDefaults } from '../base/read-flags.ts'
 import { commonVersion } from '../wire/handshake.ts'
@@ -127,6 +128,12 @@ export class Fabric {
     }
 
     const [ours, theirs] = [dialler.handler?.identify(), acceptor.handler?.identify()] as [Identity, Identity]
+    const mismatch = mismatchOf(ours, theirs)
+    if (mismatch !== null) {
+      dialler.handler?.onError(mismatch, address)
+      acceptor.handler?.onError(mismatchOf(theirs, ours) ?? mismatch, null)
+      return { id: null, up: false }
+    }
     dialler.handler?.onResolve(address, theirs.id)
     if (acceptor === dialler) return { id: theirs.id, up: true }
     acceptor.handler?.onDialledAs(address)

@@ -37,7 +37,7 @@ const rooms: Record<string, string[]> = {
   'lib/lock/': ['abstract-level'],
   'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
   'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
-  'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
+  'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/sim/': ['lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],

@@ -1,0 +1,29 @@
+/** A fair semaphore: it bounds how many pieces of large deltas a courier holds in memory, over all connections. */
+export class Turns {
+  #free: number
+  /** In the order of their calls. */
+  readonly #waiting = new Set<() => void>()
+
+  constructor (count: number) {
+    this.#free = count
+  }
+
+  /** Calls `onTurn` when it is the caller's turn, perhaps at once. The result ends the turn or the wait, once. */
+  ask (onTurn: () => void): () => void {
+    this.#waiting.add(onTurn)
+    this.#grant()
+    return () => {
+      if (!this.#waiting.delete(onTurn)) this.#free++
+      this.#grant()
+    }
+  }
+
+  #grant (): void {
+    for (const onTurn of this.#waiting) {
+      if (this.#free === 0) return
+      this.#free--
+      this.#waiting.delete(onTurn)
+      onTurn()
+    }
+  }
+}
