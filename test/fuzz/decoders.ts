@@ -107,6 +107,7 @@ function unstable (target: Target, bytes: Uint8Array, value: unknown): string | 
 /** Without the records of groups, which are what they were decoded from. */
 function plain (value: unknown): unknown {
   if (value instanceof Uint8Array || typeof value !== 'object' || value === null) return value
+  if (value instanceof Map) return value
   if (Array.isArray(value)) return value.map(plain)
   return Object.fromEntries(Object.entries(value).filter(([name, part]) => name !== 'record' || !('entries' in value && part instanceof Uint8Array)).map(([name, part]) => [name, plain(part)]))
 }

@@ -14,6 +14,7 @@ import { MESSAGES_MAX, readMessages, writeMessage } from '../../lib/wire/message
 import { decodeOperations, encodeOperations } from '../../lib/wire/operations.ts'
 import { decodeRpcFrame } from '../../lib/wire/rpc-frame.ts'
 import { concat, encodeCall, framed } from '../support/bytes.ts'
+import { exchangeTargets } from './exchange-targets.ts'
 import type { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
 
@@ -143,7 +144,8 @@ export const targets: readonly Target[] = [
   record('mark', () => true, layout.encodeMark, (bytes) => {
     layout.decodeMark(bytes)
     return true
-  })
+  }),
+  ...exchangeTargets
 ]
 
 export function encodeMessages (messages: readonly WireMessage[]): Uint8Array {

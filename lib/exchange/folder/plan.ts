@@ -81,14 +81,17 @@ export function nextExport ({ vector, bytes, reach, deltas, damaged }: Situation
 
 /**
  * All but a prefix that ends with a delta larger than all later ones together. So a byte is written again only when
- * the size of its delta doubles. Small deltas before a large one stay too, until they are many.
+ * the size of its delta doubles. A few small deltas before a much larger one stay too: they are not worth its bytes.
  */
 function newestTier (deltas: readonly Delta[], limit: number): Delta[] {
   const sorted = sortedBy(deltas, ({ vector }) => countBeyond(vector, EMPTY))
-  let later = bytesOf(sorted)
-  const isLarge = sorted.slice(0, limit / 2).map(({ bytes }) => bytes > (later -= bytes))
-  const kept = isLarge.lastIndexOf(true) + 1
-  return sorted.slice(kept <= limit / 4 ? kept : [...isLarge, false].indexOf(false))
+  let [kept, passed, later] = [0, 0, bytesOf(sorted)]
+  for (const [i, { bytes }] of sorted.slice(0, limit / 2).entries()) {
+    later -= bytes
+    if (bytes > later + 2 * passed && (passed === 0 || i < limit / 4)) [kept, passed] = [i + 1, 0]
+    else passed += bytes
+  }
+  return sorted.slice(kept)
 }
 
 function bytesOf (deltas: readonly Delta[]): number {

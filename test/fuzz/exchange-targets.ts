@@ -1,0 +1,75 @@
+/** The decoders of deltas, and of the files that carry them. */
+import type { Head } from '../../lib/exchange/folder/files.ts'
+import { decodeHead, encodeHead } from '../../lib/exchange/folder/files.ts'
+import type { Header, Item, Piece } from '../../lib/exchange/model/delta.ts'
+import { decodeHeader, decodePiece, encodeHeader, encodePiece } from '../../lib/exchange/model/delta.ts'
+import type { Dot, Vector } from '../../lib/exchange/model/vector.ts'
+import { intersection } from '../../lib/exchange/model/vector.ts'
+import { crc32c } from '../../lib/wire/crc32c.ts'
+import type { Generator } from './generate.ts'
+import type { Target } from './targets.ts'
+
+const header: Target<Header> = {
+  name: 'delta header',
+  make: generator => encodeHeader(headerOf(generator)),
+  decode: bytes => decodeHeader(bytes),
+  encode: value => encodeHeader(value),
+  canonical: false,
+  repair: withChecksum
+}
+
+const piece: Target<Piece> = {
+  name: 'delta piece',
+  make: generator => encodePiece(pieceOf(generator)),
+  decode: decodePiece,
+  encode: encodePiece,
+  canonical: false,
+  repair: withChecksum
+}
+
+const head: Target<Head> = {
+  name: 'delta head file',
+  make: generator => encodeHead({
+    header: headerOf(generator),
+    body: generator.flag() ? encodePiece(pieceOf(generator)) : { pieces: generator.positive(), bytes: generator.integer() }
+  }),
+  decode: decodeHead,
+  encode: encodeHead,
+  canonical: false
+}
+
+export const exchangeTargets = [header, piece, head] as Target[]
+
+function dotOf (generator: Generator): Dot {
+  return { writer: generator.random.pick(['00', '7f', 'ff', generator.hex(1)]).repeat(8), counter: generator.positive() }
+}
+
+function vectorOf (generator: Generator): Vector {
+  return new Map(generator.list(() => dotOf(generator)).map(({ writer, counter }) => [writer, counter]))
+}
+
+function headerOf (generator: Generator): Header {
+  const vector = vectorOf(generator)
+  const part = (): Vector => intersection(vector, vectorOf(generator))
+  const range = [generator.bytes(), generator.bytes()] as const
+  return { id: generator.hex(8), name: generator.title(), range, schema: generator.integer(), site: generator.title(), since: part(), vector, horizon: part() }
+}
+
+function itemOf (generator: Generator): Item {
+  const [key, dots] = [generator.bytes(), generator.list(() => dotOf(generator), 3)]
+  if (dots.length === 0 || generator.random.chance(0.2)) return { key, dots, write: null }
+  const value = generator.flag() ? generator.bytes() : null
+  const ttlMs = value !== null && generator.flag() ? generator.integer() : null
+  return { key, dots, write: { index: generator.random.below(dots.length), time: generator.integer(), site: generator.title(), value, ttlMs } }
+}
+
+function pieceOf (generator: Generator): Piece {
+  return { id: generator.hex(8), number: generator.integer(), isLast: generator.flag(), items: generator.list(() => itemOf(generator)) }
+}
+
+function withChecksum (bytes: Uint8Array): Uint8Array {
+  if (bytes.length < 4) return bytes
+  const result = Uint8Array.from(bytes)
+  new DataView(result.buffer).setUint32(bytes.length - 4, crc32c(bytes.subarray(0, -4)))
+  return result
+}
