@@ -7,6 +7,8 @@ export type Message = Uint8Array | number | null
 
 /** Carries messages: each once and in order, as long as it is there. */
 export interface Channel {
+  /** Default: 64 KiB. */
+  readonly messageBytesMax?: number
   send (message: Message): void
   /** `isClean`: both sides have ended, and what was sent shall still arrive. Otherwise the other side shall notice. */
   close (isClean: boolean): void
@@ -14,8 +16,6 @@ export interface Channel {
 
 /** How many bytes may be sent that the reader of the other side has not taken. */
 const windowBytes = 1024 * 1024
-
-const messageBytesMax = 64 * 1024
 
 /**
  * A stream of bytes over a channel of messages. Such channels tell neither the sender to wait nor the receiver's side
@@ -115,6 +115,7 @@ export class MessageStream extends Duplex {
 
   #send (): void {
     if (this.connecting || this.#onSent === null) return
+    const { messageBytesMax = 64 * 1024 } = this.#channel
     let waiting = this.#unsent.reduce((sum, { length }) => sum + length, 0)
     while (waiting > 0 && this.#window > 0 && this.#lost === null) {
       const bytes = this.#shift(Math.min(waiting, this.#window, messageBytesMax))

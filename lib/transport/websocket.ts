@@ -49,12 +49,14 @@ export function webSocketTransport (options: WebSocketTransportOptions = {}): Tr
 /**
  * A stream of bytes over a WebSocket, which no other code may use. Both sides must be such streams. To be called before
  * the first message can arrive: for one that was accepted, when it is handed over. Fails if the socket is closed before
- * both sides have ended. No message has more than 64 KiB.
+ * both sides have ended. No message has more than 16 KiB.
  */
 export function webSocketStream (socket: WebSocketLike): Duplex {
   // Bytes are binary. Of text there is only the number of bytes taken. A WebSocket cannot be closed in one direction
   // alone; so a message without bytes is the end.
   const stream = new MessageStream({
+    // A message is no sign of life until it is whole. At 64 kbit/s this takes 2 s, well within `failureTimeoutMs`.
+    messageBytesMax: 16 * 1024,
     send (message) {
       socket.send(typeof message === 'number' ? String(message) : message ?? new Uint8Array(0))
     },
