@@ -17,6 +17,7 @@ import { concat, encodeCall, framed } from '../support/bytes.ts'
 import { exchangeTargets } from './exchange-targets.ts'
 import type { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
+import { streamTargets } from './stream-targets.ts'
 
 /** One decoder. */
 export interface Target<T = unknown> {
@@ -145,7 +146,8 @@ export const targets: readonly Target[] = [
     layout.decodeMark(bytes)
     return true
   }),
-  ...exchangeTargets
+  ...exchangeTargets,
+  ...streamTargets
 ]
 
 export function encodeMessages (messages: readonly WireMessage[]): Uint8Array {

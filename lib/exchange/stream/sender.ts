@@ -130,7 +130,7 @@ export class Sender {
   async #send (request: Request, transfer: Transfer, first: number): Promise<void> {
     const { header } = transfer.outgoing
     const isLive = !isFull(header) && countBeyond(header.vector, header.since) <= LIVE_WRITES_MAX
-    const hasRoom = (): boolean =>
+    const hasRoom = (): boolean => this.#line.isWritable &&
       isWindowOpen(request.unacknowledged.reduce((sum, cost) => sum + cost, 0), request.acknowledgements)
     let mayResume = false
     try {
