@@ -181,6 +181,8 @@ function configure (file: string): string {
       lib: ['es2022', 'esnext.disposable', 'dom'],
       module: 'nodenext',
       strict: true,
+      // Only the compiler's own: checking those takes longer than all the rest.
+      skipDefaultLibCheck: true,
       exactOptionalPropertyTypes: file === 'use.ts',
       declaration: true,
       outDir: 'out',

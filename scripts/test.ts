@@ -3,7 +3,7 @@
  *
  *     npm test                    the quick tier
  *     npm test -- --all           everything
- *     npm test -- --rest          what the quick tier leaves out or scales down
+ *     npm test -- --rest          what the quick tier leaves out or scales down; of the largest searches, a share
  *     npm test -- unit cluster    these groups, in full
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
  */
@@ -43,7 +43,7 @@ try {
   for (const { file, seconds } of times.sort((a, b) => b.seconds - a.seconds).slice(0, slowestShown)) {
     console.log(`${format(seconds)}  ${file}`)
   }
-  const hint = selection.isQuick ? ' This was the quick tier; `npm test -- --all` runs everything.' : ''
+  const hint = selection.tier === 'quick' ? ' This was the quick tier; `npm test -- --all` runs everything.' : ''
   console.log(`\nRan ${times.length} of ${selection.files.length} files in ${process.uptime().toFixed(0)} s.${hint}`)
 } catch (err) {
   if (!(err instanceof UsageError)) throw err

@@ -4,7 +4,9 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Answers, Ask, Reply, ServerOptions, Tell } from './messages.ts'
 
-const program = fileURLToPath(new URL('server.ts', import.meta.url))
+/** The tests run it compiled, too. */
+const isCompiled = import.meta.url.endsWith('.js')
+const program = fileURLToPath(new URL(isCompiled ? 'server.js' : 'server.ts', import.meta.url))
 const closeTimeoutMs = 10_000
 
 /** The prompt's side of one server: starts its process, asks it, ends it. */
@@ -41,7 +43,7 @@ export class ServerProcess {
     if (this.isUp) throw new Error('it is up already')
     const child = fork(program, [JSON.stringify(this.options)], {
       // Not relative to the folder in which the prompt was started.
-      execArgv: ['--import', import.meta.resolve('tsx')],
+      execArgv: isCompiled ? [] : ['--import', import.meta.resolve('tsx')],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc']
     })
     this.#child = child

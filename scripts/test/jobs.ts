@@ -1,12 +1,12 @@
 /** Divides the test files into jobs, one process each, and decides which job starts when. */
 import { isComputeOnly, secondsOf } from './costs.ts'
-import type { Selection } from './select.ts'
+import type { Selection, Tier } from './select.ts'
 import { isScaled, nameOf } from './tiers.ts'
 
 export interface Job {
   name: string
   files: string[]
-  isQuick: boolean
+  tier: Tier
   /** Runs in virtual time, and keeps a CPU busy. Other jobs run in real time, and wait for much of it. */
   computes: boolean
   /** An estimate. */
@@ -17,10 +17,10 @@ export interface Job {
 const jobSeconds = 20
 
 /** Neighbouring files of one group form a job. The longest jobs come first. */
-export function planJobs ({ files, isQuick }: Selection): Job[] {
+export function planJobs ({ files, tier }: Selection): Job[] {
   const jobs: Job[] = []
   for (const file of files) {
-    const seconds = isQuick && isScaled(file) ? Math.max(1, secondsOf(file) / 10) : secondsOf(file)
+    const seconds = tier === 'quick' && isScaled(file) ? Math.max(1, secondsOf(file) / 10) : secondsOf(file)
     const last = jobs.at(-1)
     const [first] = last?.files ?? []
     if (last !== undefined && first !== undefined && groupOf(first) === groupOf(file) && last.seconds + seconds <= jobSeconds) {
@@ -28,7 +28,7 @@ export function planJobs ({ files, isQuick }: Selection): Job[] {
       last.files.push(file)
       last.seconds += seconds
     } else {
-      jobs.push({ name: nameOf(file), files: [file], isQuick, computes: isComputeOnly(file), seconds })
+      jobs.push({ name: nameOf(file), files: [file], tier, computes: isComputeOnly(file), seconds })
     }
   }
   return jobs.sort((a, b) => b.seconds - a.seconds)

@@ -5,6 +5,16 @@
 import { pathToFileURL } from 'node:url'
 import tape from 'tape'
 
+// Tape reports a teardown that throws, but never ends a test whose teardown rejects.
+const { Test } = tape as unknown as { Test: { prototype: tape.Test } }
+const { teardown } = Test.prototype
+Test.prototype.teardown = function (this: tape.Test, callback) {
+  teardown.call(this, () => {
+    const result = callback()
+    return result instanceof Promise ? result.catch((error: unknown) => { this.error(error ?? 'a teardown rejects') }) : result
+  })
+}
+
 function enqueue ([file, ...others]: readonly string[]): void {
   if (file === undefined) return
   tape(`file ${file}`, async () => {

@@ -49,9 +49,9 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, isQuick }: Job): Promise<Run> {
+async function runTape ({ files, tier }: Job): Promise<Run> {
   const args = ['--import', 'tsx', 'scripts/test/run-files.ts', ...files]
-  const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: isQuick ? 'quick' : 'full' }
+  const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier }
   // In a process group of its own, so that a time-out ends what the tests have started, too.
   const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
   const kill = () => { killGroup(child.pid) }

@@ -3,10 +3,12 @@ import { isInQuickTier, isScaled } from './tiers.ts'
 
 export class UsageError extends Error {}
 
+/** How much of a search runs: see `test/support/tier.ts`. */
+export type Tier = 'quick' | 'rest' | 'all'
+
 export interface Selection {
   files: string[]
-  /** Searches run a tenth of their cases. */
-  isQuick: boolean
+  tier: Tier
 }
 
 /** Folders of `test/` that hold no tape tests. */
@@ -32,7 +34,7 @@ export function select (args: readonly string[]): Selection {
     .filter(file => option !== '--rest' || !isInQuickTier(file) || isScaled(file))
 
   if (files.length === 0) throw new UsageError(`no test matches ${args.join(' ')}; the groups are ${groups.join(', ')}`)
-  return { files, isQuick: option === '--quick' }
+  return { files, tier: option.slice('--'.length) as Tier }
 }
 
 function listGroups (): string[] {

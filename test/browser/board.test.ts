@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import test from 'tape'
 import type { BrowserContext, WebSocketRoute } from 'playwright-core'
 import { WebSocket } from 'ws'
-import { Board, names, Tab } from './board.ts'
+import { Board, names, npmRunBoard, Tab } from './board.ts'
 import { startBrowser } from './chromium.ts'
 
 const timeout = 180_000
@@ -11,7 +11,7 @@ const timeout = 180_000
 const patient = ['--failure-timeout', '4000']
 
 test('what anybody changes appears in all tabs, and is on all servers', { timeout }, async (t) => {
-  const [board, browser] = await Promise.all([Board.start(t, patient), startBrowser(t)])
+  const [board, browser] = await Promise.all([Board.start(t, patient, npmRunBoard), startBrowser(t)])
   const fail = (error: Error) => { t.fail(error.stack) }
   const one = await Tab.open(browser, board.urls.a, fail)
   // Two of the same site, and so beside each other in IndexedDB, and one of another.

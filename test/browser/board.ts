@@ -6,6 +6,11 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { BrowserContext, Page } from 'playwright-core'
 import type { Lifetime } from '../support/cluster/cluster.ts'
+import { bundle } from '../support/cluster/compile.ts'
+
+/** As a user starts it. That compiles each process anew. */
+export const npmRunBoard = ['npm', 'run', '--silent', 'board', '--']
+let program: string | null = null
 
 export const names = ['a', 'b', 'c'] as const
 export type Name = typeof names[number]
@@ -19,8 +24,10 @@ export class Board {
   readonly #notes: string[] = []
   #wake = () => {}
 
-  private constructor (folder: string, options: readonly string[]) {
-    this.#child = spawn('npm', ['run', '--silent', 'board', '--', '--data', folder, ...options], { stdio: 'pipe' })
+  private constructor (folder: string, options: readonly string[], command?: readonly string[]) {
+    program ??= join(bundle({ main: 'examples/browser/main.ts', server: 'examples/browser/server.ts' }), 'main.js')
+    const [file = '', ...args] = [...command ?? [process.execPath, program], '--data', folder, ...options]
+    this.#child = spawn(file, args, { stdio: 'pipe' })
     // It may have ended: then there is nothing to be said to it.
     this.#child.stdin.on('error', () => {})
     for (const [stream, lines] of [[this.#child.stdout, this.#lines], [this.#child.stderr, this.#notes]] as const) {
@@ -32,9 +39,9 @@ export class Board {
     this.#child.on('close', () => { this.#wake() })
   }
 
-  static async start (lifetime: Lifetime, options: readonly string[] = []): Promise<Board> {
+  static async start (lifetime: Lifetime, options: readonly string[] = [], command?: readonly string[]): Promise<Board> {
     const folder = await mkdtemp(join(tmpdir(), 'quorum-level-board-'))
-    const board = new Board(folder, options)
+    const board = new Board(folder, options, command)
     const closed = once(board.#child, 'close')
     lifetime.teardown(async () => {
       board.#child.stdin.end()

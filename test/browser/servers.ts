@@ -4,14 +4,14 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { Address, ReplicatorOptions } from '../../index.ts'
 import type { Lifetime } from '../support/cluster/cluster.ts'
+import { bundle } from '../support/cluster/compile.ts'
 import type { Reply } from './page/member.ts'
 import { remote } from './remote.ts'
 import type { Remote } from './remote.ts'
 
-const script = fileURLToPath(new URL('server.ts', import.meta.url))
+let script: string | null = null
 
 export interface Server {
   readonly member: Remote
@@ -34,7 +34,8 @@ export async function startServers (lifetime: Lifetime, names: readonly string[]
 }
 
 async function startServer (lifetime: Lifetime, location: string, options: ReplicatorOptions): Promise<Server> {
-  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
+  script ??= join(bundle({ server: 'test/browser/server.ts' }), 'server.js')
+  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: ['--enable-source-maps'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
   let stderr = ''
   child.stderr?.setEncoding('utf8').on('data', (text) => { stderr += text })
   const exit = once(child, 'close')

@@ -1,15 +1,16 @@
 /** What comes and goes leaves nothing behind. */
 import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import test from 'tape'
+import { bundle } from '../support/cluster/compile.ts'
 import type { Findings } from '../support/leak-probe.ts'
 
 const timeout = 240_000
-const script = fileURLToPath(new URL('../support/leak-probe.ts', import.meta.url))
+const script = join(bundle({ probe: 'test/support/leak-probe.ts' }), 'probe.js')
 
 async function probe (what: 'connections' | 'hours', count: number, plant = ''): Promise<Findings> {
-  const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', '--import', 'tsx', script, what, String(count), plant])
+  const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', script, what, String(count), plant])
   return JSON.parse(stdout) as Findings
 }
 

@@ -18,7 +18,7 @@ const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeout
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 
 function loadOn (cluster: Cluster, clientsPerNode = 1): Load {
-  const load = new Load(cluster.nodes, { random, clientsPerNode, keys })
+  const load = new Load(cluster.nodes, { random, clientsPerNode, keys, isPaced: true })
   load.start()
   return load
 }

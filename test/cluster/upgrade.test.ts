@@ -12,6 +12,7 @@ import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { releasedEntry } from '../support/released.ts'
 import { releases } from '../support/releases.ts'
+import { isRest } from '../support/tier.ts'
 
 const timeout = 240_000
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
@@ -25,7 +26,7 @@ async function released (t: Test, old: { entry: string }, options: Record<string
   const cluster = await createCluster(t, { replicator: { ...replicator, ...options } })
   await Promise.all(cluster.nodes.map((node) => node.start(old)))
   await cluster.ready()
-  const load = new Load(cluster.nodes, { random: new Random(seed), clientsPerNode: 2, keys })
+  const load = new Load(cluster.nodes, { random: new Random(seed), clientsPerNode: 2, keys, isPaced: true })
   load.start()
   await load.operations(50)
   return { cluster, load }
@@ -42,7 +43,8 @@ for (const release of releases) {
   /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
   const rises = release.level < NEWEST_LEVEL
 
-  for (const order of ['followers', 'coordinator']) {
+  // CI takes one order for each release, in turn.
+  for (const order of ['followers', 'coordinator'].filter((_, i) => !isRest || i === releases.indexOf(release) % 2)) {
     test(`upgrade from ${release.name}: the ${order} first, with kills in the middle`, { timeout }, async (t) => {
       const { cluster, load } = await released(t, old)
       const leader = await cluster.coordinatorOf(cluster.nodes[0] as ClusterNode)

@@ -13,9 +13,10 @@ import { monitor } from '../../lib/monitor/index.ts'
 
 const timeout = 180_000
 const rules = resolve('docs/alerts.yml')
+let program: string | null = null
 
 function promtool (args: string[], input = ''): { status: number | null, output: string } {
-  const program = execFileSync(process.execPath, ['scripts/install-promtool.js'], { encoding: 'utf8' }).trim()
+  program ??= execFileSync(process.execPath, ['scripts/install-promtool.js'], { encoding: 'utf8' }).trim()
   const { status, stdout, stderr } = spawnSync(program, args, { input, encoding: 'utf8' })
   return { status, output: stdout + stderr }
 }
@@ -121,14 +122,16 @@ test('each alert of the manual comes when it should, and none comes when all is 
   t.deepEqual([...new Set(cases.map(({ alert }) => alert))].sort(), [...names].sort(), 'all are tried')
 
   /** Which alerts come at a time, promtool tells only by what it did not expect. */
-  const comes = ({ series, minutes }: Omit<Case, 'alert'>): string[] => names.filter((alertname) => {
+  const comes = ({ series, minutes }: Omit<Case, 'alert'>): string[] => {
     const input = Object.entries({ ...well, ...series }).map(([series, values]) => ({ series, values }))
+    const expected = names.map((alertname) => ({ eval_time: `${minutes}m`, alertname, exp_alerts: [] }))
     // JSON is YAML, too.
-    writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [{ interval: '1m', input_series: input, alert_rule_test: [{ eval_time: `${minutes}m`, alertname, exp_alerts: [] }] }] }))
+    writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [{ interval: '1m', input_series: input, alert_rule_test: expected }] }))
     const { status, output } = promtool(['test', 'rules', file])
-    if (status !== 0 && !output.includes(`alertname="${alertname}"`) && !output.includes(`alertname: ${alertname}`) && !/got:\s*\[\s*\S/.test(output)) t.fail(output)
-    return status !== 0
-  })
+    const come = names.filter((alertname) => output.includes(`alertname="${alertname}"`))
+    if ((status === 0) !== (come.length === 0)) t.fail(output)
+    return come
+  }
   t.deepEqual(comes({ series: {}, minutes: 40 }), [], 'all is well')
   const recovered = {
     ...both('info', ',cluster="c",role="member"', '1x20 stale'),

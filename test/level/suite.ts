@@ -45,11 +45,14 @@ let running: RunningTest = { name: '', number: 0 }
 /** The test of the suite that runs. */
 export const runningTest = (): RunningTest => running
 
+/** The tests that the suite generates for each combination of method and options. No other test depends on one. */
+const variants = /^((iterator|keys|values)\(\)|\w+\(\) on |clear\(\) range|prewrite hook|db emits|\w+ encoding:)(?!.* (setup|teardown)$)/
+
 /**
- * Runs abstract-level's own test suite, all of it, on wrapped databases. `testsMin` is how many tests it has for the
- * bare database, so that none gets lost because a feature seems not to be supported.
+ * Runs abstract-level's own test suite on wrapped databases. `testsMin` is how many tests it has for the bare database,
+ * so that none gets lost because a feature seems not to be supported. `isSampled` chooses among the variants.
  */
-export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number): void {
+export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number, isSampled = (): boolean => true): void {
   let tests = 0
 
   // Most of the tests of the suite have no time-out of their own; one that hangs must not hide those after it.
@@ -57,6 +60,7 @@ export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number): void {
     const callback = rest.at(-1) as test.TestCase
     const options = typeof rest[0] === 'object' ? rest[0] as object : {}
     tests++
+    if (variants.test(name) && !isSampled()) return
     test(name, { timeout: 30000, ...options }, (t) => {
       running = { name, number: running.number + 1 }
       return callback(t)
@@ -68,7 +72,7 @@ export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number): void {
     factory: (options) => wrap(make(options), make)
   })
 
-  test('the suite was whole', { timeout: 30000 }, async (t) => {
+  test('the suite offers all its tests', { timeout: 30000 }, async (t) => {
     t.ok(tests >= testsMin, `${tests} of at least ${testsMin} tests`)
   })
 }

@@ -10,7 +10,7 @@ import type { CoreCluster } from '../support/core-cluster.ts'
 import { isQuick, scaled } from '../support/tier.ts'
 
 // The last ones cut logs, which is rare.
-const fixed = [...Array.from({ length: scaled(300) }, (_, i) => i), 396, 445, 524, 804, 813]
+const fixed = [...Array.from({ length: scaled(300, 0.4) }, (_, i) => i), 396, 445, 524, 804, 813]
 /** Most bugs show much sooner. */
 const planted = Array.from({ length: 800 }, (_, i) => i)
 
@@ -29,7 +29,7 @@ tape('random schedules, crashes, partitions and clocks leave equal replicas and 
   }
   // What is not exercised is not tested.
   if (!isQuick) for (const [what, count] of Object.entries(total)) t.ok(count > 0, `${count} ${what} over ${fixed.length + fresh.length} seeds`)
-  t.ok(total.committed > scaled(5_000), 'most writes get through')
+  t.ok(total.committed > scaled(5_000, 0.5), 'most writes get through')
 })
 
 /** Where the core or the harness finds fault on the way, that is what is wrong. */

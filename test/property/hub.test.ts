@@ -7,7 +7,7 @@ import { isQuick, scaled } from '../support/tier.ts'
 
 // Networks in which links are broken for good, and one member, the hub, still reaches all: it can write before long.
 
-const fixed = Array.from({ length: scaled(300) }, (_, i) => i)
+const fixed = Array.from({ length: scaled(300, 0.4) }, (_, i) => i)
 /** Of the hub, when everybody runs and nothing more breaks, in milliseconds: a few turns, and a lease. */
 const LATE_MS = 8000
 

@@ -1,7 +1,9 @@
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import tape from 'tape'
-import { isQuick } from '../support/tier.ts'
+import { bundle } from '../support/cluster/compile.ts'
+import { isQuick, isRest } from '../support/tier.ts'
 import { runSeed } from './run-seed.ts'
 import type { SimSettings } from './settings.ts'
 import { drawSettings, faultKinds, readSettings } from './settings.ts'
@@ -12,7 +14,9 @@ const folder = new URL('./seeds/', import.meta.url)
 tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   // A few seeds are not worth a second worker. The default is one per CPU.
   const workers = isQuick ? ['--workers', '1'] : []
-  const args = ['--import', 'tsx', 'test/sim/main.ts', '--seeds', isQuick ? '2' : '12', '--from', '1', ...workers]
+  const [from, to] = [isRest ? 3 : 1, isQuick ? 2 : 12]
+  const program = join(bundle({ main: 'test/sim/main.ts' }), 'main.js')
+  const args = ['--enable-source-maps', program, '--seeds', String(to - from + 1), '--from', String(from), ...workers]
   const output = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { maxBuffer: 1e8 }, (error, stdout, stderr) => { resolve(error === null ? stdout : `${stdout}\n${stderr}\n${error.message}`) })
   })

@@ -8,7 +8,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Test } from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { bundle } from './cluster/compile.ts'
 
+let program: string | null = null
 const names = ['db1', 'db2', 'db3'] as const
 
 export class Service {
@@ -57,7 +59,8 @@ export class Service {
 
   run (i: number): void {
     const node = this.#nodes[i]!
-    node.child = spawn(process.execPath, ['--import', 'tsx', 'examples/service/main.ts'], { env: { ...process.env, ...node.env }, stdio: ['ignore', 'pipe', 'pipe'] })
+    program ??= join(bundle({ main: 'examples/service/main.ts' }), 'main.js')
+    node.child = spawn(process.execPath, ['--enable-source-maps', program], { env: { ...process.env, ...node.env }, stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [node.child.stdout, node.child.stderr]) stream?.setEncoding('utf8').on('data', (text: string) => { this.output += text })
   }
 

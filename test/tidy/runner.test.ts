@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'tape'
@@ -13,16 +13,31 @@ import { listFiles } from './source.ts'
 const timeout = 30_000
 const all = select(['--all'])
 
-test('the quick tier and the rest together run every file in full', { timeout }, async (t) => {
+test('the quick tier and the rest together run every file', { timeout }, async (t) => {
   t.same([...all.files].sort(), listFiles('test').filter(path => path.endsWith('.test.ts')).sort())
   const quick = select([])
   const rest = select(['--rest'])
-  t.same([quick.isQuick, rest.isQuick, all.isQuick], [true, false, false])
+  t.same([quick.tier, rest.tier, all.tier], ['quick', 'rest', 'all'])
   t.same([...quick.files.filter(file => !isScaled(file)), ...rest.files].sort(), [...all.files].sort())
 
   const helpers = listFiles('test').filter(path => path.endsWith('.ts') && !path.endsWith('.test.ts'))
   const scaling = helpers.filter(path => /\/tier\.ts'|TEST_TIER/.test(readFileSync(path, 'utf8')))
   t.same(scaling, ['test/support/tier.ts'], 'no helper scales a search unnoticed')
+})
+
+test('a share of a matrix has other cases than the quick tier, and --all has every case', { timeout }, async (t) => {
+  const program = `
+    import { sampler } from './test/support/tier.ts'
+    const cases = Array.from({ length: 100 }, (_, i) => i)
+    console.log(JSON.stringify([cases.filter(sampler(0.3)), cases.filter(sampler())]))
+  `
+  const casesOf = (tier: string): [share: number[], whole: number[]] => {
+    const args = ['--import', 'tsx', '--input-type=module', '--eval', program]
+    return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8', env: { ...process.env, TEST_TIER: tier } }))
+  }
+  const [[quick], [rest, whole], [every]] = [casesOf('quick'), casesOf('rest'), casesOf('all')]
+  t.same([quick, rest, whole, every].map(({ length }) => Math.round(length / 10)), [1, 3, 10, 10])
+  t.same(rest.filter(index => quick.includes(index)), [])
 })
 
 test('the lists of tiers and costs name files that exist', { timeout }, async (t) => {
@@ -31,8 +46,8 @@ test('the lists of tiers and costs name files that exist', { timeout }, async (t
 })
 
 test('groups and files that are named run in full', { timeout }, async (t) => {
-  t.same(select(['sim', 'mutants']), { files: ['test/sim/mutants.test.ts'], isQuick: false })
-  t.same(select(['--quick', 'cluster']), { files: ['test/cluster/kills.test.ts'], isQuick: true })
+  t.same(select(['sim', 'mutants']), { files: ['test/sim/mutants.test.ts'], tier: 'all' })
+  t.same(select(['--quick', 'cluster']), { files: ['test/cluster/kills.test.ts'], tier: 'quick' })
   for (const args of [['--al'], ['--all', '--rest'], ['unit', 'no such file']]) t.throws(() => select(args), UsageError)
 })
 
@@ -55,24 +70,29 @@ test('the pool runs each file once, and no more jobs at a time than fit', { time
   t.same(most, { all: 4, computing: 2, waiting: 3 })
 })
 
-test('a job reports each of its files, also after one that cannot be loaded', { timeout }, async (t) => {
+test('a job reports each of its files, also after one that cannot be loaded or torn down', { timeout }, async (t) => {
   mkdirSync('.tmp', { recursive: true })
   const folder = mkdtempSync('.tmp/runner-')
   t.teardown(() => { rmSync(folder, { recursive: true }) })
   const files = Object.entries({
     broken: 'throw new Error("planted")',
     empty: '',
-    failing: 'import test from "tape"; test("one", async (t) => { t.pass(); t.fail("no") })'
+    failing: 'import test from "tape"; test("one", async (t) => { t.pass(); t.fail("no") })',
+    rejecting: `import test from "tape"; test("two", async (t) => {
+      t.teardown(async () => { throw new Error("planted") })
+      t.teardown(() => { console.error("the next teardown runs") })
+    })`
   }).map(([name, code]) => {
     writeFileSync(`${folder}/${name}.test.ts`, code)
     return `${folder}/${name}.test.ts`
   })
 
   const args = ['--import', 'tsx', 'scripts/test/run-files.ts', ...files]
-  const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   const { passed, failures, faults, times } = readTap(stdout)
   t.same([status, passed], [1, 1])
-  t.same(failures.map(text => text.split('\n')[0]), [`# ${files[0]}`, `# ${files[2]}: one`])
+  t.match(stderr, /the next teardown runs/)
+  t.same(failures.map(text => text.split('\n')[0]), [`# ${files[0]}`, `# ${files[2]}: one`, `# ${files[3]}: two`])
   t.same(faults, [`${files[1]} asserted nothing`])
   t.same(times.map(({ file }) => file), files)
 })

@@ -61,7 +61,7 @@ for (const minConsensus of [null, 1]) {
         cluster.write('a', 'x', 'before')
         upgrade(cluster, 'c')
         if (!runSteps(cluster, step)) break
-        if (cluster.node(victim).core !== null) cluster.crash(victim, step % 3)
+        if (cluster.node(victim).core !== null) cluster.crash(victim, (step / 3) % 3)
         deaths++
         cluster.start(victim)
         const wrong = [...cluster.settle(), ...writesOfAll(cluster)]
@@ -83,7 +83,7 @@ tape('a node that is put back to the old version is refused, or refuses to start
     cluster.settle()
     upgrade(cluster, 'c')
     if (!runSteps(cluster, step)) break
-    cluster.crash('c', step % 3)
+    cluster.crash('c', (step / 3) % 3)
     cluster.levels.c = 1
     cluster.start('c')
     const others = cluster.nodes.filter(({ name }) => name !== 'c')

@@ -8,7 +8,14 @@ export interface LoadOptions {
   random: Random
   clientsPerNode: number
   keys: readonly string[]
+  /**
+   * Clients pause between operations, except while the test waits for `operations()`. So a fault that follows such a
+   * wait meets the full load, and a wait for a timeout or a new process costs little CPU.
+   */
+  isPaced?: boolean
 }
+
+const PAUSE_MS_MAX = Number(process.env.LOAD_PAUSE_MS ?? 200)
 
 /** All that a history tells of. */
 export const EVERYTHING: KeyRange = { lt: BULK }
@@ -36,6 +43,8 @@ export class Load {
   readonly #waiting = new Set<{ left: number, resolve: () => void }>()
   /** The clients of each node that has some, and what stops them. */
   readonly #clients = new Map<ClusterNode, { stop: () => void, stopped: Promise<unknown> }>()
+  /** What wakes each client that pauses. */
+  readonly #pausing = new Set<() => void>()
   #lastClient = 0
   #lastId = 0
 
@@ -72,6 +81,7 @@ export class Load {
 
   /** Resolves when `count` more operations have ended, however they did. */
   async operations (count: number): Promise<void> {
+    for (const wake of this.#pausing) wake()
     await new Promise<void>((resolve) => { this.#waiting.add({ left: count, resolve }) })
   }
 
@@ -100,7 +110,20 @@ export class Load {
       }
       // What fails is recorded, and judged at the end.
       await this.perform(node, client, this.#choose(`${client}.${i}`)).catch(() => {})
+      if (this.#options.isPaced === true && PAUSE_MS_MAX > 0 && this.#waiting.size === 0) await this.#pause()
     }
+  }
+
+  async #pause (): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        this.#pausing.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, Math.random() * PAUSE_MS_MAX)
+      this.#pausing.add(wake)
+    })
   }
 
   #choose (value: string): Request {
