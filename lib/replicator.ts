@@ -5,6 +5,8 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
 import { captureContext } from './base/context.ts'
+import { insides } from './base/insides.ts'
+import type { Inside } from './hidden.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
 import type { TaskOptions } from './life/tasks.ts'
@@ -77,6 +79,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       hears: event => this.listenerCount(event) > 0,
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
+    const inside: Inside = { runner: this.#runner, transaction: fn => this.transaction(fn) }
+    insides.set(this, inside).set(db, inside)
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
 
@@ -451,6 +455,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (purged) await this.#runner.purge(force)
     this.#transacting?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
+    insides.delete(this.#level)
     return purged ? 'purged' : 'released'
   }
 

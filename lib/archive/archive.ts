@@ -9,7 +9,6 @@ import { putCheckpoint } from './checkpoint.ts'
 import type { Folder } from './folder.ts'
 import { folderOf } from './folder.ts'
 import { Keeper, realClock } from './keeper.ts'
-import { ownKeysOf } from './own-keys.ts'
 import { pruneBeside } from './prune.ts'
 import { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
@@ -70,7 +69,7 @@ export class Archive {
    */
   async checkpoint (name: string): Promise<void> {
     assertName(name, 'first')
-    await putCheckpoint(ownKeysOf(this.#replicator.db), name)
+    await putCheckpoint(this.#replicator, name)
   }
 
   /** Resolves when all earlier writes of this node can be restored. Waits for as long as the folder fails. */

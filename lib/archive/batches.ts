@@ -8,22 +8,22 @@ export type Operations = Array<AbstractBatchOperation<AnyLevel, any, any>>
 const BYTES = 2 ** 19
 const OPERATIONS = 5000
 
-interface Writable {
-  batch (operations: Operations): Promise<void>
+interface Writable<Operation> {
+  batch (operations: Operation[]): Promise<void>
 }
 
 /** Writes operations in their order, many at once. */
-export class Batches {
-  readonly #db: Writable
-  #operations: Operations = []
+export class Batches<Operation = Operations[number]> {
+  readonly #db: Writable<Operation>
+  #operations: Operation[] = []
   #size = 0
 
-  constructor (db: Writable) {
+  constructor (db: Writable<Operation>) {
     this.#db = db
   }
 
   /** `size`: of its key and its value. Null, or resolves when it takes more. */
-  add (operation: Operations[number], size: number): Promise<void> | null {
+  add (operation: Operation, size: number): Promise<void> | null {
     const isFull = this.#operations.length > 0 && this.#size + size > BYTES
     const flushed = isFull || this.#operations.length >= OPERATIONS ? this.flush() : null
     this.#operations.push(operation)
@@ -39,7 +39,7 @@ export class Batches {
   }
 
   /** In halves, if the database takes less at once. */
-  async #write (operations: Operations): Promise<void> {
+  async #write (operations: Operation[]): Promise<void> {
     try {
       await this.#db.batch(operations)
     } catch (error) {

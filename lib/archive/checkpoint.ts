@@ -1,18 +1,41 @@
+import { HiddenSpace, hiddenKey } from '../hidden.ts'
+import { ARCHIVE_SUBLEVEL, beginsWith } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationsOf } from '../wire/operations.ts'
-import type { OwnKeys } from './own-keys.ts'
-import { beginsWith, OWN_PREFIX } from './own-keys.ts'
+import { ownKeysOf } from './own-keys.ts'
+import type { Replicated } from './replicated.ts'
 
 const KEY = 'checkpoint/'
-const PREFIX = Buffer.concat([OWN_PREFIX, Buffer.from(KEY)])
+/** Below level 3. */
+const PREFIX = Buffer.from(`!${ARCHIVE_SUBLEVEL}!${KEY}`)
 /** Once, they had a sublevel that an application may have, too. */
 const OLD_PREFIX = Buffer.from('!checkpoints!')
-const PREFIXES = [PREFIX, OLD_PREFIX]
+const PREFIXES = [Buffer.from(hiddenKey('archive', KEY)), PREFIX, OLD_PREFIX]
 /** A name has up to 1,000 characters, of up to three bytes. */
 const BYTES_MAX = 4096
 
-export async function putCheckpoint (own: OwnKeys, name: string): Promise<void> {
-  await own.put(`${KEY}${name}`, 0)
+export async function putCheckpoint (replicator: Replicated, name: string): Promise<void> {
+  const space = HiddenSpace.of(replicator)
+  if (space?.level === 0) await replicator.sync()
+  const key = `${KEY}${name}`
+  if (space?.exists === true) {
+    return await space.write([{ type: 'put', key: hiddenKey('archive', key), value: Buffer.from('0') }])
+  }
+  await ownKeysOf(replicator.db).put(key, 0)
+  // The level has risen meanwhile.
+  if (HiddenSpace.of(replicator)?.exists === true) await ownKeysOf(replicator.db).del(key)
+}
+
+/**
+ * From level 3 on, deletes the keys of earlier checkpoints, and resolves with true. The archive has their names: to
+ * put them again would name another moment.
+ */
+export async function dropOldCheckpoints (replicator: Replicated): Promise<boolean> {
+  if (HiddenSpace.of(replicator)?.exists !== true) return false
+  const [own, range] = [ownKeysOf(replicator.db), { gte: KEY, lt: 'checkpoint0' }]
+  // Even an empty `clear()` is an event of the database.
+  if ((await own.keys({ ...range, limit: 1 }).all()).length > 0) await own.clear(range)
+  return true
 }
 
 /** The name of the checkpoint that this write makes; null if none. */

@@ -1,7 +1,8 @@
+import { HIDDEN, isHidden, isOwnedBy } from '../store/keys.ts'
 import { ByteReader, ByteWriter, WireError } from '../wire/bytes.ts'
 import type { Operation } from '../wire/operations.ts'
-import { checkOperations, operationsOf } from '../wire/operations.ts'
-import { damagedError } from './seal.ts'
+import { checkOperations, encodeOperations, operationsOf } from '../wire/operations.ts'
+import { damagedError, HIDDEN_FORMAT } from './seal.ts'
 
 /** What a file says of itself beside its name. A reader ignores fields that it does not know. */
 export interface Head {
@@ -27,11 +28,15 @@ export interface Content {
   readonly writes: readonly Write[]
 }
 
+const HIDDEN_PREFIX = Buffer.from(HIDDEN)
+
 /** Gathers the content of a file. */
 export class ContentWriter {
   readonly #writer = new ByteWriter(65_536)
   #number = 0
   #time = 0
+  /** Of the file. */
+  format = 1
 
   get length (): number {
     return this.#writer.length
@@ -42,9 +47,19 @@ export class ContentWriter {
     this.#writer.varint(number - this.#number)
     this.#writer.varint(Math.max(0, time - this.#time))
     this.#writer.text(key)
-    this.#writer.bytes(body)
+    this.#writer.bytes(this.#withoutLocks(body))
     this.#number = number
     this.#time = Math.max(time, this.#time)
+  }
+
+  /** Hidden places of locks are never restored, so they need not cost a file the older format. */
+  #withoutLocks (body: Uint8Array): Uint8Array {
+    // Most are not looked into.
+    if (!Buffer.from(body.buffer, body.byteOffset, body.length).includes(HIDDEN_PREFIX)) return body
+    const all = [...operationsOf(body)]
+    const kept = all.filter(({ key }) => !isOwnedBy('locks', key))
+    if (kept.some(({ key }) => isHidden(key))) this.format = HIDDEN_FORMAT
+    return kept.length === all.length ? body : encodeOperations(kept)
   }
 
   /** Nothing can be added afterwards. */

@@ -1,5 +1,7 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { assertOptions } from '../base/read-flags.ts'
+import { isReserved } from '../store/keys.ts'
+import { isLegacyPlace } from '../store/own-keys.ts'
 import { Batches } from './batches.ts'
 import type { Pieces } from './entries.ts'
 import { readEntries } from './entries.ts'
@@ -20,9 +22,6 @@ export interface Range {
 }
 
 const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
-const RESERVED = Buffer.alloc(8, 0xff)
-/** A place in the line for a lock. It would never go: the node that has it is not there where this is loaded. */
-const LOCK = /^!locks!.*\/\d{16}-[\da-f-]{36}$/
 
 /** Beside `db` and the range, those of an iterator. Encodings have no effect: a dump has the stored bytes. */
 const OPTIONS = new Set([
@@ -57,13 +56,13 @@ export async function * dump (source: AnyLevel | Replicated, range: Range = {}):
       ...bounds, ...bytes, ...snapshot === undefined ? {} : { snapshot: snapshot as never }
     })) {
       // A database that is not wrapped may have records of a replicator, after all other keys.
-      if (db === whole && RESERVED.equals(key.subarray(0, 8))) {
+      if (db === whole && isReserved(key)) {
         if (bounds['reverse']) continue
         return
       }
-      const text = toJson(key)
-      if (typeof text === 'string' && LOCK.test(text)) continue
-      yield `${JSON.stringify({ key: text, value: toJson(value) })}\n`
+      // It would never go: the node that has it is not there where this is loaded.
+      if (isLegacyPlace(key)) continue
+      yield `${JSON.stringify({ key: toJson(key), value: toJson(value) })}\n`
     }
   } finally {
     await snapshot?.close()

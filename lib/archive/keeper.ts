@@ -53,7 +53,9 @@ export class Keeper {
   }
 
   /** Resolves when the file is stored. If that fails `attempts` times, the next call finishes this file first. */
-  async create (file: Unnamed, content: Uint8Array, ending: AbortSignal, attempts = ATTEMPTS): Promise<ArchiveFile> {
+  async create (
+    file: Unnamed, content: Uint8Array, ending: AbortSignal, attempts = ATTEMPTS, format = 1
+  ): Promise<ArchiveFile> {
     const named = nameFile(file)
     const store = async (next: { name: string, bytes: Uint8Array }): Promise<void> => {
       let failures = 0
@@ -65,7 +67,7 @@ export class Keeper {
       })
     }
     for (let next; (next = this.#unfinished.shift()) !== undefined;) await store(next)
-    await store({ name: named.name, bytes: await seal(named.name, content, this.#key) })
+    await store({ name: named.name, bytes: await seal(named.name, content, this.#key, format) })
     this.failures = 0
     return named
   }

@@ -4,7 +4,7 @@ import type { Content } from './content.ts'
 import { readContent } from './content.ts'
 import type { Folder } from './folder.ts'
 import type { ArchiveFile } from './names.ts'
-import { damagedError, isEncrypted, KeyError, unseal } from './seal.ts'
+import { damagedError, formatOf, isEncrypted, KeyError, unseal } from './seal.ts'
 
 /** So many files are read at once. */
 const AHEAD = 4
@@ -14,6 +14,7 @@ export const UNREAD_MAX = 3
 export interface Opened extends Content {
   /** There is a key, and the file was written without one: anybody who can write the folder may have made it. */
   readonly isUnencrypted: boolean
+  readonly format: number
 }
 
 /** Why a file cannot be used. */
@@ -90,7 +91,7 @@ export class Reader {
       const isInside = first === undefined || last === undefined ||
         (last.number <= end.number && (kind !== 'log' || first.number > after.number))
       if (!isInside) throw damagedError(name, 'its content is that of another file')
-      return { ...content, isUnencrypted: this.#key !== null && !isEncrypted(bytes) }
+      return { ...content, isUnencrypted: this.#key !== null && !isEncrypted(bytes), format: formatOf(bytes) }
     } catch (error) {
       if ((error as { code?: unknown }).code !== codes.archiveDamaged) throw error
       return new Fault(error instanceof KeyError ? 'key' : 'damaged', error as Error)

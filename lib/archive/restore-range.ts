@@ -1,10 +1,11 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { assertOptions } from '../base/read-flags.ts'
+import { isHidden } from '../store/keys.ts'
+import { isArchiveKey } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Operations } from './batches.ts'
 import { Batches } from './batches.ts'
 import type { ArchiveFile } from './names.ts'
-import { isOwnKey } from './own-keys.ts'
 import type { Restored } from './restore.ts'
 import { restoredBy } from './restore.ts'
 import type { Checked, SourceOptions } from './source.ts'
@@ -89,7 +90,7 @@ export async function restoreRange (options: RestoreRangeOptions): Promise<Resto
   await into.sync()
 
   const counts = { missing: 0, changed: 0, same: 0, written: 0 }
-  const batches = new Batches({
+  const batches = new Batches<Operations[number]>({
     async batch (operations) {
       const written = dryRun ? operations.length : await write(into, operations, overwrite)
       counts.written += written
@@ -144,7 +145,8 @@ async function * entriesIn (
       for (const { time, operations } of writes) {
         for (const operation of operations) {
           const key = textOf(operation.key)
-          if (key < pass.gte || (span.lt !== null && key >= span.lt) || isOwnKey(operation.key)) continue
+          if (key < pass.gte || (span.lt !== null && key >= span.lt)) continue
+          if (isArchiveKey(operation.key) || isHidden(operation.key)) continue
           rest ??= [key, key]
           if (key < rest[0]) rest[0] = key
           if (key > rest[1]) rest[1] = key

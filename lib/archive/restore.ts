@@ -9,7 +9,7 @@ import { Target } from './target.ts'
 import { replacedBy } from './timelines.ts'
 
 export interface RestoreOptions extends SourceOptions {
-  /** An empty database, or its replicator. Only a replicator gets back expiry times and idempotency keys. */
+  /** An empty database, or its replicator. Only a replicator gets back TTLs, idempotency keys and exchanges. */
   into: AnyLevel | Replicated
   /** Called after each file. Each counts twice: first all are checked, then their contents are written. */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
@@ -43,6 +43,7 @@ export async function restore (options: RestoreOptions): Promise<Restored> {
   const checked = await source.check(catalog, wish, (files, of) => { onProgress({ files, of: 2 * of }) })
   const { plan, end } = checked
   const files = filesOf(plan)
+  if (checked.hasExchange) await target.prepareExchange()
   // If it began with other files, it begins again.
   const done = before === null ? 0 : files.findIndex(({ name }) => name === before.file) + 1
   if (before !== null && done === 0) {

@@ -2,6 +2,7 @@ import { codes } from '../base/errors.ts'
 import { Conditions, onAbort, Positions, retry } from '../base/wait.ts'
 import type { ArchiveStats } from './archive-options.ts'
 import type { History } from './catalog.ts'
+import { dropOldCheckpoints } from './checkpoint.ts'
 import type { Folder } from './folder.ts'
 import { Inventory } from './inventory.ts'
 import type { Keeper } from './keeper.ts'
@@ -48,6 +49,8 @@ export class Rounds {
   #running = false
   /** The regular snapshot, which is stored while the logs go on. */
   #aside: Promise<void> | null = null
+  /** The checkpoints among the user's keys are deleted, or being deleted. */
+  #isTidy = false
 
   constructor (replicator: Replicated, folder: Folder, reader: Reader, keeper: Keeper, schedule: Schedule) {
     this.#replicator = replicator
@@ -105,6 +108,7 @@ export class Rounds {
     this.#waitingSince = this.#now
     try {
       for (;;) {
+        if (!ending.aborted) this.#tidy(ending)
         const [asked, isLast, { applied }] = [this.#asked, ending.aborted, this.#replicator.stats()]
         const wanted = isLast || this.#flushes.size > 0 ? applied : null
         const isDone = await retry(() => this.#round(wanted, ending), { when, pause: () => keeper.pause(ending) })
@@ -121,6 +125,17 @@ export class Rounds {
       this.#resign()
       await this.#aside
     }
+  }
+
+  /** In the background: the cluster may be away. */
+  #tidy (ending: AbortSignal): void {
+    if (this.#isTidy) return
+    this.#isTidy = true
+    dropOldCheckpoints(this.#replicator).then(isDone => { this.#isTidy = isDone }, (error: Error) => {
+      this.#isTidy = false
+      // The next round tries again.
+      if (!ending.aborted && this.#replicator.stats().status === 'ready') this.#keeper.report(error)
+    })
   }
 
   #resign (): void {

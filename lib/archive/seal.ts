@@ -5,7 +5,8 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 
 // A file: see `spec/archive.md`.
 const MAGIC = Buffer.from('QLA')
-const FORMAT = 1
+/** Of a file that has keys of the hidden space; all others have format 1. */
+export const HIDDEN_FORMAT = 2
 const ENCRYPTED = 1
 const HEAD_BYTES = 5
 const NONCE_BYTES = 12
@@ -38,11 +39,13 @@ export function readKey (key: Key | undefined): Uint8Array | null {
 }
 
 /** The bytes of the file of this name with this content. */
-export async function seal (name: string, content: Uint8Array, key: Uint8Array | null): Promise<Uint8Array> {
+export async function seal (
+  name: string, content: Uint8Array, key: Uint8Array | null, format = 1
+): Promise<Uint8Array> {
   const compressed = content.length <= SMALL_BYTES
     ? brotliCompressSync(content, LEVEL)
     : await compressApart(content, { ...LEVEL, chunkSize: CHUNK_BYTES })
-  const head = Buffer.from([...MAGIC, FORMAT, key === null ? 0 : ENCRYPTED])
+  const head = Buffer.from([...MAGIC, format, key === null ? 0 : ENCRYPTED])
   const parts = [head, compressed]
   if (key !== null) {
     const nonce = randomBytes(NONCE_BYTES)
@@ -58,6 +61,7 @@ export type Flaw = 'damaged' | 'newer' | 'key' | 'large'
 /** For files that are not those of an archive. */
 export interface UnsealOptions {
   readonly contentBytesMax?: number
+  readonly formatMax?: number
   readonly errorOf?: (flaw: Flaw, why: string, cause?: unknown) => Error
 }
 
@@ -67,6 +71,7 @@ export async function unseal (
 ): Promise<Uint8Array> {
   const {
     contentBytesMax: maxOutputLength = CONTENT_BYTES_MAX,
+    formatMax = HIDDEN_FORMAT,
     errorOf = (flaw, why, cause) => flaw === 'key' ? new KeyError(name, why, cause) : damagedError(name, why, cause)
   } = options
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -78,7 +83,7 @@ export async function unseal (
     throw errorOf('damaged', 'its checksum is wrong')
   }
   const [format, flags] = [file[3] as number, file[4] as number]
-  if (format > FORMAT || flags > ENCRYPTED) throw errorOf('newer', 'a newer version of this package has written it')
+  if (format > formatMax || flags > ENCRYPTED) throw errorOf('newer', 'a newer version of this package has written it')
   let compressed = file.subarray(HEAD_BYTES, end)
   if (flags === ENCRYPTED) {
     if (key === null) throw errorOf('key', 'it is encrypted, and there is no key')
@@ -108,6 +113,11 @@ export async function unseal (
 /** Of bytes that `unseal()` has accepted. */
 export function isEncrypted (bytes: Uint8Array): boolean {
   return bytes[HEAD_BYTES - 1] === ENCRYPTED
+}
+
+/** Of bytes that `unseal()` has accepted. */
+export function formatOf (bytes: Uint8Array): number {
+  return bytes[MAGIC.length] as number
 }
 
 export function damagedError (name: string, why: string, cause?: unknown): ReplicatorError {

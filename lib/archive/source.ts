@@ -1,4 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { isOwnedBy } from '../store/keys.ts'
 import type { Catalog } from './catalog.ts'
 import { isIn } from './catalog.ts'
 import { checkpointOf } from './checkpoint.ts'
@@ -13,7 +14,7 @@ import { filesOf } from './plan.ts'
 import type { Opened } from './reader.ts'
 import { Fault, Reader, UNREAD_MAX } from './reader.ts'
 import type { Key } from './seal.ts'
-import { damagedError, readKey } from './seal.ts'
+import { damagedError, HIDDEN_FORMAT, readKey } from './seal.ts'
 import { readTime } from './time.ts'
 
 /** Which moment of which archive. */
@@ -45,6 +46,8 @@ export interface Checked {
   readonly time: number
   /** The names of its files that lack encryption although there is a key. */
   readonly unencrypted: string[]
+  /** Its writes have records of an exchange. */
+  readonly hasExchange: boolean
 }
 
 type OnFile = (count: number, of: number) => void
@@ -119,6 +122,7 @@ export class Source {
     const unencrypted: string[] = []
     let { end, time } = plan.state
     let count = 0
+    let hasExchange = false
     for await (const [file, read] of this.reader.readEach(files)) {
       const content = refused(file, read, this.#allowUnencrypted ?? unencrypted.length === count)
       if (content instanceof Fault) {
@@ -128,14 +132,17 @@ export class Source {
         return null
       }
       if (content.isUnencrypted) unencrypted.push(file.name)
-      const last = file.kind === 'log' ? wanted(plan, files, count, content).at(-1) : undefined
+      const writes = wanted(plan, files, count, content)
+      hasExchange ||= content.format === HIDDEN_FORMAT &&
+        writes.some(({ operations }) => [...operations].some(({ key }) => isOwnedBy('exchange', key)))
+      const last = file.kind === 'log' ? writes.at(-1) : undefined
       if (last !== undefined) {
         end = { line: file.end.line, number: last.number }
         time = last.time
       }
       onFile(++count, files.length)
     }
-    return { plan, end, time, unencrypted }
+    return { plan, end, time, unencrypted, hasExchange }
   }
 
   /** The writes to restore, from the files of the plan that `isNeeded` accepts when it is their turn. */

@@ -1,13 +1,16 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { RESERVED } from '../store/keys.ts'
+import { hiddenRange, HiddenSpace } from '../hidden.ts'
+import { isHidden, isOwnedBy, RESERVED } from '../store/keys.ts'
+import { isArchiveKey } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
+import { operationBytes } from '../wire/operations.ts'
 import type { Operations } from './batches.ts'
 import { Batches } from './batches.ts'
 import type { Write } from './content.ts'
 import type { Point } from './names.ts'
 import type { OwnKeys } from './own-keys.ts'
-import { isOwnKey, ownKeysOf } from './own-keys.ts'
+import { ownKeysOf } from './own-keys.ts'
 
 /** The replicator of the first node of a new cluster. */
 export interface Replicated {
@@ -28,6 +31,7 @@ export interface Progress {
 }
 
 const PROGRESS = 'restoring'
+const EXCHANGES = hiddenRange('exchange')
 /** For so long, a cluster remembers an `idempotencyKey`. */
 const REPEATS_MS = 600_000
 const REPEATS_AT_ONCE = 256
@@ -37,6 +41,8 @@ export class Target {
   readonly #db: AnyLevel
   readonly #replicator: Replicated | null
   readonly #own: OwnKeys
+  /** Null unless the database is replicated. */
+  readonly #space: HiddenSpace | null
 
   constructor (into: AnyLevel | Replicated) {
     this.#replicator = typeof (into as Partial<Replicated>)?.ready === 'function' ? into as Replicated : null
@@ -45,6 +51,7 @@ export class Target {
       throw new TypeError("The option 'into' must be a database, or its replicator")
     }
     this.#own = ownKeysOf(this.#db)
+    this.#space = HiddenSpace.of({ db: this.#db })
   }
 
   get db (): AnyLevel { return this.#db }
@@ -83,9 +90,29 @@ export class Target {
     return progress ?? null
   }
 
-  /** Notes, before anything is written, that what is there comes from this restore. */
+  /** The records of an exchange will come. Only a replicator takes them. */
+  async prepareExchange (): Promise<void> {
+    if (this.#replicator !== null) await this.#space?.create('The records of an exchange in this archive')
+  }
+
+  /**
+   * Notes, before anything is written, that what is there comes from this restore. An exchange waits for as long as
+   * that note is there. One that has begun before would take the restore for writes of its site, so that is refused.
+   */
   async start (progress: Progress): Promise<void> {
-    await this.#own.put(PROGRESS, progress)
+    const space = this.#space
+    // Level 1 has no transactions.
+    if (space === null || space.level === 1) return await this.#own.put(PROGRESS, progress)
+    await space.transaction(async tx => {
+      const isResumed = await tx.get(PROGRESS, { db: this.#own }) !== undefined
+      if (!isResumed && await space.lastIn(tx, EXCHANGES) !== undefined) {
+        throw new ReplicatorError(
+          codes.hasData,
+          'The database has the records of an exchange: restore into a new one, before exchange() is called'
+        )
+      }
+      await tx.put(PROGRESS, progress, { db: this.#own })
+    })
   }
 
   /** Deletes all but the progress: this may be interrupted, too. */
@@ -93,20 +120,25 @@ export class Target {
     const key = this.#own.prefixKey(PROGRESS, 'utf8', true)
     await this.#db.clear({ lt: key, keyEncoding: 'utf8' })
     await this.#db.clear({ gt: key, keyEncoding: 'utf8' })
+    if (this.#space?.exists === true) await this.#space.clear(EXCHANGES)
   }
 
   async write (writes: readonly Write[], progress: Progress): Promise<void> {
     if (this.#replicator !== null) await this.#remember(writes, progress.time)
-    const batches = new Batches(this.#db)
+    const batches = new Batches<Operations[number]>(this.#db)
+    const space = this.#replicator === null ? null : this.#space
+    const exchanges = space && new Batches<Operation>({ batch: operations => space.write(operations) })
     for (const { time, operations } of writes) {
       for (const operation of operations) {
-        // An archive of that database has made them.
-        if (isOwnKey(operation.key)) continue
-        const size = operation.key.length + (operation.type === 'put' ? operation.value.length : 0)
-        const flushed = batches.add(toBatch(age(operation, time, progress.time)), size)
-        if (flushed !== null) await flushed
+        const { key } = operation
+        // Locks and archives of that database have made the others.
+        if (isArchiveKey(key) || (isHidden(key) && !isOwnedBy('exchange', key))) continue
+        const [aged, size] = [age(operation, time, progress.time), operationBytes(operation)]
+        const flushed = isHidden(key) ? exchanges?.add(aged, size) : batches.add(toBatch(aged), size)
+        if (flushed != null) await flushed
       }
     }
+    await exchanges?.flush()
     await batches.add({
       type: 'put',
       sublevel: this.#own,
@@ -125,7 +157,7 @@ export class Target {
   async #remember (writes: readonly Write[], now: number): Promise<void> {
     const underWay: Array<Promise<void>> = []
     for (const { time, key, operations } of writes) {
-      if (key === '' || time <= now - REPEATS_MS || [...operations].some(isOwned)) continue
+      if (key === '' || time <= now - REPEATS_MS || [...operations].some(isUnrepeatable)) continue
       // Only the same write, whole, counts as a repetition.
       underWay.push(this.#db.batch([...operations].map(toBatch), { idempotencyKey: key }).catch(unlessRefused))
       if (underWay.length >= REPEATS_AT_ONCE) await Promise.all(underWay.splice(0))
@@ -152,8 +184,8 @@ export function age (operation: Operation, written: number, now: number): Operat
     : { type: 'put', key, value, lasts: Math.max(1, written + lasts - now) }
 }
 
-function isOwned (operation: Operation): boolean {
-  return operation.type === 'put' && operation.lasts === 'owned'
+function isUnrepeatable (operation: Operation): boolean {
+  return (operation.type === 'put' && operation.lasts === 'owned') || isHidden(operation.key)
 }
 
 /** With its encodings: abstract-level takes twice as long for a batch that has them as options. */

@@ -1,5 +1,6 @@
 import { codes } from '../base/errors.ts'
 import { onAbort } from '../base/wait.ts'
+import { HiddenSpace } from '../hidden.ts'
 import type { Lock } from '../lock/index.ts'
 import { acquire } from '../lock/index.ts'
 import type { Replicated } from './replicated.ts'
@@ -14,6 +15,8 @@ export class Turn {
   readonly #onChange: (error?: Error) => void
   /** Asked for while it is a controller. */
   #lock: Lock | AbortController | 'unsupported' | null = null
+  /** It was asked for below level 3, so its place is among the user's keys. */
+  #isOld = false
 
   constructor (replicator: Replicated, folder: string, onChange: (error?: Error) => void) {
     this.#replicator = replicator
@@ -23,6 +26,7 @@ export class Turn {
 
   /** Joins the line for the lock, unless it is there. A node without other members, or without locks, needs none. */
   claim (): boolean {
+    if (this.#isOld && this.#isHidden) this.pass()
     if (this.#lock === 'unsupported' || this.#replicator.stats().members.length < 2) return true
     if (this.#lock === null) this.#ask()
     return !(this.#lock instanceof AbortController)
@@ -32,11 +36,15 @@ export class Turn {
   pass (): void {
     const lock = this.#lock
     this.#lock = null
+    this.#isOld = false
     if (lock instanceof AbortController) lock.abort()
     else if (lock !== null && lock !== 'unsupported') release(lock)
   }
 
+  get #isHidden (): boolean { return HiddenSpace.of(this.#replicator)?.exists === true }
+
   #ask (): void {
+    this.#isOld = !this.#isHidden
     const asking = this.#lock = new AbortController()
     acquire(this.#replicator, this.#name, { signal: asking.signal, queue: true }).then(lock => {
       if (this.#lock !== asking) return release(lock)

@@ -1,3 +1,5 @@
+import { rawRange } from '../base/insides.ts'
+import { HIDDEN_END } from '../store/keys.ts'
 import { encodeOperations } from '../wire/operations.ts'
 import type { History } from './catalog.ts'
 import type { Head } from './content.ts'
@@ -12,6 +14,9 @@ import { Reach } from './reach.ts'
 import type { Logged, Replicated, Rest } from './replicated.ts'
 import { operationsIn } from './replicated.ts'
 import { FILE_BYTES, Spool } from './spool.ts'
+
+/** With the hidden space. */
+const EVERYTHING = { keyEncoding: 'view', valueEncoding: 'view', [rawRange]: [new Uint8Array(0), HIDDEN_END] } as const
 
 /** Reads the log into a spool. */
 interface Cursor {
@@ -108,7 +113,7 @@ export class Writer {
 
   /** Stores a snapshot of all data. `signal` abandons it. */
   async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
-    const feed = this.#replicator.changes({ keyEncoding: 'view', valueEncoding: 'view', ...signal && { signal } })
+    const feed = this.#replicator.changes({ ...EVERYTHING, ...signal && { signal } })
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
     try {
@@ -156,7 +161,7 @@ export class Writer {
   }
 
   async #store (file: Unnamed, content: ContentWriter, head: Head, ending: AbortSignal, tries?: number): Promise<void> {
-    this.#inventory.add(await this.#keeper.create(file, content.finish(head), ending, tries), head.next)
+    this.#inventory.add(await this.#keeper.create(file, content.finish(head), ending, tries, content.format), head.next)
   }
 
   /** Another node has stored more than is applied here. To read the log there, this one would need the cluster. */

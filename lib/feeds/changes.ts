@@ -7,6 +7,7 @@ import { decoderOf, namedIn } from '../database/decoder.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { abortError, assertSignal } from '../base/abort-error.ts'
 import type { Environment } from '../base/env.ts'
+import { rawRange } from '../base/insides.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
 import type { Node } from '../node/node.ts'
 import { reachLevel } from '../node/reach-level.ts'
@@ -198,7 +199,9 @@ export class Changes {
       )
     }
     const followed = await this.#followed(stop, live)
-    return { news: follow(followed, range, place, stop, live), ahead: [], range, decoder }
+    // Its positions are those of the whole database.
+    const raw = (options as { [rawRange]?: KeyRange })[rawRange]
+    return { news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
   }
 
   /** The log itself behind a `position` of the whole database. */

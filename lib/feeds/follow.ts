@@ -1,7 +1,7 @@
 import type { Entry } from '../core/model/entry.ts'
 import { lastPosition } from '../core/model/entry.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import { isOneKey } from '../store/keys.ts'
+import { isOneKey, replicatedRanges } from '../store/keys.ts'
 import type { Store } from '../store/store.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
@@ -192,11 +192,13 @@ async function readEntries (
     return { found: value === undefined ? found : found.set(toHex(from), [new Uint8Array(from), value]), next: null }
   }
   let bytes = 0
-  for await (const chunk of store.entries({ gte: from, lt: to }, 256)) {
-    for (const entry of chunk) {
-      if (bytes > pieceBytes) return { found, next: entry[0] }
-      found.set(toHex(entry[0]), entry)
-      bytes += entry[0].length + entry[1].length + 32
+  for (const range of replicatedRanges(from, to)) {
+    for await (const chunk of store.entries(range, 256)) {
+      for (const entry of chunk) {
+        if (bytes > pieceBytes) return { found, next: entry[0] }
+        found.set(toHex(entry[0]), entry)
+        bytes += entry[0].length + entry[1].length + 32
+      }
     }
   }
   return { found, next: null }

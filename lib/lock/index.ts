@@ -6,7 +6,7 @@ import { assertOptions } from '../base/read-flags.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
 import { assertName } from './name.ts'
 import type { Replicated } from './place.ts'
-import { isClosed, isLeaving, pauseOf, Place } from './place.ts'
+import { isClosed, isGone, isLeaving, pauseOf, Place, spaceOf } from './place.ts'
 
 export type { Replicated }
 
@@ -61,10 +61,10 @@ export class Lock {
     await this.release()
   }
 
-  /** A program may delete the entry. */
+  /** Below level 3, a program may delete the entry. */
   async #watchPlace (): Promise<void> {
     try {
-      await this.#place.isGone(this.#place.key, this.signal)
+      await isGone(this.#place, this.signal)
     } catch {
       // The replicator has closed, or the lock is released.
     }
@@ -191,9 +191,7 @@ async function stand (
   options: LockOptions,
   waits: boolean
 ): Promise<Lock | null> {
-  if (typeof (replicator as Partial<Replicated> | null | undefined)?.owning !== 'function') {
-    throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
-  }
+  spaceOf(replicator)
   assertOptions(options, lockOptions)
   const { queue = false } = options
   const signal = options.signal ?? undefined
@@ -238,15 +236,15 @@ async function comeFirst (
     for (;;) {
       assertPasses(replicator)
       const before = await place.before(signal)
-      if (before === null) return 'lost'
-      if (before === '') {
+      if (before === 'lost') return before
+      if (before === 'none') {
         // All earlier holders had gone by this position, and this one has not: the next look shows it.
         const token = replicator.stats().applied
         const owning = await place.own(signal)
-        const isStill = await place.before(signal) === '' && owning?.aborted === false
+        const isStill = await place.before(signal) === 'none' && owning?.aborted === false
         if (isStill) return new Lock(replicator, name, place, token, owning)
       } else if (waits) {
-        await place.isGone(before, signal)
+        await isGone(before, signal)
       } else {
         await place.leave()
         return null

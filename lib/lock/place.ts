@@ -1,17 +1,17 @@
-import type { AnyLevel } from '../base/any-level.ts'
 import type { Context } from '../base/context.ts'
 import { captureContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import { environmentOf } from '../base/env.ts'
 import { codes } from '../base/errors.ts'
 import { abortable, backoff, nextTurnOf, onAbort, retry } from '../base/wait.ts'
+import { HiddenSpace } from '../hidden.ts'
+import { isLegacyPlace } from '../store/own-keys.ts'
 import { Arrivals } from './arrivals.ts'
-import type { OwnSublevel } from './own-sublevel.ts'
-import { ownSublevel } from './own-sublevel.ts'
+import type { Line, Watched } from './line.ts'
+import { HiddenLine, OldLine } from './line.ts'
 
 /** The part of a replicator that a lock uses. */
-export interface Replicated {
-  readonly db: AnyLevel
+export interface Replicated extends Watched {
   readonly ownedMs: number
   ready(): Promise<void>
   owning(): Promise<AbortSignal>
@@ -20,21 +20,22 @@ export interface Replicated {
   task?<Result>(fn: (signal: AbortSignal) => Promise<Result>, options?: { readOnly?: boolean }): Promise<Result>
   stats(): { readonly applied: number, readonly lease: string, readonly members: readonly unknown[] }
   transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
-  changes(options: {
-    db: AnyLevel
-    gte: string
-    lte: string
-    signal: AbortSignal
-  }): AsyncIterable<
-    { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
-  >
 }
 
-/** A place in the line for a lock: an entry that goes with this node. The first place holds the lock. */
-export class Place {
+/** A place, which need not be this node's. */
+export interface Spot {
+  readonly line: Line
   readonly key: string
+}
+
+/**
+ * A place in the line for a lock: an entry that goes with this node. The first place holds the lock. From level 3 on,
+ * the line is hidden, and what is left of the old line comes before it. See `spec/protocol.md`, "Locks".
+ */
+export class Place implements Spot {
+  readonly key: string
+  readonly line: Line
   readonly #replicator: Replicated
-  readonly #line: OwnSublevel<string>
   readonly #name: string
   readonly #forget: () => void
   /** Aborts when the entry may go. Null if that is not known. */
@@ -47,14 +48,16 @@ export class Place {
     signal: AbortSignal | undefined,
     forget: () => void
   ): Promise<Place> {
-    const line = lineOf(replicator)
-    const entrant = { id: randomId(environmentOf(replicator)), key: '', signal, context: captureContext() }
+    const id = randomId(environmentOf(replicator))
+    const entrant: Entrant = { id, spot: null, signal, context: captureContext() }
     const { done, isShared } = await arrivalsOf(replicator, name).join(entrant)
     const entered = done.catch(async (error: { code?: unknown }) => {
       if (!isShared || error.code !== codes.tooLarge) throw error
       await enter(replicator, prefixOf(name), [entrant])
     })
-    const takeBack = (): void => { persist(replicator, async () => { await line.del(entrant.key) }).catch(() => {}) }
+    const takeBack = (): void => {
+      persist(replicator, async () => { await entrant.spot?.line.del(entrant.spot.key) }).catch(() => {})
+    }
     await abortable(entered, isShared ? signal : undefined).catch((error: unknown) => {
       entered.then(takeBack, (error: unknown) => {
         // It may get into the line yet, and keep the others waiting; but what this node writes later comes behind it.
@@ -63,32 +66,35 @@ export class Place {
       })
       throw error
     })
-    const place = new Place(replicator, name, line, entrant.key, forget)
+    const spot = entrant.spot as Spot
+    // It may have committed after the rise: then a hidden place may hold the lock already.
+    if (!spot.line.isHidden && spaceOf(replicator).exists) {
+      await abortable(spot.line.del(spot.key).catch(takeBack), signal)
+      return await Place.take(replicator, name, signal, forget)
+    }
+    const place = new Place(replicator, name, spot, forget)
     place.#owning = await ownsNow(replicator)
     return place
   }
 
-  private constructor (
-    replicator: Replicated,
-    name: string,
-    line: OwnSublevel<string>,
-    key: string,
-    forget: () => void
-  ) {
+  private constructor (replicator: Replicated, name: string, { line, key }: Spot, forget: () => void) {
     this.#replicator = replicator
     this.#name = name
     this.#forget = forget
-    this.#line = line
+    this.line = line
     this.key = key
   }
 
-  /** The key of the place before this one; empty: none. Null: this node has lost its place. */
-  async before (signal: AbortSignal | undefined): Promise<string | null> {
+  /** The place before this one. 'lost': this node has lost its place. */
+  async before (signal: AbortSignal | undefined): Promise<Spot | 'none' | 'lost'> {
+    const { line, key } = this
+    const prefix = prefixOf(this.#name)
     return await this.#replicator.transaction(
       async tx => {
-        const upToThis = { db: this.#line, gte: prefixOf(this.#name), lte: this.key, reverse: true, limit: 2 }
-        const [own, before = ''] = (await tx.keys(upToThis).all()) as string[]
-        return own === this.key ? before : null
+        const [isThere, before] = await Promise.all([line.has(tx, key), line.last(tx, prefix, key)])
+        if (!isThere) return 'lost'
+        if (before !== '') return { line, key: before }
+        return line.isHidden ? await lastOldPlace(this.#replicator, tx, prefix) : 'none'
       },
       { signal }
     )
@@ -100,8 +106,8 @@ export class Place {
     // The node may have lost what it owned, and the entry be about to go: it has to belong to what the node is now.
     const isThere = await this.#replicator.transaction(
       async tx => {
-        if (await tx.get(this.key, { db: this.#line }) === undefined) return false
-        tx.put(this.key, '0', { db: this.#line, ephemeral: true })
+        if (!await this.line.has(tx, this.key)) return false
+        this.line.put(tx, this.key)
         return true
       },
       { signal }
@@ -110,19 +116,12 @@ export class Place {
     const done = new AbortController()
     const unlisten = signal && onAbort(signal, () => { done.abort() })
     try {
-      const gone = this.isGone(this.key, done.signal).then(() => null)
+      const gone = isGone(this, done.signal).then(() => null)
       this.#owning = await Promise.race([this.#replicator.owning(), gone])
       return this.#owning
     } finally {
       done.abort()
       unlisten?.()
-    }
-  }
-
-  /** Resolves when this entry is not there. */
-  async isGone (key: string, signal = new AbortController().signal): Promise<void> {
-    for await (const news of this.#replicator.changes({ db: this.#line, gte: key, lte: key, signal })) {
-      if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
     }
   }
 
@@ -132,7 +131,7 @@ export class Place {
    */
   async leave (): Promise<void> {
     this.#forget()
-    const leave = async (): Promise<void> => { await this.#line.del(this.key) }
+    const leave = async (): Promise<void> => { await this.line.del(this.key) }
     await leave().catch((error: unknown) => {
       persist(this.#replicator, leave).catch(() => {})
       // It goes with the node.
@@ -141,11 +140,27 @@ export class Place {
   }
 }
 
+/** Resolves when this entry is not there. */
+export async function isGone ({ line, key }: Spot, signal = new AbortController().signal): Promise<void> {
+  for await (const news of line.changes(key, signal)) {
+    if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
+  }
+}
+
+/** Passes over the user's keys in the sublevel of the old line. */
+async function lastOldPlace (replicator: Replicated, tx: unknown, prefix: string): Promise<Spot | 'none'> {
+  const line = new OldLine(replicator)
+  for (let key = `${prefix}:`; (key = await line.last(tx, `${prefix}0`, key)) !== '';) {
+    if (isLegacyPlace(new TextEncoder().encode(`!locks!${key}`))) return { line, key }
+  }
+  return 'none'
+}
+
 /** A caller that is to get a place. */
 interface Entrant {
   readonly id: string
   /** Set by each run of the transaction. */
-  key: string
+  spot: Spot | null
   readonly signal: AbortSignal | undefined
   /** For the hooks and events of the database. */
   readonly context: Context
@@ -171,17 +186,16 @@ function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
 
 /** Adds their entries behind all others. */
 async function enter (replicator: Replicated, prefix: string, entrants: readonly Entrant[]): Promise<void> {
-  const line = lineOf(replicator)
   await replicator.transaction(
     async tx => {
-      const [last = ''] = (await tx
-        .keys({ db: line, gte: prefix, lt: `${prefix}~`, reverse: true, limit: 1 })
-        .all()) as string[]
+      const space = spaceOf(replicator)
+      const line = space.exists ? new HiddenLine(replicator, space) : new OldLine(replicator)
+      const last = await line.last(tx, prefix, `${prefix}~`)
       let number = Number(last.slice(prefix.length).split('-')[0])
       for (const entrant of entrants) {
-        entrant.key = `${prefix}${String(++number).padStart(16, '0')}-${entrant.id}`
-        // Also valid where the whole database is read as JSON.
-        entrant.context(() => tx.put(entrant.key, '0', { db: line, ephemeral: true }))
+        const key = `${prefix}${String(++number).padStart(16, '0')}-${entrant.id}`
+        entrant.spot = { line, key }
+        entrant.context(() => { line.put(tx, key) })
       }
     },
     // The signal of one must not end the wait of the others.
@@ -228,8 +242,11 @@ function randomId (env: Environment): string {
   return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
-function lineOf ({ db }: Replicated): OwnSublevel<string> {
-  return ownSublevel(db, 'locks', 'utf8')
+/** Throws unless this is a replicator, or stands for one. */
+export function spaceOf (replicator: Replicated): HiddenSpace {
+  const space = typeof replicator?.owning === 'function' ? HiddenSpace.of(replicator) : null
+  if (space === null) throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
+  return space
 }
 
 function prefixOf (name: string): string {

@@ -35,6 +35,15 @@ export function isHidden (key: Uint8Array): boolean {
   return key[8] === HIDDEN[8] && isReserved(key)
 }
 
+export function isOwnedBy (owner: keyof typeof hiddenOwners, key: Uint8Array): boolean {
+  return key[HIDDEN.length] === hiddenOwners[owner] && isHidden(key)
+}
+
+/** A range without the node's own records, which lie between the user's keys and the hidden space. */
+export function replicatedRanges (gte: Uint8Array, lt: Uint8Array): ByteRange[] {
+  return isReserved(gte) || compareBytes(lt, HIDDEN) <= 0 ? [{ gte, lt }] : [{ gte, lt: RESERVED }, { gte: HIDDEN, lt }]
+}
+
 /** A function that tells whether a key lies in a range. */
 export function rangeFilter ({ gte, gt, lte, lt }: ByteRange): (key: Uint8Array) => boolean {
   return (key) =>

@@ -2,7 +2,7 @@
 import test from 'tape'
 import type { Test } from 'tape'
 import type { SyncProgress } from '../../index.ts'
-import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'
 import { version as thisVersion } from '../../lib/base/version.ts'
 import { Random } from '../support/check/random.ts'
 import { assertEqualDigests, audit } from '../support/cluster/audit.ts'
@@ -41,7 +41,7 @@ function assertOthersWentOn (t: Test, load: Load): void {
 for (const release of releases) {
   const old = { entry: releasedEntry(release) }
   /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
-  const rises = release.level < NEWEST_LEVEL
+  const rises = release.level < AUTOMATIC_LEVEL
 
   // CI takes one order for each release, in turn.
   for (const order of ['followers', 'coordinator'].filter((_, i) => !isRest || i === releases.indexOf(release) % 2)) {
@@ -72,13 +72,22 @@ for (const release of releases) {
       load.start()
 
       await restart(third, 'close')
-      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
       await load.operations(50)
       await load.stop()
       assertOthersWentOn(t, load)
       await audit(t, cluster, load)
     })
   }
+
+  test(`a new cluster with a founder of ${release.name} works at its level`, { timeout }, async (t) => {
+    const cluster = await createCluster(t, { replicator })
+    const [a, b] = cluster.nodes as [ClusterNode, ClusterNode]
+    await Promise.all(cluster.nodes.map((node) => node.start(node === b ? old : {})))
+    await cluster.ready()
+    await a.call('put', 'key', 'value')
+    t.deepEqual([await b.call('get', 'key'), (await a.call('stats')).level], ['value', release.level])
+  })
 
   test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout }, async (t) => {
     const { cluster, load } = await released(t, old)
@@ -92,7 +101,7 @@ for (const release of releases) {
     t.deepEqual(await third.leave(), { code: 0, signal: null }, 'it accepts the view without it')
     await cluster.forget(third)
     for (const node of [first, second]) {
-      const { members } = await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+      const { members } = await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
       t.equal(members.length, 2)
     }
     await first.call('put', 'after', 'it')
@@ -146,30 +155,32 @@ for (const release of releases) {
     await writeOn(newObserver, 'with a member that went back')
 
     await restart(b)
-    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
-    if (rises) {
-      await oldObserver.whenNotReady()
-      // Before that, it may have found nobody.
-      while (!String((await oldObserver.call('stats')).lastError).includes('LEVEL_PROTOCOL_VERSION'));
-      t.pass('an observer that is too old is told so')
-    } else {
+    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
+    if (!rises) {
       await writeOn(oldObserver, 'at new members')
+      const { level, heldBackBy } = await a.call('stats')
+      t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: [] }, 'a plain upgrade changes no level')
+      await restart(b, old)
+      b.config.replicator.level = 3
+      await restart(b)
+      delete b.config.replicator.level
+      for (const node of [a, b, c]) await node.whenStats(({ level }) => level === 3)
     }
+    await oldObserver.whenNotReady()
+    // Before that, it may have found nobody.
+    while (!String((await oldObserver.call('stats')).lastError).includes('LEVEL_PROTOCOL_VERSION'));
+    t.pass('an observer that is too old is told so')
     await cluster.forget(oldObserver)
     await writeOn(newObserver, 'at new members')
     await load.stop()
     assertOthersWentOn(t, load)
 
-    if (rises) {
-      await b.close()
-      await b.start(old)
-      await b.call('ready').then(() => { t.fail('there is no way back') }, ({ code }) => { t.equal(code, 'LEVEL_LOG_FORMAT', 'there is no way back') })
-      await b.kill()
-      await b.start()
-      await cluster.whenLive(['b'], a)
-    } else {
-      await restart(b, old)
-    }
+    await b.close()
+    await b.start(old)
+    await b.call('ready').then(() => { t.fail('there is no way back') }, ({ code }) => { t.equal(code, 'LEVEL_LOG_FORMAT', 'there is no way back') })
+    await b.kill()
+    await b.start()
+    await cluster.whenLive(['b'], a)
     await audit(t, cluster, load, { bulks: [{ first: 0, count: 600, bytes: 4096 }] })
   })
 }

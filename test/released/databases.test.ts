@@ -4,6 +4,7 @@ import type { Test } from 'tape'
 import { acquire } from '../../lib/lock/index.ts'
 import type { ExpiringFacts } from '../support/released-fixtures.ts'
 import { LONG_TTL_MS, unpack, whenGone } from '../support/released-fixtures.ts'
+import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'
 import { releases } from '../support/releases.ts'
 import type { Scene, SceneNode } from '../support/scene.ts'
 
@@ -27,9 +28,9 @@ async function assertWhole (t: Test, { facts, nodes }: Scene, names: readonly st
   return data
 }
 
-/** Resolves when the cluster works as this version does. */
+/** Resolves when the cluster works at the level to which it rises by itself. */
 async function whenRisen (node: SceneNode): Promise<void> {
-  while (node.stats().level < node.stats().protocol) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
+  while (node.stats().level < AUTOMATIC_LEVEL) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
 }
 
 /** Opens them, uses them, writes on, and opens them again. `settle`: waits until keys have stopped expiring. */

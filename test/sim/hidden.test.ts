@@ -1,30 +1,18 @@
 import tape from 'tape'
 import { lineAt } from '../../lib/core/model/lineage.ts'
-import { Node } from '../../lib/node/node.ts'
 import { reachLevel } from '../../lib/node/reach-level.ts'
 import { SimCluster } from '../../lib/sim/index.ts'
 import type { MachineOptions, SimMachine } from '../../lib/sim/index.ts'
 import { HIDDEN, isHidden } from '../../lib/store/keys.ts'
 import type { Operation } from '../../lib/wire/operations.ts'
 import { encodeOperations } from '../../lib/wire/operations.ts'
+import { nodeOf } from '../support/hidden.ts'
 
 // Level 3: when a cluster rises to it, and what its hidden key space does.
 
 const timeout = 60_000
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const hidden = (text: string): Uint8Array => Uint8Array.of(...HIDDEN, ...bytes(text))
-
-const nodes: Node[] = []
-const { run } = Node.prototype
-Node.prototype.run = function (this: Node) {
-  nodes.push(this)
-  run.call(this)
-}
-tape.onFinish(() => { Node.prototype.run = run })
-
-function nodeOf ({ replicator }: SimMachine): Node {
-  return nodes.filter(node => node.id === replicator.stats().id).at(-1) as Node
-}
 
 async function started (replicator: MachineOptions): Promise<[SimCluster, SimMachine, SimMachine, SimMachine]> {
   const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1, ...replicator } }).start()
@@ -51,8 +39,8 @@ function levels ({ machines }: SimCluster): number[] {
 }
 
 async function write (machine: SimMachine, operations: Operation[], position?: number): Promise<boolean> {
-  await reachLevel(nodeOf(machine), 'Tests', 3)
-  const { core, requests } = nodeOf(machine)
+  await reachLevel(nodeOf(machine.replicator), 'Tests', 3)
+  const { core, requests } = nodeOf(machine.replicator)
   const at = position ?? core?.applied ?? 0
   const line = (core && lineAt(core.lineageApplied, at)) ?? ''
   const reads = { line, position: at, keys: [], ranges: [[hidden('x'), hidden('y')] as const], favourMs: 0 }
@@ -90,7 +78,7 @@ for (const name of 'abc') {
     const asking = cluster.machine(name)
     const [old, away] = cluster.machines.filter(machine => machine !== asking) as [SimMachine, SimMachine]
     const ask = (): Promise<string> => cluster.until(
-      Promise.resolve(reachLevel(nodeOf(asking), 'Tests', 3)).then(() => 'reached', ({ code, message }) => `${code} ${message}`)
+      Promise.resolve(reachLevel(nodeOf(asking.replicator), 'Tests', 3)).then(() => 'reached', ({ code, message }) => `${code} ${message}`)
     )
     t.match(await ask(), new RegExp(`^LEVEL_UPGRADE_NEEDED Tests need level 3, .* level 2: upgrade ${name}$`))
     for (const machine of [asking, away]) await restart(cluster, machine)

@@ -35,6 +35,13 @@ export const lockMutants: readonly Mutant[] = [
     focus: { ...competing, locks: 1 }
   },
   {
+    name: 'a hidden place that holds the lock while the old line has others',
+    file: 'lib/lock/place.ts',
+    find: "line.isHidden ? await lastOldPlace(this.#replicator, tx, prefix) : 'none'",
+    replace: "'none'",
+    focus: competing
+  },
+  {
     name: 'a copy that hides from an owner that it has ended',
     file: 'lib/core/client/submissions.ts',
     find: 'if (ended) return this.#onEnded()',
@@ -88,8 +95,8 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a place in the line that is taken back only if it can be seen',
     file: 'lib/lock/place.ts',
-    find: 'persist(replicator, async () => { await line.del(entrant.key) })',
-    replace: 'persist(replicator, async () => { await replicator.transaction(async tx => { if (await tx.has(entrant.key, { db: line })) tx.del(entrant.key, { db: line }) }) })',
+    find: 'await entrant.spot?.line.del(entrant.spot.key)',
+    replace: 'const { spot } = entrant; if (spot !== null && await replicator.transaction(tx => spot.line.has(tx, spot.key))) await spot.line.del(spot.key)',
     focus: { ...competing, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 0 }, writeTimeoutMs: 300, faults: { hangDisk: 0.3, reset: 0.1 } }
   },
   {

@@ -1,7 +1,7 @@
 import type { SimMachine } from '../../lib/sim/index.ts'
 import type { DiskChange } from '../../lib/sim/disk.ts'
 import { toText } from '../../lib/sim/disk.ts'
-import { RESERVED } from '../../lib/store/keys.ts'
+import { HIDDEN, RESERVED } from '../../lib/store/keys.ts'
 import { appliedKey, copyKey, decodeApplied } from '../../lib/store/layout.ts'
 import { sameBytes } from './bytes.ts'
 import type { Groups, KnownGroup } from './groups.ts'
@@ -9,7 +9,7 @@ import type { LogView } from './log-view.ts'
 import { durableLogOf, logOf } from './log-view.ts'
 import { partOf } from './parts.ts'
 
-const [copy, applied, reserved] = [copyKey, appliedKey, RESERVED].map(toText) as [string, string, string]
+const [copy, applied, reserved, hidden] = [copyKey, appliedKey, RESERVED, HIDDEN].map(toText) as [string, string, string, string]
 
 /**
  * Watches every disk: each apply must write the operations of the next entries of the one log, and nothing else; and all logs must be
@@ -64,7 +64,7 @@ export class OneOrder {
   #checkApplied (machine: SimMachine, from: number, to: number, changes: readonly DiskChange[]): void {
     if (to < from) this.problems.push(`${machine.name} applies up to ${to} after ${from}`)
     const expected = this.#take(machine, from, to)
-    const actual = changes.filter(({ key }) => !key.startsWith(reserved))
+    const actual = changes.filter(({ key }) => !key.startsWith(reserved) || key.startsWith(hidden))
     if (!isSame(actual, expected)) this.problems.push(`${machine.name} applies ${from + 1} to ${to} as ${show(actual)}, and the log says ${show(expected)}`)
   }
 
@@ -94,7 +94,7 @@ export class OneOrder {
       }
     }
     if (end !== position) this.problems.push(`${machine.name} has ${what} as of ${position}, and only ${end} was applied anywhere`)
-    const actual = asChanges(machine.disk.range(null, reserved))
+    const actual = asChanges([...machine.disk.range(null, reserved), ...machine.disk.range(hidden, null)])
     const sorted = asChanges([...expected].sort(([a], [b]) => a < b ? -1 : 1))
     if (!isSame(actual, sorted)) this.problems.push(`${machine.name} has ${what} as of ${position} with ${show(actual)}, and the log says ${show(sorted)}`)
   }

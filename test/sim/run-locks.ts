@@ -1,10 +1,13 @@
 import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
+import { Random } from '../../lib/sim/random.ts'
+import { nodeOf } from '../support/hidden.ts'
 import { clusterOf } from './cluster-of.ts'
 import { GoingKeys, TTL_MAX_MS } from './going-keys.ts'
 import { Groups } from './groups.ts'
 import { Locks } from './locks.ts'
 import { Nemesis } from './nemesis.ts'
 import { NodeErrors } from './node-errors.ts'
+import { isObserver } from './observers.ts'
 import { OneOrder } from './one-order.ts'
 import type { SimResult } from './result.ts'
 import { resultOf } from './result.ts'
@@ -42,8 +45,13 @@ export async function runLocks (settings: SimSettings, onLine: ((line: string) =
     errors.watch(machine, false)
   }
 
+  // A quarter stay at level 2, a quarter rise from there, and the others begin at level 3.
+  const kind = settings.seed % 4
+  if (kind < 2) await foundAtLevel2(cluster)
+  for (const machine of machines) order.onDown(machine)
   cluster.start()
   nemesis.start()
+  let riseAt = kind === 1 ? world.now + new Random(settings.seed).skewed(1000, SAFETY_MS / 4) : Infinity
   const known = new Set<SimMachine['process']>()
   const look = (): void => {
     for (const machine of machines) {
@@ -51,6 +59,12 @@ export async function runLocks (settings: SimSettings, onLine: ((line: string) =
       known.add(machine.process)
       locks.add(machine)
       keys.add(machine)
+    }
+    for (const machine of world.now < riseAt ? [] : machines) {
+      if (!machine.up || isObserver(machine) || machine.replicator.status !== 'ready') continue
+      nodeOf(machine.replicator).input({ type: 'rise', level: 3 })
+      riseAt = world.now + 5000
+      break
     }
     locks.check()
     world.schedule(LOOK_MS, 'looks at the locks', look)
@@ -65,6 +79,16 @@ export async function runLocks (settings: SimSettings, onLine: ((line: string) =
   const problem = await finish(cluster, settings, locks, keys)
   const problems = [...[locks, keys, order, errors, nemesis].flatMap(({ problems }) => problems), ...problem === null ? [] : [problem]]
   return { ...resultOf(settings, problems), held: locks.held, events: world.events, virtualMs: Math.round(world.now), faults: nemesis.injected, traceHash: world.traceHash }
+}
+
+/** Leaves all machines down, with the disks of a cluster that was founded by an earlier version. */
+async function foundAtLevel2 (cluster: SimCluster): Promise<void> {
+  for (const machine of cluster.machines) machine.options = { ...machine.options, level: 2 }
+  await cluster.start().run(() => cluster.ready)
+  for (const machine of cluster.machines) {
+    machine.kill()
+    machine.options = { ...machine.options, level: undefined }
+  }
 }
 
 async function finish (cluster: SimCluster, { failureTimeoutMs }: SimSettings, locks: Locks, keys: GoingKeys): Promise<string | null> {

@@ -1,9 +1,10 @@
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
 import type { View } from '../../lib/core/model/view.ts'
 import type { DiskChange } from '../../lib/sim/disk.ts'
 import { toText } from '../../lib/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
 import { Random } from '../../lib/sim/random.ts'
-import { RESERVED } from '../../lib/store/keys.ts'
+import { HIDDEN, RESERVED } from '../../lib/store/keys.ts'
 import { acceptedKey, decodeView, decodeVow, lineageEnd, viewKey, vowKey } from '../../lib/store/layout.ts'
 import type { LogRecord } from './log-view.ts'
 import { logOf } from './log-view.ts'
@@ -15,13 +16,14 @@ import type { SimSettings } from './settings.ts'
 
 type Terms = Pick<View, 'level' | 'schema'>
 /**
- * What runs on a machine: always this code, held by its options to level 1 (as 5ec66da), to level 2 (as 9eaaaaf), or with data of
- * another shape. The released code itself runs in `test/cluster/upgrade.test.ts`.
+ * What runs on a machine: always this code, held by its options to level 1 (as 5ec66da), to level 2 (as 9eaaaaf), with data of
+ * another shape and the default level, or asking for level 3. The released code itself runs in `test/cluster/upgrade.test.ts`.
  */
-const programs: readonly Terms[] = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: 2, schema: 2 }]
+const options = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: undefined, schema: 2 }, { level: 3, schema: 2 }]
+const programs: readonly Terms[] = options.map(({ level = NEWEST_LEVEL, schema }) => ({ level, schema }))
 const newest = programs.length - 1
 
-const [accepted, installed, vow, reserved, end] = [acceptedKey, viewKey, vowKey, RESERVED, lineageEnd].map(toText) as [string, string, string, string, string]
+const [accepted, installed, vow, reserved, end, hidden] = [acceptedKey, viewKey, vowKey, RESERVED, lineageEnd, HIDDEN].map(toText) as [string, string, string, string, string, string]
 
 /** Machines run old and new programs, and are upgraded one after the other; sometimes one goes back. */
 export class Upgrades {
@@ -38,7 +40,7 @@ export class Upgrades {
     this.#cluster = cluster
     this.#settings = settings
     this.#random = new Random(settings.seed ^ 0x1e7e1)
-    if (this.#isOn) for (const machine of cluster.machines) this.#install(machine, this.#random.pick([0, 0, 0, 1, 1, newest]))
+    if (this.#isOn) for (const machine of cluster.machines) this.#install(machine, this.#random.pick([0, 0, 0, 1, 1, 2]))
   }
 
   get #isOn (): boolean {
@@ -94,7 +96,7 @@ export class Upgrades {
   onBatch (machine: SimMachine, changes: readonly DiskChange[]): void {
     if (!this.#isOn) return
     for (const { key, value } of changes) {
-      if (value === null || !key.startsWith(reserved)) continue
+      if (value === null || !key.startsWith(reserved) || key.startsWith(hidden)) continue
       this.#checkFormat(machine, value)
       if (key === accepted) this.#onAccepted(machine, decodeView(value))
       if (key === installed) this.#onInstalled(machine, decodeView(value))
@@ -122,13 +124,13 @@ export class Upgrades {
 
   #programOf (machine: SimMachine): number {
     const { level, schema } = machine.options
-    const program = programs.findIndex(known => known.level === level && known.schema === schema)
+    const program = options.findIndex(known => known.level === level && known.schema === schema)
     return program === -1 ? newest : program
   }
 
   #install (machine: SimMachine, program: number): void {
     this.#cluster.world.say(`the next start of ${machine.name} runs program ${program}`)
-    machine.options = { ...machine.options, ...programs[program] }
+    machine.options = { ...machine.options, ...options[program] }
     // It may go back, and reads what a newer one has left.
     const records = machine.disk.range(reserved, end).map(([, record]) => record)
     for (const record of [...records, ...logOf(machine.disk).range(0, Infinity).map(([, record]) => record)]) this.#checkFormat(machine, record)

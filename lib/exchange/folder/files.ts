@@ -75,7 +75,7 @@ export class WrongKeyError extends ReplicatorError {
 /** The content of a file. Rejects with LEVEL_EXCHANGE_DAMAGED, LEVEL_UPGRADE_NEEDED or LEVEL_TOO_LARGE. */
 export async function contentOf (name: string, bytes: Uint8Array, key: Uint8Array | null): Promise<Uint8Array> {
   if (bytes.length > FILE_BYTES_MAX) throw errorOf('large', `it has more than ${FILE_BYTES_MAX} bytes`)
-  const content = await unseal(name, bytes, key, { contentBytesMax: CONTENT_BYTES_MAX, errorOf })
+  const content = await unseal(name, bytes, key, { contentBytesMax: CONTENT_BYTES_MAX, formatMax: 1, errorOf })
   // Anyone who can write to the folder could have made it.
   if (key !== null && !isEncrypted(bytes)) throw new WrongKeyError('it is not encrypted')
   return content

@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { DatabaseReplicator } from '../../../index.ts'
 import { acquire } from '../../../lib/lock/index.ts'
+import { placesOf } from '../../support/hidden.ts'
 import { numberedKey } from './entries.ts'
 import type { Level } from './level.ts'
 
@@ -85,8 +86,8 @@ export function scalingMethods (db: Level, replicator: DatabaseReplicator<Level>
         return first.release()
       }
       underWay = Array.from({ length: count }, async () => { await (await acquire(replicator, name, { queue: true })).release() })
-      const line = { gte: `!locks!${encodeURIComponent(name)}/`, lt: `!locks!${encodeURIComponent(name)}0` }
-      while ((await db.keys(line).all()).length <= count) await delay(100)
+      const isInLine = (key: string): boolean => key.startsWith(`${encodeURIComponent(name)}/`)
+      while ((await placesOf(replicator)).filter(isInLine).length <= count) await delay(100)
     },
     async useLocks (count, names) {
       let left = count

@@ -85,7 +85,7 @@ test('more than one write may have is loaded in several', { timeout }, async (t)
 
 test('a lock that is held is not dumped, and what looks like one is', { timeout }, async (t) => {
   const db = new MemoryLevel<string, string>()
-  const replicator = Replicator(db)
+  const replicator = Replicator(db, { level: 2 })
   t.teardown(async () => { await replicator.close(); await db.close() })
   await acquire(replicator, 'nightly/job')
   t.equal((await db.keys().all()).length, 1)

@@ -7,6 +7,8 @@ import { acquire, runOnOne, tryAcquire } from '../../../lib/lock/index.ts'
 import type { Lock, Replicated } from '../../../lib/lock/index.ts'
 import type { SimMachine } from '../../../lib/sim/cluster.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
+import { Transaction } from '../../../lib/transactions/transaction.ts'
+import { placesOf } from '../../support/hidden.ts'
 import type { Trio } from '../replicator/trio.ts'
 import { allReady, createMember, createTrio, next, rejection, Switchboard, verdict } from '../replicator/trio.ts'
 
@@ -23,7 +25,7 @@ async function started (options = {}): Promise<[SimCluster, SimMachine, SimMachi
 async function inLine (replicator: Trio[0]['replicator'], count: number): Promise<void> {
   for (;;) {
     const changed = new Promise<void>(resolve => { replicator.once('change', resolve) })
-    if ((await replicator.db.sublevel('locks').keys().all()).length === count) return
+    if ((await placesOf(replicator)).length === count) return
     await changed
   }
 }
@@ -50,7 +52,8 @@ test('one at a time, in the order in which they came', { timeout }, async (t) =>
   t.deepEqual(log, ['b', 'c'])
   t.ok(first.token < (tokens[0] as number) && (tokens[0] as number) < (tokens[1] as number), 'tokens rise')
   await other.release()
-  t.deepEqual(await a.db.keys().all(), [], 'nothing is left')
+  await a.sync()
+  t.deepEqual(await placesOf(a), [], 'nothing is left')
 })
 
 test('whoever closes has lost its lock before another gets it', { timeout }, async (t) => {
@@ -89,7 +92,7 @@ test('who asks for what it holds is told', { timeout }, async (t) => {
 
 test('a database of JSON can be read while there are locks', { timeout }, async (t) => {
   const db = new MemoryLevel<string, number>({ valueEncoding: 'json' })
-  const replicator = Replicator(db)
+  const replicator = Replicator(db, { level: 2 })
   await db.put('a', 1)
   const lock = await acquire(replicator, 'report')
   t.equal((await db.values().all()).length, 2)
@@ -101,7 +104,7 @@ test('a database of JSON can be read while there are locks', { timeout }, async 
 })
 
 test('who loses its turn stands in line again, also behind others of its node', { timeout }, async (t) => {
-  const replicator = Replicator(new MemoryLevel())
+  const replicator = Replicator(new MemoryLevel(), { level: 2 })
   const line = replicator.db.sublevel('locks')
   let turns = 0
   let other: Promise<Lock> | null = null
@@ -336,12 +339,11 @@ test('a place whose node has lost its keys, and still sees it, passes to what th
     stats: () => replicator.stats(),
     changes: options => replicator.changes(options),
     transaction: (fn, options) => replicator.transaction(async tx => {
-      const put = (key: string, value: string, { db }: { db: Replicated['db'] }): void => {
-        tx.put(key, value, { db, ephemeral: true })
-        isOwner = true
-        for (const resolve of waiting.splice(0)) resolve(ended.signal)
-      }
-      return await fn({ get: tx.get.bind(tx), keys: tx.keys.bind(tx), put })
+      const result = await fn(tx)
+      if (Transaction.viewOf(tx).writes.size === 0) return result
+      isOwner = true
+      for (const resolve of waiting.splice(0)) resolve(ended.signal)
+      return result
     }, options)
   }
   const first = await acquire(replicator, 'x')
@@ -354,7 +356,7 @@ test('a place whose node has lost its keys, and still sees it, passes to what th
   const lock = await second
   t.ok(lock.held)
   await lock.release()
-  t.deepEqual(await replicator.db.keys().all(), [])
+  t.deepEqual(await placesOf(replicator), [])
 })
 
 test('a lock that is released while its node fails to leave the cluster passes on', { timeout }, async (t) => {

@@ -8,6 +8,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import { acquire } from '../../../lib/lock/index.ts'
+import { placesOf } from '../../support/hidden.ts'
 import { verdict } from './trio.ts'
 
 const timeout = 60_000
@@ -53,8 +54,8 @@ test('locks, transactions and clear() of a sublevel are those of its present rep
     const replicator = Replicator(sublevel)
     const lock = await acquire(replicator, 'x')
     const next = acquire(replicator, 'x', { queue: true })
-    while ((await sublevel.sublevel('locks').keys().all()).length < 2) await new Promise(setImmediate)
-    const places = (await sublevel.sublevel('locks').keys().all()).map(key => Number(key.split('/')[1]?.slice(0, 16)))
+    while ((await placesOf(replicator)).length < 2) await new Promise(setImmediate)
+    const places = (await placesOf(replicator)).map(key => Number(key.split('/')[1]?.slice(0, 16)))
     t.deepEqual(places, [1, 2], `life ${life}`)
     await lock.release()
     await (await next).release()
