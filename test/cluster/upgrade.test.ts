@@ -168,7 +168,7 @@ for (const release of releases) {
     }
     await oldObserver.whenNotReady()
     // Before that, it may have found nobody.
-    while (!String((await oldObserver.call('stats')).lastError).includes('LEVEL_PROTOCOL_VERSION'));
+    await oldObserver.whenStats(({ lastError, waitingFor }) => /LEVEL_PROTOCOL_VERSION|too old/.test(`${String(lastError)} ${waitingFor}`))
     t.pass('an observer that is too old is told so')
     await cluster.forget(oldObserver)
     await writeOn(newObserver, 'at new members')

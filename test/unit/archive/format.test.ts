@@ -25,12 +25,12 @@ const vectors = JSON.parse(readFileSync('spec/vectors/archive.json', 'utf8')) as
 const keyOf = ({ key }: Vector): Uint8Array | null => key === null ? null : Buffer.from(key, 'hex')
 
 function toText (operation: Operation): TextOperation {
-  const key = Buffer.from(operation.key).toString()
+  const key = Buffer.from(operation.key).toString('latin1')
   return operation.type === 'put' ? { ...operation, key, value: Buffer.from(operation.value).toString() } : { type: 'del', key }
 }
 
 function toBytes ({ type, key, value = '', lasts }: TextOperation): Operation {
-  return type === 'del' ? { type, key: Buffer.from(key) } : { type, key: Buffer.from(key), value: Buffer.from(value), ...lasts === undefined ? {} : { lasts } }
+  return type === 'del' ? { type, key: Buffer.from(key, 'latin1') } : { type, key: Buffer.from(key, 'latin1'), value: Buffer.from(value), ...lasts === undefined ? {} : { lasts } }
 }
 
 for (const vector of vectors) {
@@ -44,6 +44,7 @@ for (const vector of vectors) {
 
     const writer = new ContentWriter()
     for (const { number, time, key, operations } of writes) writer.add(number, time, key, encodeOperations(operations.map(toBytes)))
+    t.equal(writer.format, Buffer.from(vector.hex, 'hex')[3], 'the format')
     const again = await unseal(file.name, await seal(file.name, writer.finish(head), keyOf(vector)), keyOf(vector))
     t.deepEqual(readContent(file.name, again).head, head)
   })
