@@ -9,6 +9,8 @@ import { insides } from './base/insides.ts'
 import type { Inside } from './hidden.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
+import type { Kernel } from './kernel.ts'
+import { kernels } from './kernel.ts'
 import type { TaskOptions } from './life/tasks.ts'
 import { environments } from './base/env.ts'
 import { closedError, codes, notWritten, ReplicatorError } from './base/errors.ts'
@@ -56,6 +58,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   readonly #runner: Runner
   /** What the calls of `release()` have come to, one after the other. */
   #released: Promise<Released> = Promise.resolve('no')
+  readonly #exchanges: Kernel['exchanges'] = new Map()
   #transacting: Transactions | null = null
   #feeds: Changes | null = null
 
@@ -81,6 +84,14 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     })
     const inside: Inside = { runner: this.#runner, transaction: fn => this.transaction(fn) }
     insides.set(this, inside).set(db, inside)
+    kernels.set(this, {
+      db,
+      runner: this.#runner,
+      settings: this.#settings,
+      internals,
+      exchanges: this.#exchanges,
+      feeds: () => this.#feedsOf()
+    })
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
 
@@ -181,11 +192,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   stats (): ReplicatorStats {
-    return statsOf(
-      this.#runner.node,
-      { status: this.#runner.status, statusSince: this.#runner.statusSince, lastError: this.#runner.lastError },
-      this.#settings
-    )
+    const { node, status, statusSince, lastError } = this.#runner
+    const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
+    return statsOf(node, { status, statusSince, lastError, exchanges }, this.#settings)
   }
 
   /**

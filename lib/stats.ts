@@ -2,6 +2,7 @@ import type { ErrorCode, ReplicatorError } from './base/errors.ts'
 import type { SyncProgress } from './events.ts'
 import type { Address } from './net/network.ts'
 import { bestOf } from './net/whereabouts.ts'
+import type { ExchangeStats } from './exchange-stats.ts'
 import type { Node } from './node/node.ts'
 import type { Settings } from './options/options.ts'
 import type { DiskPace } from './node/tracer.ts'
@@ -132,6 +133,8 @@ export interface ReplicatorStats {
   /** How many of these had the outcome `'unknown'`. */
   unknownWrites: number
   peers: PeerStats[]
+  /** Those of `quorum-level/exchange` that run on this node. */
+  exchanges: ExchangeStats[]
   /** What this node waits for before it can be ready; empty if for nothing. */
   waitingFor: string
   /** Why this node has stopped taking part; null if it has not. */
@@ -153,7 +156,8 @@ const absent = {
 
 export function statsOf (
   node: Node,
-  { status, statusSince, lastError }: Pick<ReplicatorStats, 'status' | 'statusSince' | 'lastError'>,
+  { status, statusSince, lastError, exchanges }:
+    Pick<ReplicatorStats, 'status' | 'statusSince' | 'lastError' | 'exchanges'>,
   settings: Settings
 ): ReplicatorStats {
   const { core, standing } = node
@@ -237,6 +241,7 @@ export function statsOf (
     rejectedWrites: rejected,
     unknownWrites: unknown,
     peers: [...connected, ...missing],
+    exchanges,
     waitingFor:
       status === 'ready' || status === 'closed'
         ? ''

@@ -7,7 +7,6 @@ import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
 import type { RawApi, Settle } from './raw-store.ts'
 import type { Kind } from './range-reads.ts'
-import type { Store } from '../store/store.ts'
 import type { WriteLimits } from './submission.ts'
 import { toHex } from '../wire/hex.ts'
 import { dataOf, nativeFormat, toBytes } from './formats.ts'
@@ -46,7 +45,7 @@ export interface InterceptOptions extends Partial<WriteLimits> {
 
 export interface Interception {
   /** The storage itself. Works from `gate.onStoreOpen()` until the promise of `gate.onStoreClosing()` settles. */
-  readonly store: Store
+  readonly store: RawStore
   /** Where files can be kept that belong to it: in the directory of the database; null if it is in none. */
   readonly directory: string | null
   /** Whether it works now. */

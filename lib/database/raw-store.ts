@@ -205,9 +205,11 @@ export class RawStore implements Store {
   }
 
   /** The snapshot is taken in the turn in which iterating begins. */
-  async * entries (range: ByteRange, size = 1000): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
+  async * entries (
+    range: ByteRange, size = 1000, options: RawRangeOptions = {}
+  ): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
     const length = this.#prefix.length
-    for await (const chunk of this.#chunks(range, {}, true, size)) {
+    for await (const chunk of this.#chunks(range, options, true, size)) {
       if (length > 0) for (const entry of chunk) entry[0] = entry[0].subarray(length)
       yield chunk
     }

@@ -18,6 +18,7 @@ import type { Lasting, Operation } from '../wire/operations.ts'
 import type { Followed, News } from './follow.ts'
 import { follow } from './follow.ts'
 import { Hub } from './hub.ts'
+import { sitesIn } from './imports.ts'
 import type { Logged, Rest } from './log-feed.ts'
 import { followLog } from './log-feed.ts'
 import { decodePlace, encodePlace } from './place.ts'
@@ -47,7 +48,10 @@ export interface ChangesOptions<K, V> {
 /** For a key that expires or is ephemeral: the options of its put; in a piece, the time that was left. */
 export type Lasts = { ttlMs?: number, ephemeral?: true }
 
-export type Change<K, V> = { type: 'put', key: K, value: V } & Lasts | { type: 'del', key: K, value?: undefined }
+export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 'del', key: K, value?: undefined }) & {
+  /** Only if an exchange has made the change: the site whose write it is. */
+  site?: string
+}
 
 /** The place of an item in the log. */
 interface Placed {
@@ -227,7 +231,7 @@ export class Changes {
     const node = this.#nodeOf()
     if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
     return {
-      hub: this.#hubOf(node),
+      hub: this.hubOf(node),
       store: this.#store,
       pieceBytes: this.#pieceBytes,
       sync: () => insist(() => node.requests.sync()),
@@ -236,7 +240,8 @@ export class Changes {
     }
   }
 
-  #hubOf (node: Node): Hub {
+  /** For what reads the log itself. */
+  hubOf (node: Node): Hub {
     if (this.#hub?.node !== node) {
       const hub = new Hub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)
       this.#hub = { node, hub }
@@ -254,7 +259,9 @@ function toPublic<K, V> (news: News, range: KeyRange, decoder: Decoder<K, V>): C
     line: place.line
   }
   if ('changes' in news) {
-    const changes = news.changes.map(change => toChange(change, decoder))
+    const siteOf = news.body === undefined ? null : sitesIn(news.body)
+    const changes = news.changes.map(change =>
+      siteOf === null ? toChange(change, decoder) : { ...toChange(change, decoder), site: siteOf(change.key) })
     return news.key === undefined || news.key === ''
       ? { ...placed, changes }
       : { ...placed, idempotencyKey: news.key, changes }

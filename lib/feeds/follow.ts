@@ -14,8 +14,8 @@ type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lasting |
 
 /** What a feed gives, in bytes. */
 export type News = { readonly place: Place, readonly time: number } & (
-  /** One write, as far as it touches the range, and the key under which it was called. */
-  | { readonly changes: readonly Operation[], readonly key?: string | undefined }
+  /** One write, as far as it touches the range; the key under which it was called, and all of it. */
+  | { readonly changes: readonly Operation[], readonly key?: string | undefined, readonly body?: Uint8Array }
   /** From this key on, and before the next, the database is exactly this. */
   | { readonly from: Uint8Array, readonly entries: readonly DataEntry[] }
 )
@@ -123,7 +123,7 @@ export async function * follow (
             place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
             time: group.stamp?.time ?? 0,
             changes,
-            key: entry.kind === 'write' ? entry.key : undefined
+            ...entry.kind === 'write' ? { key: entry.key, body: entry.body } : null
           })
         }
         if (news.length === 0) continue

@@ -3,6 +3,8 @@ import { codes } from '../base/errors.ts'
 import type { ServedNetwork } from '../internals.ts'
 import type { Listener } from '../net/stream-network.ts'
 
+type Listening = Pick<ServedNetwork, 'listen'>
+
 interface Port {
   readonly options: number | ListenOptions
   /** Null while nothing listens there. */
@@ -13,7 +15,7 @@ interface Port {
 export class Ports {
   readonly #wanted = new Set<Port>()
 
-  async add (network: ServedNetwork, options: number | ListenOptions): Promise<Listener> {
+  async add (network: Listening, options: number | ListenOptions): Promise<Listener> {
     const binding = network.listen(options)
     const port: Port = { options, listener: binding.catch(() => null) }
     this.#wanted.add(port)
@@ -30,7 +32,7 @@ export class Ports {
   }
 
   /** Listens wherever nothing listens now. */
-  bind (network: ServedNetwork, onError: (error: Error) => void): void {
+  bind (network: Listening, onError: (error: Error) => void): void {
     for (const port of this.#wanted) {
       const { options } = port
       if (typeof options === 'object' && options.signal?.aborted === true) continue

@@ -35,7 +35,7 @@ const rooms: Record<string, string[]> = {
   'lib/monitor/': ['index.ts', 'node:'],
   'lib/archive/': ['lib/lock/', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
-  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
+  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/life/', 'lib/core/core.ts', 'events', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
   'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
   'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],

@@ -70,7 +70,7 @@ export function writeVector (out: ByteWriter, vector: Vector, base: Vector = EMP
   for (const [writer, counter] of changes) writeDot(out, { writer, counter })
 }
 
-export function readVector (reader: ByteReader, base: Vector = EMPTY): Vector {
+export function readVector (reader: ByteReader, base: Vector = EMPTY, writersMax = WRITERS_MAX): Vector {
   const count = reader.count(WRITER_BYTES + 1)
   if (count === 0) return base
   const vector = new Map(base)
@@ -79,7 +79,7 @@ export function readVector (reader: ByteReader, base: Vector = EMPTY): Vector {
     if (counter === 0) vector.delete(writer)
     else vector.set(writer, counter)
   }
-  if (vector.size > WRITERS_MAX) reader.fail(`more than ${WRITERS_MAX} writers`)
+  if (vector.size > writersMax) reader.fail(`more than ${writersMax} writers`)
   return vector
 }
 

@@ -236,7 +236,7 @@ test('clear() from a snapshot, and one that fails half way', timeout, async (t) 
   await db.batch(Array.from({ length: 1500 }, (_, i) => ({ type: 'put', key: `${i}`, value: 'v' })))
   const batch = store.batch.bind(store)
   gate.store = {
-    ...store,
+    ...store as Store,
     async batch (operations, options) {
       await batch(operations, options)
       gate.failure = new ReplicatorError('LEVEL_TIMEOUT', 'too late', { outcome: 'aborted' })

@@ -1,0 +1,159 @@
+/** Reads a delta from one moment of a site whose head is whole. */
+import { assert } from '../base/errors.ts'
+import type { Outgoing } from './courier.ts'
+import { needed } from './draft.ts'
+import type { Header, Item } from './model/delta.ts'
+import { encodePiece, isFull, PIECE_BYTES, PIECE_ITEMS } from './model/delta.ts'
+import { after, decodeRow, decodeValue } from './model/records.ts'
+import type { Row } from './model/row.ts'
+import { isLive, writeOf } from './model/row.ts'
+import { hasDot, sameDot } from './model/vector.ts'
+import type { Moment } from './moment.ts'
+import type { Scope } from './scope.ts'
+
+type Encoded = Awaited<ReturnType<Outgoing['piece']>>
+
+/** Where a piece begins: at a record, after so many of its items. */
+interface Cursor {
+  readonly record: Uint8Array
+  readonly skip: number
+}
+
+/** An item, before its value is read. `index`: of its version in the row; null if the row has nothing new. */
+interface Planned extends Cursor {
+  readonly key: Uint8Array
+  readonly row: Row
+  readonly index: number | null
+  value: Uint8Array | null
+}
+
+const NOTHING = new Uint8Array(0)
+
+export class Export implements Outgoing {
+  readonly header: Header
+  readonly #moment: Moment
+  readonly #scope: Scope
+  readonly #offset: number
+  /** Those with something new, in key order; null: all rows are read instead, in key order. */
+  readonly #writers: string[] | null
+  readonly #starts: Cursor[]
+
+  /** Closes `moment`. `offset`: of the site's clock. */
+  constructor (moment: Moment, scope: Scope, header: Header, offset: number) {
+    const { since, vector } = header
+    this.header = header
+    this.#moment = moment
+    this.#scope = scope
+    this.#offset = offset
+    this.#writers = isFull(header) || since.size === 0
+      ? null
+      : [...vector].filter(([writer, counter]) => counter > (since.get(writer) ?? 0)).map(([writer]) => writer).sort()
+    const [writer] = this.#writers ?? []
+    this.#starts = [{ record: writer === undefined ? scope.keys.row(scope.range[0]) : this.#firstOf(writer), skip: 0 }]
+  }
+
+  async piece (number: number): Promise<Encoded> {
+    const start = this.#starts[number]
+    assert(start !== undefined, 'pieces are asked for in order')
+    const planned: Planned[] = []
+    let bytes = 0
+    let next: Cursor | null = null
+    fill: for await (const batch of this.#writers === null ? this.#byKey(start) : this.#byDot(start, this.#writers)) {
+      for (const item of batch) {
+        bytes += bytesOf(item)
+        if (planned.length > 0 && (planned.length === PIECE_ITEMS || bytes > PIECE_BYTES)) {
+          next = { record: new Uint8Array(item.record), skip: item.skip }
+          break fill
+        }
+        planned.push(item)
+      }
+    }
+    if (next !== null) this.#starts[number + 1] = next
+    const isLast = next === null
+    return { bytes: encodePiece({ id: this.header.id, number, isLast, items: await this.#itemsOf(planned) }), isLast }
+  }
+
+  close (): Promise<void> { return this.#moment.close() }
+
+  async * #byKey ({ record: from, skip }: Cursor): AsyncGenerator<Planned[]> {
+    const { keys, range } = this.#scope
+    const isListing = isFull(this.header)
+    for (;;) {
+      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], PIECE_ITEMS + 1)
+      const batch: Planned[] = []
+      for (const [record, bytes] of entries) {
+        const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
+        const indexes: Array<number | null> = []
+        row.versions.forEach((version, i) => { if (!hasDot(this.header.since, version)) indexes.push(i) })
+        if (isListing && indexes.length === 0 && row.versions.length > 0) indexes.push(null)
+        for (; skip < indexes.length; skip++) {
+          batch.push({ record, skip, key, row, index: indexes[skip] as number | null, value: null })
+        }
+        skip = 0
+      }
+      yield batch
+      if (isEnd) return
+      from = after(entries.at(-1)?.[0] as Uint8Array)
+    }
+  }
+
+  async * #byDot ({ record: start }: Cursor, writers: readonly string[]): AsyncGenerator<Planned[]> {
+    const { keys } = this.#scope
+    const first = keys.dotOfValue(start).writer
+    for (const writer of writers.slice(writers.indexOf(first))) {
+      const end = keys.value({ writer, counter: (this.header.vector.get(writer) as number) + 1 })
+      for (let from = writer === first ? start : this.#firstOf(writer); ;) {
+        const { entries, isEnd } = await this.#moment.entries([from, end], PIECE_ITEMS + 1)
+        const values = entries.map(([, bytes]) => decodeValue(bytes))
+        const rows = await this.#moment.getMany(values.map(({ key }) => keys.row(key)))
+        yield values.map(({ key, value }, i) => {
+          const [record, row] = [entries[i]?.[0] as Uint8Array, decodeRow(needed(rows[i]))]
+          const dot = { writer, counter: keys.counterOfValue(record) }
+          const index = row.versions.findIndex(version => sameDot(version, dot))
+          if (index === -1) needed(undefined)
+          return { record, skip: 0, key, row, index, value }
+        })
+        if (isEnd) break
+        from = after(entries.at(-1)?.[0] as Uint8Array)
+      }
+    }
+  }
+
+  #firstOf (writer: string): Uint8Array {
+    return this.#scope.keys.value({ writer, counter: (this.header.since.get(writer) ?? 0) + 1 })
+  }
+
+  async #itemsOf (planned: readonly Planned[]): Promise<Item[]> {
+    const { keys, leaseMs } = this.#scope
+    const missing = planned.flatMap(item => {
+      const version = item.index === null || item.value !== null ? undefined : item.row.versions[item.index]
+      return version !== undefined && isLive(version) ? [{ item, record: keys.value(version) }] : []
+    })
+    const records = await this.#moment.getMany(missing.map(({ record }) => record))
+    missing.forEach(({ item }, i) => { item.value = decodeValue(needed(records[i])).value })
+    const now = this.#moment.age + this.#offset
+    return planned.map(({ key, row, index, value }) =>
+      ({ key, dots: row.versions, write: index === null ? null : writeOf(row, index, value ?? NOTHING, now, leaseMs) }))
+  }
+}
+
+/** At least the `itemBytes()` of its item. */
+function bytesOf ({ key, row: { versions }, index }: Planned): number {
+  const version = index === null ? undefined : versions[index]
+  return key.length + 12 * versions.length + (version?.bytes ?? 0) + (version?.site.length ?? 0) + 24
+}
+
+/** All pieces in memory, for a store without snapshots. */
+export async function spooled (source: Outgoing): Promise<Outgoing> {
+  const pieces: Encoded[] = []
+  while (pieces.at(-1)?.isLast !== true) pieces.push(await source.piece(pieces.length))
+  return {
+    header: source.header,
+    piece: async number => {
+      const piece = pieces[number]
+      assert(piece !== undefined, 'pieces are asked for in order, before the delta is closed')
+      return piece
+    },
+    close: async () => { pieces.length = 0 }
+  }
+}

@@ -1,0 +1,149 @@
+import type { AbstractSnapshot } from 'abstract-level'
+import type { Core } from '../core/core.ts'
+import { NOBODY } from '../core/model/entry.ts'
+import { lineAt } from '../core/model/lineage.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
+import { NO_LINE, readHash } from '../core/model/read-set.ts'
+import type { Hub } from '../feeds/hub.ts'
+import { isImport } from '../feeds/imports.ts'
+import type { Kernel } from '../kernel.ts'
+import type { Node } from '../node/node.ts'
+import { reachLevel } from '../node/reach-level.ts'
+import { compareBytes } from '../wire/bytes.ts'
+import type { Lasting, Operation } from '../wire/operations.ts'
+import type { Place } from './model/head.ts'
+
+export type Entry = [key: Uint8Array, value: Uint8Array]
+
+/** The local writes of one group of the log, as far as they touch a range. */
+export interface LocalGroup {
+  readonly first: number
+  readonly time: number
+  readonly age: number
+  readonly changes: Array<{ readonly operation: Operation, readonly isExpiry: boolean }>
+}
+
+const LEVEL = 3
+/** A read of a range ends with the entry that takes it beyond this. */
+const ENTRIES_BYTES = 2 ** 20
+const CHUNK = 500
+
+/**
+ * One state of the database in bytes, hidden keys included, with the log that leads to it. What is read may be newer
+ * than `position`, and on a store without snapshots of several states: `commit()` then fails if that matters.
+ */
+export class Moment {
+  readonly position: number
+  /** The clocks of the log at `position`. */
+  readonly stamp: { readonly time: number, readonly age: number }
+  hasCommitted = false
+  readonly #kernel: Kernel
+  readonly #node: Node
+  readonly #core: Core
+  readonly #hub: Hub
+  readonly #line: string
+  readonly #snapshot: AbstractSnapshot | null
+
+  /** One that has every write which was acknowledged anywhere before. */
+  static async take (kernel: Kernel): Promise<Moment> {
+    if (!kernel.runner.isOpen) await kernel.runner.opened()
+    const { node } = kernel.runner
+    await reachLevel(node, 'Exchanges', LEVEL)
+    return new Moment(kernel, node)
+  }
+
+  private constructor (kernel: Kernel, node: Node) {
+    this.#kernel = kernel
+    this.#node = node
+    this.#core = node.core as Core
+    this.#hub = kernel.feeds().hubOf(node)
+    this.position = this.#core.applied
+    this.stamp = this.#core.lineageApplied.stamp
+    this.#line = this.placeAt(this.position + 1).line
+    this.#snapshot = kernel.db.supports.explicitSnapshots === true ? kernel.db.snapshot() : null
+  }
+
+  get hasSnapshot (): boolean { return this.#snapshot !== null }
+
+  /** The age of the log now, by which keys expire. */
+  get age (): number { return this.#core.clock.age }
+
+  placeAt (first: number, done = 0): Place {
+    return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
+  }
+
+  /** Whether this is a place of this log, also if it is truncated. */
+  knows ({ line, first }: Place): boolean {
+    return first - 1 <= this.position && this.placeAt(first).line === line
+  }
+
+  /** From the group that begins at `first`, without imports. Rejects with a GapError if the log is truncated. */
+  async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
+    while (first <= this.position) {
+      const { touches, last } = await this.#hub.touches(first, this.position, range)
+      const groups: LocalGroup[] = []
+      for (const { group, index, changes } of touches) {
+        const entry = group.entries[index]
+        if (entry?.kind !== 'write' || isImport(entry.body)) continue
+        const { time = 0, age = 0 } = group.stamp ?? {}
+        if (groups.at(-1)?.first !== group.first) groups.push({ first: group.first, time, age, changes: [] })
+        const own = (groups.at(-1) as LocalGroup).changes
+        for (const operation of changes) own.push({ operation, isExpiry: entry.origin === NOBODY })
+      }
+      yield * groups
+      first = last + 1
+    }
+  }
+
+  async getMany (keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+    if (keys.length === 0) return []
+    this.#snapshot?.ref()
+    try {
+      return await this.#kernel.runner.interception.store.getMany(keys, this.#snapshot)
+    } finally {
+      this.#snapshot?.unref()
+    }
+  }
+
+  /** The first entries of a range: at most `limit`, and about a MiB. `isEnd`: there are no others. */
+  async entries ([gte, lt]: KeyRange, limit: number): Promise<{ entries: Entry[], isEnd: boolean }> {
+    const entries: Entry[] = []
+    if (compareBytes(gte, lt) >= 0) return { entries, isEnd: true }
+    const { store } = this.#kernel.runner.interception
+    let bytes = 0
+    this.#snapshot?.ref()
+    try {
+      for await (const chunk of store.entries({ gte, lt }, CHUNK, { snapshot: this.#snapshot, limit })) {
+        for (const entry of chunk) {
+          bytes += entry[0].length + entry[1].length
+          if (entries.push(entry) >= limit || bytes > ENTRIES_BYTES) return { entries, isEnd: false }
+        }
+      }
+      return { entries, isEnd: true }
+    } finally {
+      this.#snapshot?.unref()
+    }
+  }
+
+  /** Of the keys that expire, by their hex digits. */
+  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>> {
+    return this.#node.standing.lastingIn(range)
+  }
+
+  /**
+   * Rejects with LEVEL_CONFLICT if one of these keys or ranges was written since `position`; then it has them to
+   * itself, among transactions, for `claimMs`. It is no write of the program, so it counts for no limit or statistic.
+   */
+  async commit (body: Uint8Array, keys: readonly Uint8Array[], ranges: KeyRange[], claimMs: number): Promise<void> {
+    const { settings, internals } = this.#kernel
+    const hashes = [...new Set(keys.map(readHash))]
+    const reads = { line: this.#line, position: this.position, keys: hashes, ranges, favourMs: claimMs }
+    const deadline = internals.env.now() + settings.writeTimeoutMs
+    await this.#node.requests.submit({ body, kind: 'write', key: '', reads }, deadline, false)
+    this.hasCommitted = true
+  }
+
+  async close (): Promise<void> {
+    await this.#snapshot?.close()
+  }
+}

@@ -1,0 +1,146 @@
+import type { AnyLevel } from '../base/any-level.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { assertOptions } from '../base/read-flags.ts'
+import type { Decoder } from '../database/decoder.ts'
+import { decoderOf, namedIn } from '../database/decoder.ts'
+import { assertEncoded, toBytes } from '../database/formats.ts'
+import { privateApi } from '../database/private-api.ts'
+import type { Kernel } from '../kernel.ts'
+import { compareBytes } from '../wire/bytes.ts'
+import type { Direction } from './courier.ts'
+import type { FolderOptions } from './folder/index.ts'
+import { NAME_BYTES_MAX } from './model/delta.ts'
+import { Keys } from './model/records.ts'
+import type { Scope } from './scope.ts'
+import { PREFIX } from './steps.ts'
+import type { StreamOptions } from './stream/index.ts'
+
+/** What `exchange()` takes. Bounds and encodings are as for an iterator. */
+export interface ExchangeOptions<K = any, V = any> extends StreamOptions, Omit<FolderOptions, 'folder'> {
+  /** The same at all sites. Default: `'default'`. */
+  name?: string | undefined
+  /** Labels the writes of this site. Default: the first digits of its cluster's id. */
+  site?: string | undefined
+  /** The sublevel that is exchanged. Default: the whole database. */
+  db?: AnyLevel<K, V> | undefined
+  /** The same as `db`. */
+  sublevel?: AnyLevel<K, V> | undefined
+  gt?: K
+  gte?: K
+  lt?: K
+  lte?: K
+  keyEncoding?: any
+  valueEncoding?: any
+  /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
+  folder?: FolderOptions['folder'] | undefined
+  /** `'push'`: this site only sends. `'pull'`: it only receives. Default: `'both'`. */
+  direction?: Direction | undefined
+  /**
+   * Makes one value of several that were written concurrently, the oldest first. It must be synchronous, deterministic,
+   * and the same at all sites. Default: the last write wins.
+   */
+  merge?: ((key: K, values: V[]) => V) | undefined
+  /** How long deleted keys are remembered. A site that is away for longer gets all keys listed. Default: 30 days. */
+  keepMs?: number | undefined
+  /** How long other sites keep an ephemeral key without hearing from this one. Default: 60,000. */
+  leaseMs?: number | undefined
+  /** Gets each error once; the exchange retries by itself. Default: the replicator's event `'error'`. */
+  onError?: ((error: Error) => void) | undefined
+}
+
+const known = new Set([
+  'name', 'site', 'db', 'sublevel', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'folder', 'key',
+  'intervalMs', 'peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs', 'direction', 'merge',
+  'keepMs', 'leaseMs', 'onError'
+])
+const DURATION_MS_MAX = 2 ** 42
+
+/** Throws on a wrong option, except those of the couriers. */
+export function readScope<K, V> (
+  kernel: Kernel, options: ExchangeOptions<K, V>, onError: (error: Error) => void
+): { scope: Scope, decoder: Decoder<K, V>, direction: Direction } {
+  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+  assertOptions(options, known)
+  const { name = 'default', site, direction = 'both', merge, keepMs = 30 * 86_400_000, leaseMs = 60_000 } = options
+  const { settings, runner, db } = kernel
+  assertLabel(name, 'name')
+  if (site !== undefined) assertLabel(site, 'site')
+  assertDuration(keepMs, 'keepMs', 1)
+  assertDuration(leaseMs, 'leaseMs', 30)
+  if (!['both', 'push', 'pull'].includes(direction)) {
+    throw new TypeError("The option 'direction' must be 'both', 'push' or 'pull'")
+  }
+  for (const option of ['merge', 'onError'] as const) {
+    if (typeof (options[option] ?? onError) !== 'function') {
+      throw new TypeError(`The option '${option}' must be a function`)
+    }
+  }
+  if (options.folder === undefined && options.key !== undefined) {
+    throw new TypeError("The option 'key' encrypts the files of a 'folder'. To encrypt streams, use a TLS 'transport'")
+  }
+  if (settings.role !== 'member') {
+    const message = `An exchange runs on the members of a site that hold data, not with the role '${settings.role}'`
+    throw new ReplicatorError(codes.notSupported, message)
+  }
+
+  const level: AnyLevel = namedIn(options) ?? db
+  const decoder = decoderOf<K, V>(level, db, options)
+  const { range } = decoder
+  if (compareBytes(range[0], range[1]) >= 0) throw new RangeError('The range of the exchange has no keys')
+  const valueBytesMax = Math.min(settings.valueBytesMax, settings.writeBytesMax)
+  const encoding = privateApi(level).valueEncoding(options.valueEncoding)
+
+  const merged = (key: Uint8Array, values: readonly Uint8Array[]): Uint8Array | null => {
+    if (merge === undefined) return null
+    // Copies: the function may change what it is given, and what it returns.
+    const value: unknown = merge(decoder.key(key), values.map(bytes => decoder.value(new Uint8Array(bytes))))
+    if (value === undefined || value === null) throw new TypeError('It has returned nothing')
+    if (value instanceof Promise) {
+      value.catch(onError)
+      throw new TypeError('It has returned a promise, and must be synchronous')
+    }
+    const encoded = encoding.encode(value)
+    assertEncoded(encoded, 'value')
+    const bytes = new Uint8Array(toBytes(encoded))
+    if (bytes.length > valueBytesMax) throw new RangeError(`Its result has more than ${valueBytesMax} bytes`)
+    return bytes
+  }
+  const scope: Scope = {
+    name,
+    get site () { return site ?? runner.node.standing.cluster.slice(0, 8) },
+    get schema () {
+      const { oldest } = settings.schema
+      return { current: runner.node.standing.knownView?.schema ?? oldest, oldest }
+    },
+    range,
+    keys: new Keys(PREFIX, name),
+    env: kernel.internals.env,
+    keepMs,
+    leaseMs,
+    keyBytesMax: settings.keyBytesMax,
+    valueBytesMax,
+    merge (key, values) {
+      try {
+        return merged(key, values)
+      } catch (cause) {
+        const why = cause instanceof Error ? cause.message : String(cause)
+        const message = `The merge of the exchange ${JSON.stringify(name)} has failed, so the last write wins: ${why}`
+        onError(new ReplicatorError(codes.mergeFailed, message, { cause }))
+        return null
+      }
+    }
+  }
+  return { scope, decoder, direction }
+}
+
+function assertLabel (text: unknown, option: string): void {
+  const bytes = typeof text === 'string' ? new TextEncoder().encode(text) : new Uint8Array(0)
+  if (bytes.length > 0 && bytes.length <= NAME_BYTES_MAX && new TextDecoder().decode(bytes) === text) return
+  throw new TypeError(`The option '${option}' must be a string of 1 to ${NAME_BYTES_MAX} bytes`)
+}
+
+export function assertDuration (ms: unknown, option: string, min: number): void {
+  if (typeof ms !== 'number' || !Number.isInteger(ms) || ms < min || ms > DURATION_MS_MAX) {
+    throw new TypeError(`The option '${option}' must be an integer number of milliseconds, from ${min} to 2^42`)
+  }
+}

@@ -1,0 +1,165 @@
+import { closedError, codes } from '../base/errors.ts'
+import type { ReplicatorError } from '../base/errors.ts'
+import type { Environment } from '../base/env.ts'
+import { abortable, onAbort, sleep } from '../base/wait.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
+import type { Kernel } from '../kernel.ts'
+import type { Courier, CourierHost } from './courier.ts'
+import { folderCourier } from './folder/index.ts'
+import type { Head } from './model/head.ts'
+import { after } from './model/records.ts'
+import type { ExchangeOptions } from './options.ts'
+import type { Scope } from './scope.ts'
+import { Site } from './site.ts'
+import type { StreamEvents } from './stream/index.ts'
+import { StreamCourier } from './stream/index.ts'
+
+/** Local writes that no courier asks for get their versions within this time, and a step that fails is retried. */
+const PAUSE_MS = 1000
+/** For so long, the end of a shift waits for the other sides that can be reached. */
+const FAREWELL_MS = 2000
+
+export interface ShiftHost extends Omit<CourierHost, 'replica'> {
+  readonly kernel: Kernel
+  readonly scope: Scope
+  readonly options: ExchangeOptions
+  readonly events: StreamEvents
+  onHead (head: Head): void
+}
+
+/** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
+export class Shift {
+  readonly site: Site
+  readonly stream: StreamCourier
+  readonly couriers: Courier[]
+  /** Why the site's own work fails now. */
+  error: Error | null = null
+  readonly #host: ShiftHost
+  readonly #over = new AbortController()
+  /** Its timers keep no process alive. */
+  readonly #timers: Pick<Environment, 'setTimer'>
+
+  /** Throws on a wrong option of a courier. */
+  constructor (host: ShiftHost) {
+    const { kernel, scope, options, direction, onError } = host
+    this.#host = host
+    this.#timers = { setTimer: (fn, delayMs) => scope.env.setTimer(fn, delayMs, false) }
+    this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
+    const courierHost = { replica: this.site, direction, onError }
+    this.stream = new StreamCourier(courierHost, options, kernel.internals, host.events)
+    this.couriers = [this.stream]
+    const { folder, key, intervalMs } = options
+    try {
+      if (folder !== undefined) this.couriers.push(folderCourier(courierHost, { folder, key, intervalMs }))
+    } catch (error) {
+      void this.end()
+      throw error
+    }
+  }
+
+  /** Aborts when the shift has ended. */
+  get signal (): AbortSignal { return this.#over.signal }
+
+  /** Works until `signal` aborts, and then sends what it can. Rejects if the node fails before. */
+  async run (signal: AbortSignal): Promise<void> {
+    const { range, keys: { head } } = this.#host.scope
+    const working = new AbortController()
+    const unlisten = onAbort(signal, () => { working.abort() })
+    const watching = [this.#watch(range), this.#watch([head, after(head)])]
+    try {
+      await Promise.race([...watching, this.#work(working.signal)])
+      await this.#farewell()
+    } finally {
+      unlisten()
+      working.abort()
+      await this.end()
+      await Promise.allSettled(watching)
+    }
+  }
+
+  async flush (signal: AbortSignal, couriers = this.couriers): Promise<void> {
+    const { vector } = await abortable(this.site.settle(), signal)
+    await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
+    // So that stats() and conflicts() tell what other nodes of this site have imported.
+    await abortable(this.site.settle(), signal)
+  }
+
+  /** Resolves when nothing of it runs any more. Idempotent. */
+  async end (): Promise<void> {
+    const closing = this.couriers.map(courier => courier.close())
+    this.#over.abort(closedError('replicator'))
+    await Promise.all(closing)
+    await this.site.steps.alone(async () => {})
+  }
+
+  async #watch (range: KeyRange): Promise<void> {
+    const { kernel } = this.#host
+    const hub = kernel.feeds().hubOf(kernel.runner.node)
+    const watch = hub.watch(range)
+    try {
+      for (;;) {
+        await hub.wait(watch, this.signal)
+        watch.touched = null
+        this.site.isLate ||= watch.isLate
+        if (watch.isLate) hub.onTold(watch)
+        this.site.onChange()
+      }
+    } finally {
+      hub.unwatch(watch)
+    }
+  }
+
+  async #work (signal: AbortSignal): Promise<void> {
+    const { site } = this
+    const pauseMs = Math.min(PAUSE_MS, this.#host.scope.leaseMs / 6)
+    let isMerged = false
+    while (!signal.aborted) {
+      const { revision } = site
+      let waitMs = 0
+      const turn = async (): Promise<void> => {
+        const dueMs = await site.upkeep()
+        // The function may be another one than at the last start.
+        if (!isMerged && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
+        isMerged = true
+        if (site.head?.lists.pending.count === 0) waitMs = dueMs
+        else await site.showAll('pending')
+      }
+      try {
+        await abortable(turn(), signal)
+        this.error = null
+      } catch (error) {
+        if (!signal.aborted) this.#fail(error as ReplicatorError)
+      }
+      const rest = new AbortController()
+      const unlisten = onAbort(signal, () => { rest.abort() })
+      const due = sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), rest.signal)
+      const changed = site.changed(revision, { signal: rest.signal })
+      // These reject only when they are aborted.
+      await Promise.allSettled([Promise.race([due, changed]), sleep(this.#timers, pauseMs, signal)])
+      unlisten()
+      rest.abort()
+    }
+  }
+
+  #fail (error: ReplicatorError): void {
+    this.error = error
+    this.#host.onError(error)
+  }
+
+  /** What is not sent now is stored here, and sent after the next start: so this is no error. */
+  async #farewell (): Promise<void> {
+    const late = new AbortController()
+    const timer = this.#host.scope.env.setTimer(() => { late.abort() }, FAREWELL_MS)
+    const isReachable = ({ links }: Courier): boolean =>
+      links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
+    try {
+      if (this.error === null && this.#host.kernel.runner.status === 'ready') {
+        await this.flush(late.signal, this.couriers.filter(isReachable))
+      }
+    } catch (error) {
+      if (!late.signal.aborted && (error as ReplicatorError).code !== codes.closed) this.#host.onError(error as Error)
+    } finally {
+      timer.cancel()
+    }
+  }
+}

@@ -1,0 +1,250 @@
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { WaitOptions } from '../base/wait.ts'
+import { Conditions } from '../base/wait.ts'
+import type { Kernel } from '../kernel.ts'
+import { isLegacyOwnKey } from '../store/own-keys.ts'
+import { toHex } from '../wire/hex.ts'
+import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
+import type { Draft } from './draft.ts'
+import { Export, spooled } from './export.ts'
+import { applyInbox, takePiece } from './inbox.ts'
+import type { Unfinished } from './local.ts'
+import { versionLocalWrites } from './local.ts'
+import { checkHeader, checkPiece } from './model/admission.ts'
+import type { Header } from './model/delta.ts'
+import { decodePiece, ID_BYTES } from './model/delta.ts'
+import type { Head } from './model/head.ts'
+import { isWhole } from './model/head.ts'
+import { after } from './model/records.ts'
+import type { Vector } from './model/vector.ts'
+import { covers, EMPTY, intersection } from './model/vector.ts'
+import { Moment } from './moment.ts'
+import type { Scope } from './scope.ts'
+import { newHead, Steps } from './steps.ts'
+import { BATCH_KEYS, doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
+
+/** After so many conflicts, an import stores its versions without showing them. */
+const CONFLICTS_MAX = 3
+/** What a version takes in a delta beside its key and value. */
+const ITEM_BYTES = 24
+
+/** Called when the step has nothing more urgent to do. Null: it has no room, so try another. */
+type Task<Result> = (draft: Draft, attempt: number) => Promise<Result | null>
+
+/** One exchange on one node, while its database is open: decides what each step does. */
+export class Site implements Replica {
+  readonly steps: Steps
+  revision = 0
+  /** The newest that this node has seen. */
+  head: Head | null = null
+  /** The log may soon leave the head behind, so the next step stores it. */
+  isLate = false
+  readonly #kernel: Kernel
+  readonly #scope: Scope
+  readonly #signal: AbortSignal
+  readonly #changed: Conditions
+  readonly #unfinished: Unfinished = { group: null }
+  /** The next call of `settle()`, until it begins: callers until then share it. */
+  #settling: Promise<Head> | null = null
+
+  /** `signal`: no step begins once it has aborted. */
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+    this.#kernel = kernel
+    this.#scope = scope
+    this.#signal = signal
+    this.#changed = new Conditions(scope.env)
+    this.steps = new Steps(kernel, scope, head => {
+      this.head = head
+      onHead(head)
+    })
+  }
+
+  get name (): string { return this.#scope.name }
+
+  get site (): string { return this.#scope.site }
+
+  get env (): Scope['env'] { return this.#scope.env }
+
+  /** The range or the head was written. */
+  onChange (): void {
+    this.revision++
+    this.#changed.check()
+  }
+
+  changed (revision: number, options?: WaitOptions): Promise<boolean> {
+    return this.#changed.until(() => this.revision !== revision, options)
+  }
+
+  /** Resolves with a whole head that has a version of every write before the call. */
+  settle (): Promise<Head> {
+    this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
+      for (let target: number | undefined; ;) {
+        const { head, moment } = await this.#step(null)
+        target ??= moment.position
+        assertNotHeld(head, this.name)
+        if (isWhole(head) && head.place.first > target) return head
+      }
+    })
+    return this.#settling
+  }
+
+  async standing (): Promise<Standing> {
+    const { vector, bytes, keys, inbox } = await this.settle()
+    return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: inbox && { id: inbox.id, pieces: inbox.pieces } }
+  }
+
+  async export (since: Vector): Promise<Outgoing | null> {
+    for (;;) {
+      if (covers(since, (await this.settle()).vector)) return null
+      const outgoing = this.#kernel.db.supports.explicitSnapshots === true
+        ? await this.#exportFromSnapshot(since)
+        : await this.steps.alone(() => this.steps.read(async moment => {
+          const source = await this.#exportAt(moment, since)
+          return source && await spooled(source)
+        }))
+      if (outgoing !== null) return outgoing
+    }
+  }
+
+  check (header: Header): void { checkHeader(header, this.#scope) }
+
+  async receive (header: Header, bytes: Uint8Array): Promise<Receipt> {
+    const piece = decodePiece(bytes)
+    const receipt = await this.#perform(async (draft, attempt) => {
+      // The site's schema is known only now.
+      if (attempt === 0) this.check(header)
+      if (attempt === 0) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
+      return await takePiece(draft, header, piece, bytes)
+    })
+    if (receipt !== 'applied') return receipt
+    const head = covers(this.head?.vector ?? EMPTY, header.vector) ? this.head as Head : await this.settle()
+    if (head.lists.pending.count > 0) await this.showAll('pending')
+    // A reset may have come in between.
+    return covers(head.vector, header.vector) ? receipt : 'stale'
+  }
+
+  /** Does all that is due, and resolves with the milliseconds until more is. */
+  async upkeep (): Promise<number> {
+    for (;;) {
+      const { head, author } = await this.#perform(async draft => {
+        await doWhatIsDue(draft)
+        return draft
+      })
+      const waitMs = nextDue(head, this.#scope) - author.now
+      if (waitMs > 0) return waitMs
+    }
+  }
+
+  /** Shows each row of a list once. A batch that conflicts is halved, so a hot key holds up no other. */
+  async showAll (list: 'pending' | 'conflicts'): Promise<void> {
+    let from: Uint8Array | null = this.#scope.range[0]
+    while (from !== null) {
+      const start: Uint8Array = from
+      ;({ from } = await this.#perform(async (draft, attempt): Promise<{ from: Uint8Array | null } | null> => {
+        const limit = Math.max(1, Math.floor(BATCH_KEYS / 2 ** attempt))
+        const keys = draft.head.lists[list].count === 0 ? [] : await listedFrom(draft, list, start, limit)
+        if (keys.length === 0) return { from: null }
+        const isHot = BATCH_KEYS / 2 ** attempt < 2 ** -CONFLICTS_MAX
+        const last = keys[isHot ? 0 : await draft.show(await draft.load(keys)) - 1]
+        return last === undefined ? null : { from: after(last) }
+      }))
+    }
+  }
+
+  /** Goes on, whatever was deleted before the call. */
+  async accept (): Promise<void> {
+    await this.settle().catch((error: ReplicatorError) => { if (error.code !== codes.exchangeHeld) throw error })
+    await this.steps.run(async draft => {
+      if (draft.head.isHeld) draft.isDirty = true
+      draft.head.isHeld = false
+      return undefined
+    }, this.#signal)
+  }
+
+  /** Deletes the state; for a reset, the data too. If this is interrupted, any later step goes on with it. */
+  async wipe (kind: 'reset' | 'purge'): Promise<void> {
+    let isErased = false
+    let { head } = await this.steps.run(async draft => {
+      Object.assign(draft.head, newHead(draft.moment, this.#scope), { wiping: kind })
+      draft.isDirty = true
+      return undefined
+    }, this.#signal, kind === 'purge')
+    while (head.wiping !== null && !isErased) {
+      ({ head } = await this.steps.run(async draft => {
+        // Another node may have finished it.
+        if (draft.head.wiping === null) return undefined
+        const ending = await this.#wipe(draft)
+        isErased = ending === 'erase'
+        return ending
+      }, this.#signal, kind === 'purge'))
+    }
+  }
+
+  async #perform<Result> (task: Task<Result>): Promise<Result> {
+    for (;;) {
+      const { head, result } = await this.#step(task)
+      assertNotHeld(head, this.name)
+      if (result !== null) return result
+    }
+  }
+
+  async #step<Result> (task: Task<Result> | null): Promise<{ head: Head, moment: Moment, result: Result | null }> {
+    let result: Result | null = null
+    const { head, moment } = await this.steps.run(async (draft, attempt) => {
+      const { head } = draft
+      result = null
+      draft.isDirty ||= this.isLate
+      this.isLate = false
+      if (head.wiping !== null) return await this.#wipe(draft)
+      const wasAuditing = head.audit !== null
+      // What was written while this node ran no exchange may be an accident.
+      if (this.head === null) head.audit ??= head.keys
+      const isCurrent = await versionLocalWrites(draft, this.#unfinished)
+      draft.isDirty ||= wasAuditing
+      if (!isCurrent || head.isHeld) return undefined
+      if (head.inbox?.next != null) await applyInbox(draft, head.inbox, head.inbox.next)
+      else if (task !== null) result = await task(draft, attempt)
+      if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
+      return undefined
+    }, this.#signal)
+    return { head, moment, result }
+  }
+
+  async #wipe (draft: Draft): Promise<'erase' | undefined> {
+    if (!await wipe(draft)) return undefined
+    if (draft.head.wiping === 'purge') return 'erase'
+    Object.assign(draft.head, newHead(draft.moment, this.#scope))
+    return undefined
+  }
+
+  async #exportFromSnapshot (since: Vector): Promise<Outgoing | null> {
+    const moment = await Moment.take(this.#kernel)
+    let outgoing: Outgoing | null = null
+    try {
+      outgoing = await this.#exportAt(moment, since)
+      return outgoing
+    } finally {
+      if (outgoing === null) await moment.close()
+    }
+  }
+
+  /** Null if a step has come in between, and left no whole head. */
+  async #exportAt (moment: Moment, known: Vector): Promise<Outgoing | null> {
+    const { head } = await this.steps.headAt(moment) ?? {}
+    if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
+    const { name, range, site, schema, env } = this.#scope
+    const { vector, horizon } = head
+    const [id, since] = [toHex(env.randomBytes(ID_BYTES)), intersection(vector, known)]
+    const header = { id, name, range, schema: schema.current, site, since, vector, horizon }
+    return new Export(moment, this.#scope, header, head.offset)
+  }
+}
+
+function assertNotHeld ({ isHeld }: Head, name: string): void {
+  if (!isHeld) return
+  throw new ReplicatorError(
+    codes.exchangeHeld,
+    `Most keys of the exchange ${JSON.stringify(name)} were deleted while it was not running: ` +
+      'call accept() to delete them at all sites, or reset() to get them back'
+  )
+}
