@@ -44,6 +44,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/restore',
   'unit/database/key-index',
   'unit/examples',
+  'unit/exchange/stream-sites',
   'unit/going/going',
   'unit/links/old-addresses',
   'unit/lock/lock',
