@@ -21,6 +21,10 @@ const presets = {
   scalingWaiters: { full: 200, quick: 20, about: 'for one lock, and then ten times as many' },
   scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
+  exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
+  exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
+  exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },
+  exchangeMegabytes: { full: 1000, quick: 20, about: 'of a first copy whose memory is watched, and a tenth of that' },
   fairnessMegabytes: { full: 64, quick: 16, about: 'that are scanned and copied meanwhile' }
 } as const
 
@@ -49,17 +53,17 @@ const quickest = fileURLToPath(new URL('../../.tmp/bench/quick.json', import.met
 
 export const optionsHelp = `npm run bench -- [OPTIONS]
 
-  --only A,B             these scenarios
-  --runs N               so many times, all scenarios one after the other; default ${runsDefault}, with --quick 1
-  --quick                short measurements
-  --out FILE             default test/bench/results/latest.json, with --quick .tmp/bench/quick.json; charts are drawn beside it
-  --resume               goes on with the runs that FILE has
-  --report FILE          measures nothing: shows what is in FILE, and draws the charts
+  --only A,B                these scenarios
+  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick 1
+  --quick                   short measurements
+  --out FILE                default test/bench/results/latest.json, with --quick .tmp/bench/quick.json; charts are drawn beside it
+  --resume                  goes on with the runs that FILE has
+  --report FILE             measures nothing: shows what is in FILE, and draws the charts
   --help
 
 How long and how much, with the defaults in full and with --quick:
 
-${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(23)}${presets[name].full}, ${presets[name].quick}: ${presets[name].about}`).join('\n')}
+${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(26)}${presets[name].full}, ${presets[name].quick}: ${presets[name].about}`).join('\n')}
 `
 
 export function parseOptions (args: string[]): BenchOptions {

@@ -102,4 +102,16 @@ const changing: Target[] = [
   }))
 ]
 
-export const targets: readonly Target[] = [...absolute, ...replication, ...reading, ...footprint, ...changing]
+const exchanging: Target[] = [
+  ...([
+    ['first copy, keys/s', { atLeast: 5 }],
+    ['catch-up, keys/s', { atLeast: 5 }],
+    ['write, version and copy, keys/s', { atLeast: 4 }],
+    ['first copy after 90% are deleted, keys/s', { atLeast: 20 }],
+    ['one live write, µs', { atMost: 2 }]
+  ] as const).map(([row, bound]) => ratio(`exchange, ${row} / PouchDB`, (find) => find('exchange', row, 'ratio'), bound)),
+  ...([['RSS', 'rssMegabytes'], ['anonymous memory', 'anonymousMegabytes']] as const).map(([what, key]) =>
+    ratio(`exchange, peak ${what} of a first copy / of a tenth of it`, (find) => find('exchange-memory', 'all', key) / find('exchange-memory', 'a tenth', key), { atMost: 2 }))
+]
+
+export const targets: readonly Target[] = [...absolute, ...replication, ...reading, ...footprint, ...changing, ...exchanging]
