@@ -1,10 +1,10 @@
 import { codes, ReplicatorError } from './base/errors.ts'
-import { insides } from './base/insides.ts'
 import { HIDDEN_LEVEL } from './core/model/level.ts'
 import type { KeyRange } from './core/model/read-set.ts'
+import type { Kernel } from './kernel.ts'
+import { kernelOf } from './kernel.ts'
 import { fixedLimits } from './limits.ts'
 import { reachLevel } from './node/reach-level.ts'
-import type { Runner } from './runner.ts'
 import { HIDDEN, hiddenOwners } from './store/keys.ts'
 import { Transaction } from './transactions/transaction.ts'
 import { compareBytes } from './wire/bytes.ts'
@@ -12,11 +12,6 @@ import type { Operation } from './wire/operations.ts'
 import { encodeOperations } from './wire/operations.ts'
 
 export type Owner = keyof typeof hiddenOwners
-
-export interface Inside {
-  readonly runner: Runner
-  transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result>
-}
 
 export function hiddenKey (owner: Owner, text = ''): Uint8Array {
   return Uint8Array.of(...HIDDEN, hiddenOwners[owner], ...new TextEncoder().encode(text))
@@ -29,33 +24,33 @@ export function hiddenRange (owner: Owner): KeyRange {
 
 /** Reads and writes the hidden key space of a replicator, for locks and archives. No hook or event sees that. */
 export class HiddenSpace {
-  readonly #inside: Inside
+  readonly #kernel: Kernel
 
-  private constructor (inside: Inside) {
-    this.#inside = inside
+  private constructor (kernel: Kernel) {
+    this.#kernel = kernel
   }
 
   /** Of a replicator, a user's wrapper of one, or a wrapped database; null for anything else. */
   static of (owner: { readonly db?: unknown }): HiddenSpace | null {
-    const inside = insides.get(owner) ?? insides.get(owner.db as object)
-    return inside === undefined ? null : new HiddenSpace(inside as Inside)
+    const kernel = kernelOf(owner)
+    return kernel && new HiddenSpace(kernel)
   }
 
   /** The level of the cluster; 0 while this node knows of none. */
-  get level (): number { return this.#inside.runner.node.core?.knownView?.level ?? 0 }
+  get level (): number { return this.#kernel.runner.node.core?.knownView?.level ?? 0 }
 
   /** This node knows that the cluster has a hidden space. */
   get exists (): boolean { return this.level >= HIDDEN_LEVEL }
 
   /** Makes the cluster rise to that. `what` needs it. */
   async create (what: string): Promise<void> {
-    await this.#inside.runner.opened()
-    await reachLevel(this.#inside.runner.node, what, HIDDEN_LEVEL)
+    await this.#kernel.runner.opened()
+    await reachLevel(this.#kernel.runner.node, what, HIDDEN_LEVEL)
   }
 
   /** One write, in order with the other writes of this node. None of its keys is ephemeral. */
   async write (operations: readonly Operation[]): Promise<void> {
-    const { runner } = this.#inside
+    const { runner } = this.#kernel
     if (!runner.isOpen) await runner.opened()
     const body = encodeOperations(operations)
     const { value: bytesMax } = fixedLimits[runner.node.standing.isObserver ? 'observerWriteBytes' : 'hiddenWriteBytes']
@@ -67,7 +62,7 @@ export class HiddenSpace {
   }
 
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
-    return this.#inside.transaction(fn)
+    return this.#kernel.transaction(fn)
   }
 
   /** Adds a write to a transaction. */
@@ -86,7 +81,7 @@ export class HiddenSpace {
     const options = { reverse: true, limit, snapshot, isShort: true, ...within && { within } }
     snapshot?.ref()
     try {
-      for await (const keys of this.#inside.runner.interception.store.keys({ gte: range[0], lt: range[1] }, options)) {
+      for await (const keys of this.#kernel.runner.interception.store.keys({ gte: range[0], lt: range[1] }, options)) {
         for (const key of keys) {
           if (writes.get(key) === undefined && (last === undefined || compareBytes(key, last) > 0)) last = key
         }
@@ -101,7 +96,7 @@ export class HiddenSpace {
 
   /** Deletes a range, some keys at a time. */
   async clear ([gte, lt]: KeyRange): Promise<void> {
-    const { runner } = this.#inside
+    const { runner } = this.#kernel
     await runner.opened()
     await runner.node.requests.sync()
     for await (const keys of runner.interception.store.keys({ gte, lt })) await this.#delete(keys)

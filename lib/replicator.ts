@@ -6,11 +6,9 @@ import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
 import { captureContext } from './base/context.ts'
 import { insides } from './base/insides.ts'
-import type { Inside } from './hidden.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
 import type { Kernel } from './kernel.ts'
-import { kernels } from './kernel.ts'
 import type { TaskOptions } from './life/tasks.ts'
 import { environments } from './base/env.ts'
 import { closedError, codes, notWritten, ReplicatorError } from './base/errors.ts'
@@ -82,16 +80,16 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       hears: event => this.listenerCount(event) > 0,
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
-    const inside: Inside = { runner: this.#runner, transaction: fn => this.transaction(fn) }
-    insides.set(this, inside).set(db, inside)
-    kernels.set(this, {
+    const kernel: Kernel = {
       db,
       runner: this.#runner,
       settings: this.#settings,
       internals,
       exchanges: this.#exchanges,
-      feeds: () => this.#feedsOf()
-    })
+      feeds: () => this.#feedsOf(),
+      transaction: fn => this.transaction(fn)
+    }
+    insides.set(this, kernel).set(db, kernel)
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
 

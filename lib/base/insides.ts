@@ -1,6 +1,6 @@
 /**
  * What each replicator shows to the other entry points of this package; also by its database, for as long as it wraps
- * that. See `lib/hidden.ts`.
+ * that. See `lib/kernel.ts`.
  */
 export const insides = new WeakMap<object, unknown>()
 

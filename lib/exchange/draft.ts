@@ -23,17 +23,13 @@ export interface Slot {
   readonly values: Array<{ readonly dot: Dot, readonly value: Uint8Array }>
 }
 
-/** A step takes no further key beyond this cost, which is about its bytes, and at least a KiB for each key. */
+/** A step takes no further key beyond this cost, which is about its bytes, plus a share for each key. */
 const COST_MAX = 6 * 2 ** 20
-const KEY_COST = 1024
+/** Of the keys of one batch together. */
+const BATCH_COST = 2 * 2 ** 20
 /** A step that has no more than this takes one thing of any size: so every legal write fits. */
 const COST_SMALL = 2 ** 20
 const NOTHING = new Uint8Array(0)
-
-/** What it costs to store a version: its key is in the row, the value, the lists and the data. */
-export function costOf (key: Uint8Array, valueBytes: number): number {
-  return KEY_COST + 5 * key.length + valueBytes
-}
 
 /** What one step has read, and is going to write. */
 export class Draft {
@@ -67,6 +63,11 @@ export class Draft {
 
   /** The visible keys that it writes, which must not have changed meanwhile. */
   get overwritten (): Uint8Array[] { return [...this.#shown.keys()].map(({ key }) => key) }
+
+  /** What it costs to store a version: its key is in the row, the value, the lists and the data. */
+  costOf (key: Uint8Array, valueBytes: number): number {
+    return BATCH_COST / this.scope.batchKeys + 5 * key.length + valueBytes
+  }
 
   /** Reserves room. False: leave it to a later step. */
   take (cost: number, costMax = COST_MAX): boolean {
@@ -148,7 +149,7 @@ export class Draft {
   finish (): OperationsWriter {
     const out = new OperationsWriter()
     this.#addVisible(out)
-    const scratch = new ByteWriter(Math.min(this.#cost / 4, COST_MAX))
+    const scratch = new ByteWriter(256 * this.#slots.size)
     const cut = (start: number): Uint8Array => scratch.finish().subarray(start)
     const writers = new Set<string>()
     for (const slot of this.#slots.values()) {

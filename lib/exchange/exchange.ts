@@ -9,7 +9,7 @@ import { Conditions, onAbort } from '../base/wait.ts'
 import type { Decoder } from '../database/decoder.ts'
 import type { ExchangeStats, LinkStats } from '../exchange-stats.ts'
 import type { Kernel } from '../kernel.ts'
-import { kernels } from '../kernel.ts'
+import { kernelOf } from '../kernel.ts'
 import { Ports } from '../life/ports.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
@@ -51,8 +51,10 @@ export class Exchange<K = any, V = any> {
   #errors = 0
 
   constructor (replicator: object, options: ExchangeOptions<K, V> = {}, events: StreamEvents = {}) {
-    const kernel = kernels.get(replicator)
-    if (kernel === undefined) throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
+    const kernel = kernelOf(replicator)
+    if (kernel === null || kernel.db === replicator) {
+      throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
+    }
     const onError = (error: Error): void => { this.#report(error, kernel, options.onError) }
     const { scope, decoder, direction } = readScope(kernel, options, onError)
     if (kernel.runner.closed) throw replicatorClosed('replicator')
@@ -81,15 +83,15 @@ export class Exchange<K = any, V = any> {
     if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
       throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")
     }
-    return await this.#ports.add(this.#running.stream, options)
+    return await this.#ports.add(this.#running.stream(), options)
   }
 
   /** A duplex stream for one incoming connection, over any transport: `server.pipe(con).pipe(server)`. */
-  createServer (): Duplex { return this.#shift.stream.createServer() }
+  createServer (): Duplex { return this.#shift.stream().createServer() }
 
   /** Connects to one more site. */
   addPeer (peer: Address): void {
-    this.#running.stream.addPeer(peer)
+    this.#running.stream().addPeer(peer)
     if (!this.#addedPeers.some(other => sameAddress(other, peer))) this.#addedPeers.push(peer)
   }
 
@@ -194,8 +196,8 @@ export class Exchange<K = any, V = any> {
       await this.#serve(this.#shift)
       if (!await this.#reopened(run)) break
       this.#shift = new Shift(this.#host)
-      for (const peer of this.#addedPeers) this.#shift.stream.addPeer(peer)
-      this.#ports.bind(this.#shift.stream, onError)
+      for (const peer of this.#addedPeers) this.#shift.stream().addPeer(peer)
+      this.#ports.bind({ listen: options => this.#shift.stream().listen(options) }, onError)
     }
     this.#closing.abort()
   }

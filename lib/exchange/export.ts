@@ -3,7 +3,7 @@ import { assert } from '../base/errors.ts'
 import type { Outgoing } from './courier.ts'
 import { needed } from './draft.ts'
 import type { Header, Item } from './model/delta.ts'
-import { encodePiece, isFull, PIECE_BYTES, PIECE_ITEMS } from './model/delta.ts'
+import { encodePiece, isFull, PIECE_BYTES } from './model/delta.ts'
 import { after, decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
 import { isLive, writeOf } from './model/row.ts'
@@ -61,7 +61,7 @@ export class Export implements Outgoing {
     fill: for await (const batch of this.#writers === null ? this.#byKey(start) : this.#byDot(start, this.#writers)) {
       for (const item of batch) {
         bytes += bytesOf(item)
-        if (planned.length > 0 && (planned.length === PIECE_ITEMS || bytes > PIECE_BYTES)) {
+        if (planned.length > 0 && (planned.length === this.#scope.batchKeys || bytes > PIECE_BYTES)) {
           next = { record: new Uint8Array(item.record), skip: item.skip }
           break fill
         }
@@ -79,7 +79,7 @@ export class Export implements Outgoing {
     const { keys, range } = this.#scope
     const isListing = isFull(this.header)
     for (;;) {
-      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], PIECE_ITEMS + 1)
+      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], this.#scope.batchKeys + 1)
       const batch: Planned[] = []
       for (const [record, bytes] of entries) {
         const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
@@ -103,7 +103,7 @@ export class Export implements Outgoing {
     for (const writer of writers.slice(writers.indexOf(first))) {
       const end = keys.value({ writer, counter: (this.header.vector.get(writer) as number) + 1 })
       for (let from = writer === first ? start : this.#firstOf(writer); ;) {
-        const { entries, isEnd } = await this.#moment.entries([from, end], PIECE_ITEMS + 1)
+        const { entries, isEnd } = await this.#moment.entries([from, end], this.#scope.batchKeys + 1)
         const values = entries.map(([, bytes]) => decodeValue(bytes))
         const rows = await this.#moment.getMany(values.map(({ key }) => keys.row(key)))
         yield values.map(({ key, value }, i) => {

@@ -2,7 +2,7 @@
 import { compareBytes } from '../wire/bytes.ts'
 import type { Receipt } from './courier.ts'
 import type { Draft, Slot } from './draft.ts'
-import { costOf, nameOf, needed } from './draft.ts'
+import { nameOf, needed } from './draft.ts'
 import type { Header, Item, Piece } from './model/delta.ts'
 import { damagedError, decodeHeader, decodePiece, encodeHeader, isFull } from './model/delta.ts'
 import type { Inbox } from './model/head.ts'
@@ -11,14 +11,14 @@ import { afterJoin } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { covers, union } from './model/vector.ts'
 
-/** An inbox that gets no piece for so long is deleted. */
-export const IDLE_MS = 600_000
+/** An inbox that gets no piece for so long is deleted. The largest piece takes about that at 64 kbit/s. */
+export const IDLE_MS = 3_600_000
 /**
  * Another delta takes the place of one that has paused for this long, plus the time that it has taken so far. That
  * doubles with each such change, so two slow senders cannot displace each other forever.
  */
 const PATIENCE_MS = 5000
-const ROWS_MAX = 2000
+const PATIENCE_MS_MAX = 600_000
 const NOTHING = new Uint8Array(0)
 
 /** Null: this step has no room for it. `'applied'` holds of a delta in the inbox only once that is empty. */
@@ -32,7 +32,7 @@ export async function takePiece (
   }
   if (!covers(head.vector, header.since)) return 'stale'
   if (piece.number > 0 || !piece.isLast || isFull(header)) return storePiece(draft, header, piece, bytes)
-  if (!draft.take(piece.items.reduce((cost, item) => cost + costOfItem(item), 0))) return null
+  if (!draft.take(piece.items.reduce((cost, item) => cost + costOfItem(draft, item), 0))) return null
   await join(draft, header, piece.items)
   raise(draft, header)
   return 'applied'
@@ -61,7 +61,7 @@ function storePiece (
     id: header.id,
     pieces: number + 1,
     at: now,
-    patienceMs: Math.min(IDLE_MS, Math.max(PATIENCE_MS, patienceMs)),
+    patienceMs: Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS, patienceMs)),
     key: !isFull(header) ? NOTHING : isLast ? range[0] : items.at(-1)?.key ?? own?.key ?? NOTHING,
     next: isLast ? { piece: 0, item: 0 } : null
   }
@@ -82,7 +82,7 @@ export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<
   const records = await moment.getMany([keys.inbox, keys.piece(next.piece)])
   const [header, piece] = [decodeHeader(needed(records[0])), decodePiece(needed(records[1]))]
   let end = next.item
-  while (end < piece.items.length && draft.take(costOfItem(piece.items[end] as Item))) end++
+  while (end < piece.items.length && draft.take(costOfItem(draft, piece.items[end] as Item))) end++
   let items = piece.items.slice(next.item, end)
   let { key } = inbox
   let isListed = true
@@ -91,7 +91,7 @@ export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<
     // The sender has no version of the keys that it does not list.
     const last = items.at(-1)
     let to = piece.isLast && end === piece.items.length ? range[1] : last === undefined ? key : after(last.key)
-    const rows = await moment.entries([keys.row(key), keys.row(to)], ROWS_MAX)
+    const rows = await moment.entries([keys.row(key), keys.row(to)], draft.scope.batchKeys)
     const own = rows.entries.map(([record]) => keys.keyOfRow(record))
     isListed = rows.isEnd
     if (!isListed) to = after(own.at(-1) as Uint8Array)
@@ -132,6 +132,6 @@ function raise (draft: Draft, { vector, horizon }: Header): void {
   draft.isDirty = true
 }
 
-function costOfItem ({ key, write }: Item): number {
-  return costOf(key, write?.value?.length ?? 0)
+function costOfItem (draft: Draft, { key, write }: Item): number {
+  return draft.costOf(key, write?.value?.length ?? 0)
 }

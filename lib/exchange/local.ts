@@ -6,14 +6,12 @@ import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Lasting } from '../wire/operations.ts'
 import type { Draft, Slot } from './draft.ts'
-import { costOf, nameOf } from './draft.ts'
+import { nameOf } from './draft.ts'
 import { isSuspect } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, isDeletable } from './model/row.ts'
 import type { LocalGroup } from './moment.ts'
-
-const SCAN_KEYS = 4000
 
 /** A group that takes several steps, so that it is not read from the log for each. */
 export interface Unfinished {
@@ -77,7 +75,7 @@ async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ take
   }
   const costAt = ({ changes }: LocalGroup, i: number): number => {
     const { operation } = changes[i] as LocalGroup['changes'][number]
-    return costOf(operation.key, operation.type === 'put' ? operation.value.length : 0)
+    return draft.costOf(operation.key, operation.type === 'put' ? operation.value.length : 0)
   }
   const taken: LocalGroup[] = []
   for await (const group of groups()) {
@@ -97,10 +95,10 @@ async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ take
 
 /** Compares the next keys with their rows. */
 async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
-  const { head, moment, scope: { keys, range } } = draft
-  const data = await moment.entries([from, range[1]], SCAN_KEYS)
+  const { head, moment, scope: { keys, range, batchKeys } } = draft
+  const data = await moment.entries([from, range[1]], 2 * batchKeys)
   let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
-  const rows = await moment.entries([keys.row(from), keys.row(end)], SCAN_KEYS)
+  const rows = await moment.entries([keys.row(from), keys.row(end)], 2 * batchKeys)
   if (!rows.isEnd) end = after(keys.keyOfRow(rows.entries.at(-1)?.[0] as Uint8Array))
   const part: KeyRange = [from, end]
 
@@ -115,7 +113,7 @@ async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: 
     const put = value === null ? null : putOf(value, lasts, draft.author.now)
     const difference = differenceOf(slot.row, put, draft.author.now)
     if (difference === null) continue
-    if (!draft.take(costOf(key, value?.length ?? 0))) {
+    if (!draft.take(draft.costOf(key, value?.length ?? 0))) {
       end = key
       break
     }

@@ -1,6 +1,7 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { Core } from '../core/core.ts'
 import { NOBODY } from '../core/model/entry.ts'
+import { HIDDEN_LEVEL } from '../core/model/level.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { NO_LINE, readHash } from '../core/model/read-set.ts'
@@ -23,7 +24,6 @@ export interface LocalGroup {
   readonly changes: Array<{ readonly operation: Operation, readonly isExpiry: boolean }>
 }
 
-const LEVEL = 3
 /** A read of a range ends with the entry that takes it beyond this. */
 const ENTRIES_BYTES = 2 ** 20
 const CHUNK = 500
@@ -48,7 +48,7 @@ export class Moment {
   static async take (kernel: Kernel): Promise<Moment> {
     if (!kernel.runner.isOpen) await kernel.runner.opened()
     const { node } = kernel.runner
-    await reachLevel(node, 'Exchanges', LEVEL)
+    await reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
     return new Moment(kernel, node)
   }
 

@@ -9,7 +9,7 @@ import type { Kernel } from '../kernel.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Direction } from './courier.ts'
 import type { FolderOptions } from './folder/index.ts'
-import { NAME_BYTES_MAX } from './model/delta.ts'
+import { NAME_BYTES_MAX, PIECE_ITEMS } from './model/delta.ts'
 import { Keys } from './model/records.ts'
 import type { Scope } from './scope.ts'
 import { PREFIX } from './steps.ts'
@@ -48,10 +48,11 @@ export interface ExchangeOptions<K = any, V = any> extends StreamOptions, Omit<F
   onError?: ((error: Error) => void) | undefined
 }
 
+export const streamOptions = ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs'] as const
+
 const known = new Set([
   'name', 'site', 'db', 'sublevel', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'folder', 'key',
-  'intervalMs', 'peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs', 'direction', 'merge',
-  'keepMs', 'leaseMs', 'onError'
+  'intervalMs', ...streamOptions, 'direction', 'merge', 'keepMs', 'leaseMs', 'onError'
 ])
 const DURATION_MS_MAX = 2 ** 42
 
@@ -117,6 +118,7 @@ export function readScope<K, V> (
     env: kernel.internals.env,
     keepMs,
     leaseMs,
+    batchKeys: PIECE_ITEMS,
     keyBytesMax: settings.keyBytesMax,
     valueBytesMax,
     merge (key, values) {

@@ -12,6 +12,8 @@ export interface Scope {
   readonly env: Environment
   readonly keepMs: number
   readonly leaseMs: number
+  /** About how many keys a piece or a part of a step has. Tests make it small. */
+  readonly batchKeys: number
   readonly keyBytesMax: number
   readonly valueBytesMax: number
   /** The version of the data that the site writes, and the oldest that this program reads. */

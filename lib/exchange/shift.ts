@@ -9,6 +9,7 @@ import { folderCourier } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { ExchangeOptions } from './options.ts'
+import { streamOptions } from './options.ts'
 import type { Scope } from './scope.ts'
 import { Site } from './site.ts'
 import type { StreamEvents } from './stream/index.ts'
@@ -30,14 +31,15 @@ export interface ShiftHost extends Omit<CourierHost, 'replica'> {
 /** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
 export class Shift {
   readonly site: Site
-  readonly stream: StreamCourier
-  readonly couriers: Courier[]
+  readonly couriers: Courier[] = []
   /** Why the site's own work fails now. */
   error: Error | null = null
   readonly #host: ShiftHost
   readonly #over = new AbortController()
   /** Its timers keep no process alive. */
   readonly #timers: Pick<Environment, 'setTimer'>
+  readonly #courierHost: CourierHost
+  #stream: StreamCourier | null = null
 
   /** Throws on a wrong option of a courier. */
   constructor (host: ShiftHost) {
@@ -45,16 +47,24 @@ export class Shift {
     this.#host = host
     this.#timers = { setTimer: (fn, delayMs) => scope.env.setTimer(fn, delayMs, false) }
     this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
-    const courierHost = { replica: this.site, direction, onError }
-    this.stream = new StreamCourier(courierHost, options, kernel.internals, host.events)
-    this.couriers = [this.stream]
+    this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
     try {
-      if (folder !== undefined) this.couriers.push(folderCourier(courierHost, { folder, key, intervalMs }))
+      if (streamOptions.some(option => options[option] !== undefined)) this.stream()
+      if (folder !== undefined) this.couriers.push(folderCourier(this.#courierHost, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error
     }
+  }
+
+  /** Made when it is first needed. */
+  stream (): StreamCourier {
+    if (this.#stream !== null) return this.#stream
+    const { options, kernel, events } = this.#host
+    this.couriers.push(this.#stream = new StreamCourier(this.#courierHost, options, kernel.internals, events))
+    if (this.signal.aborted) void this.#stream.close()
+    return this.#stream
   }
 
   /** Aborts when the shift has ended. */
@@ -112,15 +122,16 @@ export class Shift {
   async #work (signal: AbortSignal): Promise<void> {
     const { site } = this
     const pauseMs = Math.min(PAUSE_MS, this.#host.scope.leaseMs / 6)
-    let isMerged = false
+    /** The schema in which results of `merge` were last made; the function, too, may be new at a start. */
+    let merged = 0
     while (!signal.aborted) {
       const { revision } = site
       let waitMs = 0
       const turn = async (): Promise<void> => {
         const dueMs = await site.upkeep()
-        // The function may be another one than at the last start.
-        if (!isMerged && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
-        isMerged = true
+        const schema = this.#host.scope.schema.current
+        if (merged !== schema && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
+        merged = schema
         if (site.head?.lists.pending.count === 0) waitMs = dueMs
         else await site.showAll('pending')
       }

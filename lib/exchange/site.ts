@@ -21,7 +21,7 @@ import { covers, EMPTY, intersection } from './model/vector.ts'
 import { Moment } from './moment.ts'
 import type { Scope } from './scope.ts'
 import { newHead, Steps } from './steps.ts'
-import { BATCH_KEYS, doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
+import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
 
 /** After so many conflicts, an import stores its versions without showing them. */
 const CONFLICTS_MAX = 3
@@ -141,10 +141,11 @@ export class Site implements Replica {
     while (from !== null) {
       const start: Uint8Array = from
       ;({ from } = await this.#perform(async (draft, attempt): Promise<{ from: Uint8Array | null } | null> => {
-        const limit = Math.max(1, Math.floor(BATCH_KEYS / 2 ** attempt))
+        const share = this.#scope.batchKeys / 2 ** attempt
+        const limit = Math.ceil(share)
         const keys = draft.head.lists[list].count === 0 ? [] : await listedFrom(draft, list, start, limit)
         if (keys.length === 0) return { from: null }
-        const isHot = BATCH_KEYS / 2 ** attempt < 2 ** -CONFLICTS_MAX
+        const isHot = share < 2 ** -CONFLICTS_MAX
         const last = keys[isHot ? 0 : await draft.show(await draft.load(keys)) - 1]
         return last === undefined ? null : { from: after(last) }
       }))

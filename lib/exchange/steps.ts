@@ -43,6 +43,8 @@ export class Steps {
   readonly #scope: Scope
   readonly #onHead: (head: Head) => void
   #stored: Stored | null = null
+  /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
+  #began: number | null = null
   /** Never stored: a site that is restored or cloned must not use its dots again. */
   #writer = { id: '', counter: -1 }
   #last: Promise<unknown> = Promise.resolve()
@@ -51,6 +53,12 @@ export class Steps {
     this.#kernel = kernel
     this.#scope = scope
     this.#onHead = onHead
+    const { run } = kernel.runner
+    // A founder's data pass through the log before it is ready. If the run ends before, there is no step.
+    run.changed.until(() => {
+      if (run.status === 'ready') this.#began = run.node.core?.applied ?? null
+      return this.#began !== null
+    }).catch(() => {})
   }
 
   /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
@@ -124,7 +132,8 @@ export class Steps {
     const { env, keys } = this.#scope
     const began = env.now()
     const stored = await this.headAt(moment, anyRange)
-    const head = stored === null ? newHead(moment, this.#scope) : withClockOf(moment, stored.head)
+    const last = Math.min((this.#stored === null ? this.#began : null) ?? Infinity, moment.position)
+    const head = stored === null ? newHead(moment, this.#scope, last) : withClockOf(moment, stored.head)
     if ((head.vector.get(this.#writer.id) ?? 0) !== this.#writer.counter) this.#drawWriter()
     const writer = { ...this.#writer }
     const draft = new Draft(moment, this.#scope, head, () => ({ writer: writer.id, counter: ++writer.counter }))
@@ -169,8 +178,9 @@ export class Steps {
   }
 }
 
-export function newHead (moment: Moment, { range }: Scope): Head {
-  return firstHead(moment.placeAt(moment.position + 1), moment.stamp.time, Math.max(1, moment.stamp.age), range[0])
+/** What was written up to the position `last` is adopted. */
+export function newHead (moment: Moment, { range }: Scope, last = moment.position): Head {
+  return firstHead(moment.placeAt(last + 1), moment.stamp.time, Math.max(1, moment.stamp.age), range[0])
 }
 
 /** A copy. After a restore, the age of the log has begun anew: the site's clock goes on by the wall clock. */

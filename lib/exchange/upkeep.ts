@@ -2,7 +2,7 @@
 import { isLegacyOwnKey } from '../store/own-keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Draft, Slot } from './draft.ts'
-import { costOf, findValue, needed } from './draft.ts'
+import { findValue, needed } from './draft.ts'
 import { dropInbox, IDLE_MS } from './inbox.ts'
 import type { Head } from './model/head.ts'
 import type { List } from './model/records.ts'
@@ -10,8 +10,6 @@ import { after, NUMBER_MAX } from './model/records.ts'
 import { afterCollection, afterRenewal } from './model/row.ts'
 import { union } from './model/vector.ts'
 import type { Scope } from './scope.ts'
-
-export const BATCH_KEYS = 2000
 
 /** How long a row is in a list before it is due. */
 function waitsOf ({ keepMs, leaseMs }: Scope): { ended: number, ephemeral: number } {
@@ -50,18 +48,18 @@ export async function doWhatIsDue (draft: Draft): Promise<void> {
 
 /** The first rows of a list that are due, as many as fit. */
 async function takeDue (draft: Draft, list: 'ended' | 'ephemeral'): Promise<Slot[]> {
-  const { head, moment, scope, scope: { keys } } = draft
+  const { head, moment, scope, scope: { keys, batchKeys } } = draft
   const { count, first } = head.lists[list]
   const dueBy = draft.author.now - waitsOf(scope)[list]
   if (count === 0 || first > dueBy) return []
-  const { entries } = await moment.entries([keys.listed(list, first), keys.listed(list, NUMBER_MAX)], BATCH_KEYS)
+  const { entries } = await moment.entries([keys.listed(list, first), keys.listed(list, NUMBER_MAX)], batchKeys)
   const listed = entries.map(([record]) => keys.readListed(record))
   const due = await draft.load(listed.filter(({ time }) => time <= dueBy).map(({ key }) => key))
   const bytesOf = ({ row }: Slot): number =>
     list === 'ended' ? 0 : row.versions.reduce((sum, { bytes }) => sum + bytes, 0)
   let taken = 0
   for (const slot of due) {
-    if (!draft.take(costOf(slot.key, bytesOf(slot)))) break
+    if (!draft.take(draft.costOf(slot.key, bytesOf(slot)))) break
     taken++
   }
   const next = (listed[taken] ?? listed.at(-1))?.time ?? NUMBER_MAX
@@ -80,11 +78,11 @@ export async function listedFrom (
 
 /** Deletes the next keys: for a reset those of the data, then those of the state. Resolves with true at the end. */
 export async function wipe (draft: Draft): Promise<boolean> {
-  const { head, moment, scope: { keys, range } } = draft
+  const { head, moment, scope: { keys, range, batchKeys } } = draft
   const from = head.scan?.from ?? range[0]
   const isData = head.wiping === 'reset' && compareBytes(from, range[1]) < 0
   const start = isData || compareBytes(from, keys.state[0]) > 0 ? from : keys.state[0]
-  const { entries, isEnd } = await moment.entries([start, isData ? range[1] : keys.state[1]], BATCH_KEYS)
+  const { entries, isEnd } = await moment.entries([start, isData ? range[1] : keys.state[1]], batchKeys)
   for (const [key] of entries) {
     if (!isData) draft.store(key, null)
     else if (!isLegacyOwnKey(key)) draft.erase(key)

@@ -1,17 +1,17 @@
-import { insides } from '../../lib/base/insides.ts'
-import type { Inside, Owner } from '../../lib/hidden.ts'
+import { kernelOf } from '../../lib/kernel.ts'
+import type { Owner } from '../../lib/hidden.ts'
 import { hiddenRange } from '../../lib/hidden.ts'
 import type { Node } from '../../lib/node/node.ts'
 
 export function nodeOf (replicator: object): Node {
-  return (insides.get(replicator) as Inside).runner.node
+  return kernelOf(replicator)!.runner.node
 }
 
 /** The hidden keys of an owner that are applied on this node, as text and without their prefix. */
 export async function hiddenKeys (replicator: object, owner: Owner): Promise<string[]> {
   const [gte, lt] = hiddenRange(owner)
   const found: string[] = []
-  for await (const keys of (insides.get(replicator) as Inside).runner.interception.store.keys({ gte, lt })) {
+  for await (const keys of kernelOf(replicator)!.runner.interception.store.keys({ gte, lt })) {
     for (const key of keys) found.push(Buffer.from(key.subarray(gte.length)).toString())
   }
   return found
