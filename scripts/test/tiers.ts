@@ -44,6 +44,8 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/restore',
   'unit/database/key-index',
   'unit/examples',
+  'unit/exchange/api',
+  'unit/exchange/rules',
   'unit/exchange/stream-sites',
   'unit/going/going',
   'unit/links/old-addresses',

@@ -1,10 +1,14 @@
-/** The decoders of deltas, and of the files that carry them. */
+/** The decoders of deltas, of the files that carry them, and of what a site stores. */
 import type { Head } from '../../lib/exchange/folder/files.ts'
 import { decodeHead, encodeHead } from '../../lib/exchange/folder/files.ts'
 import type { Header, Item, Piece } from '../../lib/exchange/model/delta.ts'
 import { decodeHeader, decodePiece, encodeHeader, encodePiece } from '../../lib/exchange/model/delta.ts'
+import * as site from '../../lib/exchange/model/head.ts'
+import { decodeRow, writeRow } from '../../lib/exchange/model/records.ts'
+import type { Row } from '../../lib/exchange/model/row.ts'
 import type { Dot, Vector } from '../../lib/exchange/model/vector.ts'
 import { intersection } from '../../lib/exchange/model/vector.ts'
+import { ByteWriter } from '../../lib/wire/bytes.ts'
 import { crc32c } from '../../lib/wire/crc32c.ts'
 import type { Generator } from './generate.ts'
 import type { Target } from './targets.ts'
@@ -38,7 +42,23 @@ const head: Target<Head> = {
   canonical: false
 }
 
-export const exchangeTargets = [header, piece, head] as Target[]
+const row: Target<Row> = {
+  name: 'exchange row',
+  make: generator => encodeRow(rowOf(generator)),
+  decode: decodeRow,
+  encode: encodeRow,
+  canonical: true
+}
+
+const state: Target<site.Head> = {
+  name: 'exchange head',
+  make: generator => site.encodeHead(stateOf(generator), site.FIRST_BASE),
+  decode: bytes => site.decodeHead(bytes, site.FIRST_BASE),
+  encode: value => site.encodeHead(value, site.FIRST_BASE),
+  canonical: false
+}
+
+export const exchangeTargets = [header, piece, head, row, state] as Target[]
 
 function dotOf (generator: Generator): Dot {
   return { writer: generator.random.pick(['00', '7f', 'ff', generator.hex(1)]).repeat(8), counter: generator.positive() }
@@ -65,6 +85,32 @@ function itemOf (generator: Generator): Item {
 
 function pieceOf (generator: Generator): Piece {
   return { id: generator.hex(8), number: generator.integer(), isLast: generator.flag(), items: generator.list(() => itemOf(generator)) }
+}
+
+function rowOf (generator: Generator): Row {
+  const [number, flag] = [() => generator.integer(), () => generator.flag()]
+  const kinds = ['put', 'ephemeral', 'expired', 'tombstone'] as const
+  const versions = generator.list(() => ({
+    ...dotOf(generator), kind: generator.random.pick(kinds), time: number(), site: generator.title(), bytes: number(), at: number(), isOwn: flag(), isShown: flag()
+  }), 3)
+  return { versions, shown: flag() ? { print: number(), ends: number() } : null, isPending: flag(), isConflict: flag() }
+}
+
+function encodeRow (value: Row): Uint8Array {
+  const out = new ByteWriter()
+  writeRow(out, value)
+  return out.finish()
+}
+
+function stateOf (generator: Generator): site.Head {
+  const [number, flag] = [() => generator.integer(), () => generator.flag()]
+  const next = flag() ? { piece: number(), item: number() } : null
+  return {
+    ...site.firstHead({ line: generator.hex(8), first: number(), done: number() }, number(), number(), generator.bytes()),
+    vector: vectorOf(generator),
+    audit: flag() ? number() : null,
+    inbox: flag() ? { id: generator.hex(8), pieces: number(), at: number(), patienceMs: number(), key: generator.bytes(), next } : null
+  }
 }
 
 function withChecksum (bytes: Uint8Array): Uint8Array {

@@ -15,7 +15,7 @@ tape('the simulator catches planted bugs', { timeout: 600_000 }, async (t) => {
   await Promise.all(Array.from({ length: availableParallelism() }, async () => {
     for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
       const output = await runMutant(mutant, SEEDS_MAX)
-      const found = output?.split('\n').find(line => line.startsWith('seed '))?.split(':')[0]
+      const found = mutant.test === undefined ? output?.split('\n').find(line => line.startsWith('seed '))?.split(':')[0] : output
       t.ok(output !== null, `${mutant.name}: ${found ?? `not within ${SEEDS_MAX} seeds`}`)
     }
   }))

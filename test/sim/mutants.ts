@@ -1,5 +1,6 @@
 import { afterRestarts, changingWith, flushing, leftBehind, withinALease } from './focuses.ts'
 import { doubtMutants } from './doubt-mutants.ts'
+import { exchangeMutants } from './exchange-mutants.ts'
 import { feedMutants } from './feed-mutants.ts'
 import { foundingMutants } from './founding-mutants.ts'
 import { levelMutants } from './level-mutants.ts'
@@ -22,6 +23,8 @@ export interface Mutant {
   readonly with?: readonly Edit[]
   /** Where it is looked for. Default: everywhere, without changes of the members. */
   readonly focus?: Focus
+  /** The test file that has to fail. Default: the simulator finds a violation. */
+  readonly test?: string
   /** The first seed. Default 1. */
   readonly from?: number
   /** It takes more than a few seconds: never one of the sample that `npm test -- sim mutants` runs. */
@@ -55,7 +58,7 @@ export const mutants: readonly Mutant[] = [
   ...foundingMutants,
   ...levelMutants,
   ...archiveMutants,
-  ...lockMutants,
+  ...lockMutants, ...exchangeMutants,
   ...logMutants,
   ...observerMutants,
   ...transactionMutants,

@@ -1,7 +1,8 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
 import { build } from 'esbuild'
 import type { Mutant } from './mutants.ts'
 import { noTrials } from './trials.ts'
@@ -10,7 +11,7 @@ import { noTrials } from './trials.ts'
  * Runs the simulator with a bug in it. Resolves to what it printed if it found a violation, to null if it did not within
  * `seeds` seeds.
  */
-export async function runMutant ({ name, focus = {}, from = 1, ...edit }: Mutant, seeds: number): Promise<string | null> {
+export async function runMutant ({ name, test, focus = {}, from = 1, ...edit }: Mutant, seeds: number): Promise<string | null> {
   const edited = new Map<string, string>()
   for (const { file, find, replace } of [edit, ...edit.with ?? []]) {
     const path = resolve(file)
@@ -22,7 +23,7 @@ export async function runMutant ({ name, focus = {}, from = 1, ...edit }: Mutant
   // Inside the repository, so that packages are found.
   const outfile = join('.tmp', 'mutants', `${name.replaceAll(/[^a-z]+/gi, '-')}-${process.pid}.mjs`)
   await build({
-    entryPoints: ['test/sim/main.ts'],
+    entryPoints: [test ?? 'test/sim/main.ts'],
     outfile,
     bundle: true,
     platform: 'node',
@@ -37,6 +38,7 @@ export async function runMutant ({ name, focus = {}, from = 1, ...edit }: Mutant
   })
 
   try {
+    if (test !== undefined) return await firstFailureOf(outfile)
     return await new Promise((resolve, reject) => {
       const args = [outfile, '--seeds', String(seeds), '--from', String(from), '--workers', '1', '--first', '--only', JSON.stringify({ changes: null, repeats: 0, asks: 0, observers: null, ...noTrials, ...focus })]
       execFile(process.execPath, args, { maxBuffer: 1e8, timeout: 240_000 }, (error, stdout, stderr) => {
@@ -47,5 +49,22 @@ export async function runMutant ({ name, focus = {}, from = 1, ...edit }: Mutant
     })
   } finally {
     await rm(outfile, { force: true })
+  }
+}
+
+/** The first assertion of a test file that fails; null if none does. */
+async function firstFailureOf (file: string): Promise<string | null> {
+  const child = spawn(process.execPath, [file], { env: { ...process.env, EXCHANGE_SEEDS: '100' }, stdio: ['ignore', 'pipe', 'inherit'] })
+  try {
+    let [heading, hasEnded] = ['', false]
+    for await (const line of createInterface(child.stdout)) {
+      if (line.startsWith('not ok')) return `${heading}: ${line}`
+      if (line.startsWith('# ')) heading = line.slice(2)
+      hasEnded ||= line.startsWith('1..')
+    }
+    if (!hasEnded) throw new Error(`${file} has crashed`)
+    return null
+  } finally {
+    child.kill()
   }
 }

@@ -1,0 +1,89 @@
+/** Sites of an exchange in virtual time, whose deltas a test carries itself. */
+import type { Receipt } from '../../lib/exchange/courier.ts'
+import type { Header } from '../../lib/exchange/model/delta.ts'
+import { decodeHeader, encodeHeader } from '../../lib/exchange/model/delta.ts'
+import type { Vector } from '../../lib/exchange/model/vector.ts'
+import type { ExchangeOptions } from '../../lib/exchange/options.ts'
+import { readScope } from '../../lib/exchange/options.ts'
+import type { Scope } from '../../lib/exchange/scope.ts'
+import { Shift } from '../../lib/exchange/shift.ts'
+import type { Site } from '../../lib/exchange/site.ts'
+import { conflictsOf } from '../../lib/exchange/conflicts.ts'
+import { kernelOf } from '../../lib/kernel.ts'
+import type { DatabaseReplicator } from '../../lib/replicator.ts'
+
+export interface Delta {
+  header: Header
+  pieces: Uint8Array[]
+}
+
+export interface Running {
+  site: Site
+  scope: Scope
+  errors: Array<Error & { code?: string }>
+  conflicts (): Promise<any[]>
+  stop (): Promise<void>
+}
+
+/** What `exchange()` runs, with batches of `batchKeys`. */
+export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeOptions = {}, batchKeys = 2000): Running {
+  const kernel = kernelOf(replicator)!
+  const errors: Error[] = []
+  const onError = (error: Error) => { errors.push(error) }
+  const { decoder, direction, scope } = readScope(kernel, options, onError)
+  Object.assign(scope, { batchKeys })
+  const shift = new Shift({ kernel, scope, options, direction, events: {}, onError, onHead: () => {} })
+  const stopping = new AbortController()
+  const done = kernel.runner.opened().then(() => shift.run(stopping.signal)).catch(onError)
+  return {
+    site: shift.site,
+    scope,
+    errors,
+    async conflicts () {
+      const all = []
+      for await (const conflict of conflictsOf(shift.site, scope, decoder)) all.push(conflict)
+      return all
+    },
+    async stop () {
+      stopping.abort()
+      await done
+    }
+  }
+}
+
+export async function exported ({ site }: Running, since: Vector): Promise<Delta | null> {
+  const outgoing = await site.export(since)
+  if (outgoing === null) return null
+  try {
+    const pieces: Uint8Array[] = []
+    for (let isLast = false; !isLast;) {
+      const piece = await outgoing.piece(pieces.length)
+      pieces.push(piece.bytes)
+      isLast = piece.isLast
+    }
+    return { header: decodeHeader(encodeHeader(outgoing.header)), pieces }
+  } finally {
+    await outgoing.close()
+  }
+}
+
+export async function deliver ({ site }: Running, { header, pieces }: Delta): Promise<Receipt> {
+  for (const piece of pieces) {
+    const receipt = await site.receive(header, piece)
+    if (receipt !== 'stored') return receipt
+  }
+  return 'stored'
+}
+
+/** Gives one site what it lacks of another. Resolves with the delta, if there was one. */
+export async function carry (from: Running, to: Running): Promise<Delta | null> {
+  const delta = await exported(from, (await to.site.standing()).vector)
+  if (delta !== null) await deliver(to, delta)
+  return delta
+}
+
+/** Writes to the key 'x' until the log has lost all that it has now. */
+export async function outrunLog (replicator: DatabaseReplicator<any>): Promise<void> {
+  const { end } = replicator.stats()
+  while (replicator.stats().logStart <= end + 1) await replicator.db.put('x', 'x'.repeat(30_000))
+}
