@@ -11,6 +11,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/prometheus',
   'unit/archive/s3',
   'unit/archive/s3-proxy',
+  'unit/exchange/folder-large',
 
   // These take more than a few seconds, even where `test/support/tier.ts` scales them down.
   'fuzz/connection',
@@ -47,6 +48,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/exchange/api',
   'unit/exchange/rules',
   'unit/exchange/stream-sites',
+  'unit/exchange/folder',
   'unit/going/going',
   'unit/links/old-addresses',
   'unit/lock/lock',

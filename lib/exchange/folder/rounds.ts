@@ -16,7 +16,7 @@ import type { Shelf } from './shelf.ts'
 const GAP_INTERVALS = 60
 
 export interface Outcome {
-  /** Null if the folder was not listed. */
+  /** Null if the round has failed before it had all headers. */
   readonly reach: Vector | null
   /** Nothing has kept the round from its end. */
   readonly isDone: boolean
@@ -63,10 +63,11 @@ export class Rounds {
     let [isListed, isDone, hasAll] = [false, false, false]
     try {
       await catalog.list()
+      if (isUrgent) this.#known = null
+      // Before the headers are checked: until it has a view, a node does not know the schema of its site.
+      let standing = await this.#standing()
       await catalog.readHeads()
       isListed = true
-      if (isUrgent) this.#known = null
-      let standing = await this.#standing()
       if (direction !== 'push' && await this.#importer.run(standing.vector) !== standing.vector) {
         this.#known = null
         standing = await this.#standing()

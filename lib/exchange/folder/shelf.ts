@@ -67,6 +67,11 @@ export class Shelf {
 
   async #call<Result> (operation: () => Promise<Result>): Promise<Result> {
     this.#signals.stop.throwIfAborted()
-    return await abortable(Promise.resolve(operation()), this.#signals.abandon)
+    try {
+      return await abortable(Promise.resolve(operation()), this.#signals.abandon)
+    } catch (error) {
+      // A user's folder may reject with anything.
+      throw error instanceof Error ? error : new Error(`${this.toString()} fails: ${String(error)}`, { cause: error })
+    }
   }
 }

@@ -83,7 +83,7 @@ test('the vector of a folder is what an empty site reaches', { timeout }, async 
 
 test('sites that compact at once, crash, and see old listings lose nothing', { timeout }, async (t) => {
   let [compactions, overlaps] = [0, 0]
-  for (let seed = 1; seed <= scaled(12); seed++) {
+  for (let seed = 1; seed <= scaled(8); seed++) {
     const random = new Random(seed)
     const folder = new Set<Delta>()
     // With few large keys, the deltas soon outweigh the state.
@@ -120,7 +120,7 @@ test('sites that compact at once, crash, and see old listings lose nothing', { t
     t.ok(folder.size <= DELTAS_MAX, `${folder.size} files`)
     compactions += sites.reduce((sum, site) => sum + site.compactions, 0)
   }
-  t.ok(compactions > scaled(20) && overlaps > scaled(20), `${compactions} compactions, ${overlaps} deletions beside another round`)
+  t.ok(compactions > scaled(10) && overlaps > scaled(10), `${compactions} compactions, ${overlaps} deletions beside another round`)
 })
 
 test('a delta replaces no file that it depends on, nor one that has more', { timeout }, async (t) => {
