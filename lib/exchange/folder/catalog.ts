@@ -15,6 +15,7 @@ const KEPT_BYTES_MAX = 16 * 2 ** 20
 const RETRY_INTERVALS_MAX = 64
 
 export class Catalog {
+  listedAt = 0
   readonly #shelf: Shelf
   readonly #replica: Replica
   readonly #intervalMs: number
@@ -40,6 +41,7 @@ export class Catalog {
 
   async list (): Promise<void> {
     const names = await this.#shelf.list()
+    this.listedAt = this.#replica.env.now()
     for (const name of this.#names) if (!names.has(name)) this.#note(name, false)
     for (const name of names) if (!this.#names.has(name)) this.#note(name, true)
   }

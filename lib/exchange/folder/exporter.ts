@@ -54,11 +54,11 @@ export class Exporter {
 
   /** Marks what is damaged, and deletes what is replaced or left over. One failure does not stop the rest. */
   async tidy (): Promise<void> {
-    const now = this.#replica.env.now()
+    const { listedAt } = this.#catalog
     let failure: Error | null = null
     for (const entry of this.#catalog.entries) {
       const isUseless = entry.delta === null && (!entry.parts.has('head') || entry.fault?.kind === 'damaged')
-      if (isUseless && now - entry.changedAt > LEFTOVER_MS) this.#catalog.doom(entry.id)
+      if (isUseless && listedAt - entry.changedAt > LEFTOVER_MS) this.#catalog.doom(entry.id)
       try {
         if (entry.isDoomed) await this.#catalog.delete(entry)
         else if (entry.isDamaged && !entry.parts.has('damaged')) await this.#catalog.createMarker(entry)
@@ -87,7 +87,7 @@ export class Exporter {
 
   #isArriving (entry: Entry): boolean {
     if (entry.parts.size === 0 || entry.isComplete || entry.isDoomed || entry.isDamaged || entry.isRefused) return false
-    return this.#replica.env.now() - entry.changedAt < ARRIVING_INTERVALS * this.#intervalMs
+    return this.#catalog.listedAt - entry.changedAt < ARRIVING_INTERVALS * this.#intervalMs
   }
 
   async #writePieces (outgoing: Outgoing, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {

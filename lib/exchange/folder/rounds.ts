@@ -62,10 +62,10 @@ export class Rounds {
     }
     let [isListed, isDone, hasAll] = [false, false, false]
     try {
-      await catalog.list()
       if (isUrgent) this.#known = null
-      // Before the headers are checked: until it has a view, a node does not know the schema of its site.
+      // First: it may take minutes at a first start, and until then a node does not know the schema of its site.
       let standing = await this.#standing()
+      await catalog.list()
       await catalog.readHeads()
       isListed = true
       if (direction !== 'push' && await this.#importer.run(standing.vector) !== standing.vector) {

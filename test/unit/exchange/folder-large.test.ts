@@ -141,8 +141,7 @@ test('a large delta waits for one that is arriving, but not for ever', { timeout
   let pieces = 0
   folder.before = call => { if (call === 'list' && pieces < 30) folder.files.set(NAME.replace('.', `-${pieces++}.`), Uint8Array.of(1)) }
   const a = await new Site(t, 'a').fill()
-  // A round that is slow for ten intervals would take the other upload for dead.
-  a.join(folder, { intervalMs: 100 })
+  a.join(folder)
   await until(() => pieces >= 5)
   pieces = 30
   t.deepEqual(folder.namesOf('create'), [])

@@ -104,7 +104,7 @@ export class SimSites {
   }
 
   /** Lets a long time go by cheaply: nothing runs meanwhile. */
-  async skip (ms: number): Promise<void> {
+  async jump (ms: number): Promise<void> {
     for (const machine of this.cluster.machines) machine.pause()
     await this.cluster.run(() => false, ms)
     for (const machine of this.cluster.machines) machine.resume()
