@@ -110,6 +110,31 @@ groups:
         annotations:
           summary: No node has written the archive for a quarter of an hour
 
+      - alert: QuorumLevelExchangeHeld
+        expr: max by (job, exchange) (quorum_level_exchange_status{status="held"}) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The exchange {{ $labels.exchange }} neither sends nor receives, because most of its keys were deleted"
+          description: Call reset() to get them back from the other sites, or accept() to delete them everywhere.
+
+      - alert: QuorumLevelExchangeFails
+        expr: |
+          avg_over_time(quorum_level_exchange_failing[10m]) > 0.5
+          or on (instance, exchange) quorum_level_exchange_links{state="disconnected"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The exchange {{ $labels.exchange }} on {{ $labels.instance }} has an error, or cannot reach a site"
+          description: Its page says which. Writes go on, and are sent later.
+
+      - alert: QuorumLevelExchangeBehind
+        expr: max by (job, exchange) (quorum_level_exchange_lag_seconds) > 900
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Another site lacks writes of the exchange {{ $labels.exchange }} that are older than a quarter of an hour"
+
       - alert: QuorumLevelClocksWrong
         expr: quorum_level_time_ahead_seconds > 60
         for: 5m

@@ -1,4 +1,5 @@
-import type { Status } from '../monitor/index.ts'
+import type { ExchangeReport, Status } from '../monitor/index.ts'
+import { lastContactIn } from '../monitor/exchanges.ts'
 import { decimal, duration, size } from '../monitor/format.ts'
 import { askMonitor, monitorAt } from './ask-monitor.ts'
 import { command } from './command.ts'
@@ -15,7 +16,8 @@ export const status = command({
   ],
   async run ([url = ''], options, output) {
     const status = await askMonitor<Status>(monitorAt(url), 'status.json', ['health', 'summary', 'remarks', 'nodes'])
-    const { health, summary, remarks, nodes, observers } = status
+    // Monitors of earlier versions tell of no exchanges.
+    const { health, summary, remarks, nodes, observers, exchanges = [] } = status
     const rows = nodes.map(({ name, coordinator, state, behind, self }) => [
       name,
       // Why it has stopped is told above.
@@ -41,7 +43,22 @@ export const status = command({
       ...[summary, ...remarks].map(({ text }) => text),
       ...stopped.map(({ name, state }) => `${name} has ${state}`)
     ].map(printableInLine).join('\n')
-    await output.tell(status, `${told}\n\n${table}${observers.length === 0 ? '' : `\n\n${observers.length} observers`}`)
+    await output.tell(status, [
+      told,
+      table,
+      ...observers.length === 0 ? [] : [`${observers.length} observers`],
+      ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, output.columns)]
+    ].join('\n\n'))
     return health === 'good'
   }
 })
+
+function exchangeTable (exchanges: readonly ExchangeReport[], columns: number): string {
+  const rows = exchanges.map(exchange => {
+    const { name, node, site, state, lagMs, linkCount, connectedCount, conflicts, errors } = exchange
+    const [links, lag] = [`${connectedCount} of ${linkCount}`, linkCount === 0 ? '-' : duration(lagMs)]
+    return [name, node, site, links, lag, lastContactIn(exchange), conflicts, errors, state]
+  })
+  const head = ['exchange', 'node', 'site', 'links', 'lag', 'last contact', 'conflicts', 'errors', 'state']
+  return formatTable(head, rows, columns)
+}

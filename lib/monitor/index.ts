@@ -10,9 +10,12 @@ import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
 import { describeSelf, readSelf } from './self.ts'
 
+export type { ExchangeReport } from './exchange-report.ts'
+export type { OwnExchange, OwnLink } from './exchanges.ts'
+export type { Health, Remark } from './health.ts'
 export type { Moment } from './history.ts'
 export type { Registry } from './metrics.ts'
-export type { Health, NodeReport, Remark, Status } from './report.ts'
+export type { NodeReport, Status } from './report.ts'
 export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
 export type { Told } from './words.ts'
 

@@ -1,4 +1,5 @@
-import type { Latency, PeerStats, ReplicatorStats } from '../../index.ts'
+import type { ExchangeStats, Latency, PeerStats, ReplicatorStats } from '../../index.ts'
+import { lastContactOf } from './exchanges.ts'
 import type { Archive, Watched } from './self.ts'
 
 /** What is used of a registry of prom-client. */
@@ -12,12 +13,19 @@ type Labels = Readonly<Record<string, string | number>>
 type Value = readonly [labels: Labels, value: number]
 
 const statuses = ['opening', 'notready', 'ready', 'failed', 'closed']
+const exchangeStatuses = ['starting', 'running', 'held', 'stopped']
 
 /**
  * Has a registry of prom-client tell what the replicator has counted, each time when it is asked. The classes of that
  * package count by themselves, so these are metrics of their own, as far as a registry uses them.
  */
 export function registerMetrics (replicator: Watched, archive: Archive | null, registry: Registry): void {
+  // A registry asks all its metrics in one turn. With thousands of links, stats() is too slow to call for each.
+  let scraped: ReplicatorStats | null = null
+  const currentStats = (): ReplicatorStats => {
+    if (scraped === null) queueMicrotask(() => { scraped = null })
+    return (scraped ??= replicator.stats())
+  }
   const add = (type: string, name: string, help: string, read: () => object[]): void => {
     const metric = {
       name: `quorum_level_${name}`,
@@ -33,7 +41,7 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
     (type: string) =>
       (name: string, help: string, read: (stats: ReplicatorStats) => number | readonly Value[]): void => {
         add(type, name, help, () => {
-          const values = read(replicator.stats())
+          const values = read(currentStats())
           return (typeof values === 'number' ? [[{}, values] as const] : values).map(([labels, value]) => ({
             labels,
             value
@@ -42,7 +50,7 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
       }
   const [gauge, counter] = [addValues('gauge'), addValues('counter')]
   const histogram = (name: string, help: string, read: (latency: ReplicatorStats['latency']) => Latency): void => {
-    add('histogram', name, help, () => bucketsOf(`quorum_level_${name}`, read(replicator.stats().latency)))
+    add('histogram', name, help, () => bucketsOf(`quorum_level_${name}`, read(currentStats().latency)))
   }
 
   gauge('info', 'The node; always 1.', ({ id, name, role, version, cluster }) => [
@@ -129,6 +137,41 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
     'What went to this member over the present connection.',
     members(({ bytesOut }) => bytesOut)
   )
+
+  // No label names a link: other sites choose their names, and there may be thousands.
+  const exchanges = (read: (exchange: ExchangeStats) => number | readonly Value[]) => (stats: ReplicatorStats) =>
+    stats.exchanges.flatMap(exchange => {
+      const values = read(exchange)
+      return (typeof values === 'number' ? [[{}, values] as const] : values)
+        .map(([labels, value]): Value => [{ exchange: exchange.name, ...labels }, value])
+    })
+  gauge(
+    'exchange_status',
+    'The status of the exchange: 1 for the one that it has.',
+    exchanges(exchange => exchangeStatuses.map(status => [{ status }, Number(status === exchange.status)]))
+  )
+  gauge(
+    'exchange_failing',
+    'Whether the exchange, or one of its links, has an error here.',
+    exchanges(({ error }) => Number(error !== null))
+  )
+  gauge(
+    'exchange_lag_seconds',
+    'How long the oldest write has waited that one of its links lacks.',
+    exchanges(({ lagMs }) => lagMs / 1000)
+  )
+  gauge('exchange_last_contact_timestamp_seconds', 'The latest contact with any of its links.', exchanges(exchange => {
+    const at = lastContactOf(exchange)
+    return at === null ? [] : at / 1000
+  }))
+  gauge('exchange_links', 'Its folder, its peers and its inbound connections.', exchanges(({ links }) => {
+    const up = links.filter(({ connected }) => connected).length
+    return [[{ state: 'connected' }, up], [{ state: 'disconnected' }, links.length - up]]
+  }))
+  gauge('exchange_keys', 'Keys of the exchange that have a value.', exchanges(({ keys }) => keys))
+  gauge('exchange_conflicts', 'Keys that several sites wrote concurrently.', exchanges(({ conflicts }) => conflicts))
+  gauge('exchange_tombstones', 'Deleted keys that are remembered.', exchanges(({ tombstones }) => tombstones))
+  counter('exchange_errors_total', 'Errors that the exchange has reported here.', exchanges(({ errors }) => errors))
 
   if (archive === null) return
   gauge('archive_running', 'Whether this node writes the archive.', () => Number(archive.stats().running))

@@ -1,8 +1,12 @@
 import { createHash } from 'node:crypto'
+import type { ExchangeReport } from './exchange-report.ts'
+import type { OwnLink } from './exchanges.ts'
+import { lastContactIn } from './exchanges.ts'
 import { decimal, duration, size, timeOf } from './format.ts'
+import type { Health, Remark } from './health.ts'
 import type { Moment } from './history.ts'
 import { Html, html } from './html.ts'
-import type { Health, NodeReport, Remark, Status } from './report.ts'
+import type { NodeReport, Status } from './report.ts'
 import type { Self } from './self.ts'
 
 const WINDOW_MS = 600_000
@@ -31,6 +35,8 @@ h2 { font-size: .95rem; margin: 1.75rem 0 .6rem }
 dl { display: grid; grid-template-columns: auto 1fr; gap: 0 1rem; margin-top: .4rem; font-size: .9rem }
 dt { color: var(--soft) }
 dd { text-align: right; font-variant-numeric: tabular-nums }
+.link { font-size: .85rem; margin-top: .4rem; padding-top: .4rem; border-top: 1px solid var(--line) }
+header p { overflow-wrap: anywhere }
 progress { width: 100%; accent-color: var(--fair) }
 .charts { grid-template-columns: repeat(auto-fit, minmax(min(100%, 24rem), 1fr)) }
 figcaption, .axis { display: flex; flex-wrap: wrap; justify-content: space-between; gap: 0 1rem;
@@ -89,7 +95,7 @@ export const policy = `default-src 'none'; style-src ${hash(style)}; script-src 
 const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
 export function page (status: Status): string {
-  const { at, name, health, summary, remarks, nodes, observers, history, events } = status
+  const { at, name, health, summary, remarks, nodes, exchanges, observers, history, events } = status
   return html`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -104,6 +110,9 @@ export function page (status: Status): string {
 <section><h2>Members</h2><div class="cards">${nodes.map(card)}</div>
 ${observers.length === 0 ? null : html`<p>${observers.length} connected observers: ${namesOf(observers)}</p>`}
 </section>
+${exchanges.length === 0
+  ? null
+  : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}
 <section><h2>The last ten minutes</h2><div class="cards charts">
 ${chart('Writes per second', at, history, rates, decimal)}
 ${chart(`Writes on ${name} took`, at, history, latencies, duration)}
@@ -146,6 +155,29 @@ function facts (self: Self): Html[] {
     fact('log', size(logBytes)),
     fact('version', version)
   ]
+}
+
+function exchangeCard (exchange: ExchangeReport): Html {
+  const { name, node, site, health, state, keys, conflicts, lagMs, errors, links, linkCount, connectedCount } = exchange
+  const more = linkCount - links.length
+  return html`<article data-exchange="${name}"><h3><span class="${health}">${signs[health]}</span>
+${name} <span class="tag">on ${node}</span> <span class="tag">site ${site}</span></h3>
+<p class="${health === 'good' ? 'soft' : health}">${state}</p>
+<dl>${[
+  fact('lag', linkCount === 0 ? '–' : duration(lagMs)),
+  fact('last contact', lastContactIn(exchange)),
+  fact('links connected', `${decimal(connectedCount)} of ${decimal(linkCount)}`),
+  fact('keys', decimal(keys)),
+  fact('conflicts', decimal(conflicts)),
+  fact('errors since its start', decimal(errors))
+]}</dl>${links.map(linkLine)}${more > 0 ? html`<p class="link soft">and ${decimal(more)} more</p>` : null}</article>`
+}
+
+function linkLine (link: OwnLink): Html {
+  const { to, connected, lagMs, error } = link
+  const trouble = error || (connected ? '' : 'not connected')
+  return html`<p class="link">${to}<br><span class="soft">lag ${duration(lagMs)}, last contact ${
+    lastContactIn(link)}</span>${trouble === '' ? null : html`<br><span class="fair">${trouble}</span>`}</p>`
 }
 
 function fact (name: string, value: string): Html {

@@ -1,17 +1,12 @@
 import type { PeerStats, ReplicatorStats } from '../../index.ts'
+import type { ExchangeReport } from './exchange-report.ts'
+import { remarksOnExchanges, reportExchanges } from './exchange-report.ts'
 import { decimal, duration, size } from './format.ts'
+import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { Self, Watched } from './self.ts'
 import type { Told } from './words.ts'
 import { tell } from './words.ts'
-
-/** `'fair'`: a person should look at it, but it can wait. */
-export type Health = 'good' | 'fair' | 'bad'
-
-export interface Remark {
-  health: Health
-  text: string
-}
 
 /** One member of the cluster. */
 export interface NodeReport {
@@ -49,6 +44,8 @@ export interface Status {
   /** What else a person should know. */
   remarks: Remark[]
   nodes: NodeReport[]
+  /** Each exchange, on each member that has answered. */
+  exchanges: ExchangeReport[]
   /** Observers that are connected with this node. */
   observers: string[]
   history: Moment[]
@@ -104,12 +101,14 @@ export function report (replicator: Watched, own: Self, history: History, answer
   const asked = new Set(selves.map(({ id }) => id))
   // Of others that could write an archive, too, this one knows only those that are connected with it.
   const holders = [...stats.members.filter(id => !stats.witnesses.includes(id)), ...observers.map(({ id }) => id)]
+  const exchanges = reportExchanges(nodes)
   const remarks = [
     ...remarksOnTime(stats),
     // An observer need not be connected with it.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...nodes.flatMap(remarksOn),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
+    ...remarksOnExchanges(exchanges),
     // If this one could not open its database, what has no id is itself.
     ...answers.filter(answer => id !== '' || !('self' in answer)).flatMap(remarksOnSilence)
   ]
@@ -123,6 +122,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     summary,
     remarks,
     nodes,
+    exchanges,
     observers: observers.map(({ id }) => nameOf(id)),
     history: history.moments,
     events: tell(events, nameOf),

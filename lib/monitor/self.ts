@@ -1,6 +1,9 @@
 import { statfs } from 'node:fs/promises'
 import type { ReplicaDigest, ReplicatorStats, TraceEvent } from '../../index.ts'
+import type { OwnExchange } from './exchanges.ts'
+import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
+import { like } from './like.ts'
 
 /** How long a disk may take to tell its size: less than other monitors wait for an answer. */
 const DISK_MS = 500
@@ -56,6 +59,7 @@ export interface Self {
   p99Ms: number
   /** Without a folder: there is none. */
   archive: { folder: string, behindMs: number, behindEntries: number, running: boolean, error: string }
+  exchanges: OwnExchange[]
 }
 
 const nobody: Self = {
@@ -74,7 +78,8 @@ const nobody: Self = {
   diskSize: 0,
   medianMs: 0,
   p99Ms: 0,
-  archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '' }
+  archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '' },
+  exchanges: []
 }
 
 export async function describeSelf (replicator: Watched, history: History, archive: Archive | null): Promise<Self> {
@@ -99,7 +104,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     medianMs: lastMinute?.medianMs ?? 0,
     p99Ms: lastMinute?.p99Ms ?? 0,
     archive:
-      archived === undefined ? nobody.archive : like(nobody.archive, { ...archived, error: archived.error ?? '' })
+      archived === undefined ? nobody.archive : like(nobody.archive, { ...archived, error: archived.error ?? '' }),
+    exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now()))
   }
 }
 
@@ -107,16 +113,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
 export function readSelf (json: unknown): Self | null {
   const self = like(nobody, json)
   // One that could not open its database has no id.
-  return self.status === '' ? null : self
-}
-
-/** The fields of `given` that have this shape, and the rest from the pattern. */
-function like<T extends object> (pattern: T, given: unknown): T {
-  const from = typeof given === 'object' && given !== null ? given as Record<string, unknown> : {}
-  return Object.fromEntries(Object.entries(pattern).map(([name, value]) => {
-    const { [name]: other } = from
-    return [name, typeof value === 'object' ? like(value, other) : typeof other === typeof value ? other : value]
-  })) as T
+  return self.status === '' ? null : { ...self, exchanges: readExchanges((json as Partial<Self>).exchanges) }
 }
 
 type Disk = Pick<Self, 'diskFree' | 'diskSize'>

@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
+import { exchange } from '../../lib/exchange/index.ts'
 import { monitor } from '../../lib/monitor/index.ts'
 
 const timeout = 180_000
@@ -28,6 +29,7 @@ test('the metrics of a node follow the conventions of Prometheus', { timeout }, 
   t.teardown(async () => { server.close().closeAllConnections(); await replicator.close() })
   await once(server, 'listening')
   await replicator.db.put('a', 'b')
+  await exchange(replicator, { name: 'a "strange"\\\nname' }).flush()
   const text = await (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`)).text()
   t.deepEqual(promtool(['check', 'metrics'], text), { status: 0, output: '' })
   t.not(promtool(['check', 'metrics'], text.replaceAll('_total', '')).status, 0, 'that can fail')
@@ -68,6 +70,10 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="+Inf"}`]: '0+100x60',
   [`quorum_level_peer_connected{instance="${instance}",peer="w"}`]: instance === 'a' ? '1x60' : '0x60',
   [`quorum_level_disk_busy_seconds{instance="${instance}"}`]: '0x60',
+  [`quorum_level_exchange_status{instance="${instance}",exchange="e",status="held"}`]: '0x60',
+  [`quorum_level_exchange_failing{instance="${instance}",exchange="e"}`]: '0 1 0x58',
+  [`quorum_level_exchange_links{instance="${instance}",exchange="e",state="disconnected"}`]: '0 1 0x58',
+  [`quorum_level_exchange_lag_seconds{instance="${instance}",exchange="e"}`]: '1x60',
   [`quorum_level_archive_running{instance="${instance}"}`]: instance === 'a' ? '1x60' : '0x60',
   [`quorum_level_archive_failing{instance="${instance}"}`]: '0 1 0x58',
   [`quorum_level_archive_behind_seconds{instance="${instance}"}`]: '10x60'
@@ -111,6 +117,10 @@ const cases: Case[] = [
   { alert: 'QuorumLevelArchiveBehind', series: both('archive_behind_seconds', '', '1000x60'), minutes: 6 },
   { alert: 'QuorumLevelArchiveFails', series: { 'quorum_level_archive_failing{instance="b"}': '1x60' }, minutes: 6 },
   ...['0x60', '1x5 stale'].map((values) => ({ alert: 'QuorumLevelNobodyArchives', series: both('archive_running', '', values), minutes: 25 })),
+  { alert: 'QuorumLevelExchangeHeld', series: both('exchange_status', ',exchange="e",status="held"', '1x60'), minutes: 2 },
+  { alert: 'QuorumLevelExchangeFails', series: both('exchange_failing', ',exchange="e"', '1x60'), minutes: 16 },
+  { alert: 'QuorumLevelExchangeFails', series: both('exchange_links', ',exchange="e",state="disconnected"', '1x60'), minutes: 16 },
+  { alert: 'QuorumLevelExchangeBehind', series: both('exchange_lag_seconds', ',exchange="e"', '1000x60'), minutes: 16 },
   { alert: 'QuorumLevelClocksWrong', series: { 'quorum_level_time_ahead_seconds{instance="a"}': '3600x60' }, minutes: 6 }
 ]
 
