@@ -74,7 +74,7 @@ function parse () {
 async function main ({ data, failureTimeoutMs, writeTimeoutMs }: Options): Promise<number> {
   const output = new Output(process.stdin.isTTY && process.stdout.isTTY)
   // The ports are kept from one start to the next: what a browser stores is kept by the port, too.
-  const { nodes } = await Plan.open({ data, nodes: 3, minConsensus: 1, failureTimeoutMs, readTimeoutMs: 10_000, writeTimeoutMs, help: false })
+  const { nodes } = await Plan.open({ data, sites: false, nodes: 3, minConsensus: 1, failureTimeoutMs, readTimeoutMs: 10_000, writeTimeoutMs, help: false })
   const site = join(data, 'site')
   await bundlePage(site, { servers: nodes.map(({ name, host, port }) => ({ name, host, port })), failureTimeoutMs, writeTimeoutMs })
 

@@ -44,6 +44,13 @@ export async function checkReplicas (cluster: Cluster): Promise<Verdict> {
   return { identical, table, text: findings.join('\n') }
 }
 
+/** Each site has a log of its own, so only their entries can be compared. */
+export async function checkSites (cluster: Cluster): Promise<Verdict> {
+  const differences = await findDifferences(cluster.nodes)
+  const identical = differences.length === 0
+  return { identical, table: '', text: identical ? `all ${cluster.nodes.length} sites are identical` : ['the sites differ; "sync" waits until they agree:', ...differences].join('\n') }
+}
+
 /** The others learn of the last writes a moment later than the node that wrote them. */
 async function digestsAtOnePosition (nodes: readonly NodeProcess[]): Promise<Digest[]> {
   for (let attempt = 1; ; attempt++) {

@@ -23,6 +23,10 @@ export class Cluster {
     return this.#nodes
   }
 
+  get isSites (): boolean {
+    return this.#plan.isSites
+  }
+
   get names (): string[] {
     return this.nodes.map((node) => node.name)
   }
@@ -124,6 +128,7 @@ export class Cluster {
 
   /** Those that can be reached can write. */
   get #isEnough (): boolean {
+    if (this.isSites) return true
     const reachable = this.nodes.filter((node) => node.isReachable)
     const replicas = reachable.filter((node) => !node.isWitness).length
     return reachable.length > this.nodes.length / 2 && this.nodes.every((node) => node.isWitness || replicas > node.options.minConsensus)

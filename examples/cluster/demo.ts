@@ -7,12 +7,14 @@ export const demo = command({
   summary: 'A cluster of processes on this machine, to play with: write on one, read on another, kill a third.',
   words: '',
   options: {
-    data: { value: 'DIR', what: 'where the databases are kept (default: ./data)' },
+    data: { value: 'DIR', what: 'where the databases are kept (default: ./data, or ./data/sites)' },
+    sites: { what: 'two sites instead, which write while they are cut apart, and converge' },
     nodes: { value: 'N', what: 'how many nodes, 1 to 9 (default: 3, or as many as DIR has)' }
   },
   examples: [
     ['demo', 'three nodes, and a prompt; "help" lists its commands'],
-    ['demo --nodes 5 --data /tmp/five', 'five of them']
+    ['demo --nodes 5 --data /tmp/five', 'five of them'],
+    ['demo --sites', 'two sites, and a conflict between them']
   ],
   async run (words, options, output) {
     await import('classic-level').catch(() => {
@@ -25,7 +27,8 @@ export const demo = command({
     return (
       (await play(
         parseOptions(
-          Object.entries(options).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]))
+          Object.entries(options).flatMap(([name, value]) =>
+            typeof value === 'string' ? [`--${name}`, value] : value === true ? [`--${name}`] : [])
         )
       )) === 0
     )

@@ -1,4 +1,5 @@
 /** What the prompt and the processes of the nodes say to each other over Node's IPC channel. */
+import type { ExchangeStats } from '../../index.ts'
 
 export interface Address {
   host: string
@@ -10,6 +11,8 @@ export interface NodeOptions extends Address {
   /** The folder of its database. */
   location: string
   peers: Address[]
+  /** It is a cluster of its own, and its peers are other sites. */
+  isSite: boolean
   role: 'member' | 'witness'
   minConsensus: number
   failureTimeoutMs: number
@@ -66,6 +69,13 @@ export interface Digest {
   table: string
 }
 
+export interface Conflict {
+  key: string
+  /** What `get` gives. */
+  shown: string | undefined
+  versions: Array<{ value: string | undefined, site: string, time: number }>
+}
+
 export interface LoadProgress {
   phase: 'checking' | 'writing'
   bytes: number
@@ -118,6 +128,10 @@ export interface Calls {
   stats (): Stats
   trace (): Traced[]
   digest (): Digest
+  /** Of a site: waits until it and the others have each other's writes. */
+  flush (): void
+  conflicts (): Conflict[]
+  exchangeStats (): ExchangeStats
   /** Leaves the cluster, which goes on without it. The replicator is closed then. */
   leave (): void
   /** Removes another one from the cluster. */

@@ -7,17 +7,20 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { ClassicLevel } from 'classic-level'
 import { Replicator, type ReplicatorStats, type SyncProgress } from '../../index.ts'
+import { exchange, type Exchange } from '../../lib/exchange/index.ts'
 import { monitor } from '../../lib/monitor/index.ts'
 import { load } from './load.ts'
 import { watch } from './watch.ts'
 import { Wire } from './wire.ts'
-import type { Calls, Entry, Failure, Message, Method, NodeOptions, Request, Traced } from './messages.ts'
+import type { Calls, Conflict, Entry, Failure, Message, Method, NodeOptions, Request, Traced } from './messages.ts'
 
 type Handlers = { [M in Method]: (id: number, ...args: Parameters<Calls[M]>) => Promise<ReturnType<Calls[M]>> }
 
 interface Opened {
   db: ClassicLevel<string, string>
   replicator: ReturnType<typeof Replicator>
+  /** Null unless it is a site. */
+  sync: Exchange<string, string> | null
   wire: Wire
   /** Ends it; null if nobody watches. */
   watching: AbortController | null
@@ -28,7 +31,7 @@ interface Opened {
 let opened: Opened | null = null
 
 async function open (options: NodeOptions, isCut: boolean): Promise<void> {
-  const { location, host, port, name, peers, role, minConsensus, failureTimeoutMs, readTimeoutMs, writeTimeoutMs } = options
+  const { location, host, port, name, peers, isSite, role, minConsensus, failureTimeoutMs, readTimeoutMs, writeTimeoutMs } = options
   const wire = new Wire(isCut)
   const db = new ClassicLevel<string, string>(location)
   await db.open()
@@ -37,7 +40,7 @@ async function open (options: NodeOptions, isCut: boolean): Promise<void> {
     host,
     port,
     name,
-    peers,
+    peers: isSite ? [] : peers,
     role,
     minConsensus,
     consistency: 'strong',
@@ -46,7 +49,8 @@ async function open (options: NodeOptions, isCut: boolean): Promise<void> {
     writeTimeoutMs,
     transport: wire.dial
   })
-  opened = { db, replicator, wire, watching: null, page: '' }
+  const sync = isSite ? exchange<typeof db>(replicator, { site: name, host, port, peers, transport: wire.dial, failureTimeoutMs }) : null
+  opened = { db, replicator, sync, wire, watching: null, page: '' }
 
   replicator.on('ready', () => {
     const { isCoordinator, epoch, members, live } = replicator.stats()
@@ -60,7 +64,7 @@ async function open (options: NodeOptions, isCut: boolean): Promise<void> {
   replicator.on('error', (err) => { if (replicator.status === 'failed') tell(`failed: ${err.message}`) })
 
   // Without a cable to cut: await replicator.listen({ host, port })
-  await wire.listen(port, host, () => replicator.createServer())
+  await wire.listen(port, host, () => (sync ?? replicator).createServer())
 }
 
 const doneTexts: Record<SyncProgress['phase'], string> = {
@@ -160,6 +164,15 @@ const handlers: Handlers = {
 
   digest: async () => await node().replicator.digest(),
 
+  flush: async () => { await site().flush({ timeoutMs: 30_000 }) },
+  exchangeStats: async () => site().stats(),
+
+  async conflicts () {
+    const conflicts: Conflict[] = []
+    for await (const { key, versions } of site().conflicts()) conflicts.push({ key, shown: await node().db.get(key), versions })
+    return conflicts
+  },
+
   leave: async () => { await node().replicator.leave() },
   remove: async (id, name, force) => { await node().replicator.removePeer(name, { force }) },
   recover: async (id, names) => { await node().replicator.recover(names) },
@@ -180,6 +193,12 @@ function namesOf ({ id, name, peers }: ReplicatorStats): (id: string) => string 
 function node (): Opened {
   if (opened === null) throw new Error('this node is not open')
   return opened
+}
+
+function site (): Exchange<string, string> {
+  const { sync } = node()
+  if (sync === null) throw new Error('this node is no site')
+  return sync
 }
 
 process.on('message', (request: Request) => { answer(request) })

@@ -7,7 +7,9 @@ export { UsageError }
 
 export interface Options {
   data: string
-  /** Null: as many as there were before, or three. */
+  /** Each node is a site of an exchange, instead of a member of one cluster. */
+  sites: boolean
+  /** Null: as many as there were before, or three; two sites. */
   nodes: number | null
   /** Null: the smallest for which the others of a majority suffice. */
   minConsensus: number | null
@@ -21,7 +23,8 @@ export const optionsHelp = `npm start -- [OPTIONS]
 
 Starts a cluster of processes on this machine and reads commands, from you or from a pipe.
 
-  --data DIR            where the databases are kept (default: ./data)
+  --data DIR            where the databases are kept (default: ./data, or ./data/sites)
+  --sites               two sites instead (or --nodes of them), which write while they are cut apart, and converge
   --nodes N             how many nodes, 1 to 9 (default: 3, or as many as DIR has)
   --min-consensus M     how many others must have a write, 0 to N - 1 (default: N / 2, rounded down; fewer with witnesses)
   --failure-timeout MS  when the others go on without a node that is silent (default: 1000)
@@ -30,12 +33,14 @@ Starts a cluster of processes on this machine and reads commands, from you or fr
   --help`
 
 export function parseOptions (args: string[]): Options {
-  const { data, nodes, help, ...more } = parse(args)
+  const { data, sites, nodes, help, ...more } = parse(args)
   const minConsensus = more['min-consensus']
   const timeout = (name: 'failure-timeout' | 'read-timeout' | 'write-timeout', min: number) => toNumber(`--${name}`, more[name], min, 3_600_000)
+  if (sites && minConsensus !== undefined) throw new UsageError('--min-consensus is for a cluster: with --sites, each writes alone')
 
   return {
-    data: resolve(directoryOf(data)),
+    data: resolve(directoryOf(data ?? (sites ? 'data/sites' : 'data'))),
+    sites,
     nodes: nodes === undefined ? null : toNumber('--nodes', nodes, 1, 9),
     minConsensus: minConsensus === undefined ? null : toNumber('--min-consensus', minConsensus, 0, 8),
     failureTimeoutMs: timeout('failure-timeout', 10),
@@ -50,7 +55,8 @@ function parse (args: string[]) {
     return parseArgs({
       args,
       options: {
-        data: { type: 'string', default: 'data' },
+        data: { type: 'string' },
+        sites: { type: 'boolean', default: false },
         nodes: { type: 'string' },
         'min-consensus': { type: 'string' },
         'failure-timeout': { type: 'string', default: '1000' },

@@ -2,7 +2,7 @@ import type { Operation } from './messages.ts'
 import { UsageError } from './options.ts'
 
 /** What can be done to a node. */
-type NodeCommand = 'watch' | 'page' | 'kill' | 'start' | 'pause' | 'resume' | 'cut' | 'mend' | 'leave'
+type NodeCommand = 'watch' | 'page' | 'kill' | 'start' | 'pause' | 'resume' | 'cut' | 'mend' | 'leave' | 'conflicts'
 
 export type Command =
   | { type: 'put', node: string, key: string, value: string }
@@ -14,7 +14,7 @@ export type Command =
   | { type: 'join', node: string, witness: boolean }
   | { type: 'remove', node: string, force: boolean }
   | { type: 'trace', node: string | null, limit: number }
-  | { type: 'recover' | 'status' | 'check' }
+  | { type: 'recover' | 'status' | 'check' | 'sync' }
   | { type: 'wait' | 'help' | 'quit' }
 
 export interface Line {
@@ -41,6 +41,8 @@ const usages: Record<Command['type'], [arguments: string, meaning: string]> = {
   resume: ['NODE', 'let it go on'],
   cut: ['NODE', 'cut its connections to the others, as if its cable was pulled'],
   mend: ['NODE', 'let them connect again'],
+  sync: ['', 'with --sites: wait until each site has the writes of the others'],
+  conflicts: ['NODE', 'with --sites: the keys that were written at several sites at once'],
   join: ['NODE [witness]', 'start one more, with a new letter; all it knows is one of the others'],
   leave: ['NODE', 'let it leave the cluster in order, and end it'],
   remove: ['NODE [force]', 'remove one that is dead; "force": where the others cannot know it'],
@@ -94,11 +96,11 @@ function parseCommand (name: string, args: string[], nodes: readonly string[]): 
     case 'batch': takes(3, Infinity); return { type: name, node, operations: parseOperations(args.slice(1)) }
     case 'load': takes(2); return { type: name, node, file: key }
     case 'scan': takes(1, 3); return { type: name, node, prefix: key, limit: parseLimit(args[2], scanLimitDefault) }
-    case 'watch': case 'page': case 'kill': case 'start': case 'pause': case 'resume': case 'cut': case 'mend': case 'leave': takes(1); return { type: name, node }
+    case 'watch': case 'page': case 'kill': case 'start': case 'pause': case 'resume': case 'cut': case 'mend': case 'leave': case 'conflicts': takes(1); return { type: name, node }
     case 'trace': takes(Math.min(args.length, 1), 2); return { type: name, node: args[0] ?? null, limit: parseLimit(args[1], traceLimitDefault) }
     case 'join': return { type: name, witness: says('witness'), node: parseNew(node, nodes) }
     case 'remove': return { type: name, force: says('force'), node }
-    case 'recover': case 'status': case 'check': takes(0); return { type: name }
+    case 'recover': case 'status': case 'check': case 'sync': takes(0); return { type: name }
     case 'wait': case 'help': case 'quit': takes(0); return { type: name }
   }
 }

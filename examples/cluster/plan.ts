@@ -10,6 +10,7 @@ import { UsageError, type Options } from './options.ts'
 
 const host = '127.0.0.1'
 const nodesDefault = 3
+const sitesDefault = 2
 const names = 'abcdefghi'
 
 interface PlannedNode {
@@ -28,7 +29,7 @@ export class Plan {
   private constructor (file: string, options: Options, nodes: readonly PlannedNode[]) {
     this.#file = file
     this.#options = options
-    const minConsensus = options.minConsensus ?? survivable(nodes)
+    const minConsensus = options.sites ? 0 : options.minConsensus ?? survivable(nodes)
     if (minConsensus >= dataNodes(nodes)) {
       throw new UsageError(`--min-consensus ${minConsensus} needs more nodes: there are ${dataNodes(nodes)}`)
     }
@@ -38,8 +39,8 @@ export class Plan {
   /** The plan of an earlier start, or a new one. */
   static async open (options: Options): Promise<Plan> {
     const file = join(options.data, 'cluster.json')
-    const planned = await readPlan(file)
-    const count = planned?.length ?? options.nodes ?? nodesDefault
+    const planned = await readPlan(file, options)
+    const count = planned?.length ?? options.nodes ?? (options.sites ? sitesDefault : nodesDefault)
 
     if (options.nodes !== null && options.nodes !== count) {
       throw new UsageError(`${options.data} has ${count} nodes, not ${options.nodes}: choose another folder with --data`)
@@ -56,6 +57,10 @@ export class Plan {
     return plan
   }
 
+  get isSites (): boolean {
+    return this.#options.sites
+  }
+
   /** One more, which knows nobody but this one. */
   async add (name: string, witness: boolean, known: NodeOptions): Promise<NodeOptions> {
     const [port] = await freePorts(1)
@@ -70,7 +75,7 @@ export class Plan {
   async keep (nodes: readonly NodeOptions[]): Promise<void> {
     const planned = nodes.map(({ name, port, role }): PlannedNode => role === 'witness' ? { name, port, witness: true } : { name, port })
     await mkdir(join(this.#file, '..'), { recursive: true })
-    await writeFile(this.#file, `${JSON.stringify({ nodes: planned }, null, 2)}\n`)
+    await writeFile(this.#file, `${JSON.stringify({ nodes: planned, ...this.isSites ? { sites: true } : {} }, null, 2)}\n`)
   }
 
   #toOptions ({ name, port, witness = false }: PlannedNode, peers: readonly number[], minConsensus: number): NodeOptions {
@@ -81,6 +86,7 @@ export class Plan {
       port,
       location: join(data, name),
       peers: peers.map((port) => ({ host, port })),
+      isSite: this.isSites,
       role: witness ? 'witness' : 'member',
       minConsensus,
       failureTimeoutMs,
@@ -106,7 +112,7 @@ function dataNodes (nodes: readonly PlannedNode[]): number {
   return nodes.filter(({ witness }) => witness !== true).length
 }
 
-async function readPlan (file: string): Promise<PlannedNode[] | null> {
+async function readPlan (file: string, options: Options): Promise<PlannedNode[] | null> {
   let text
   try {
     text = await readFile(file, 'utf8')
@@ -115,9 +121,15 @@ async function readPlan (file: string): Promise<PlannedNode[] | null> {
     throw err
   }
 
+  const { nodes, sites = false } = parsePlan(file, text)
+  if (sites === options.sites) return nodes
+  throw new UsageError(`${options.data} has ${sites ? 'sites: add' : 'a cluster: leave out'} --sites, or choose another folder with --data`)
+}
+
+function parsePlan (file: string, text: string): { nodes: PlannedNode[], sites?: boolean } {
   try {
-    const { nodes } = JSON.parse(text) as { nodes: PlannedNode[] }
-    if (nodes.every(({ name, port }) => typeof name === 'string' && Number.isInteger(port) && port > 0 && port < 65_536) && dataNodes(nodes) > 0) return nodes
+    const { nodes, sites } = JSON.parse(text) as { nodes: PlannedNode[], sites?: unknown }
+    if (nodes.every(({ name, port }) => typeof name === 'string' && Number.isInteger(port) && port > 0 && port < 65_536) && dataNodes(nodes) > 0) return { nodes, sites: sites === true }
   } catch {
     // Said below.
   }

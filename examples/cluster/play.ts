@@ -5,6 +5,7 @@ import { Output } from './output.ts'
 import { commandNames } from './parse-command.ts'
 import { Plan } from './plan.ts'
 import { Session } from './session.ts'
+import { sitesHelp } from './sites.ts'
 
 /** Starts a cluster, passes commands on to it, and closes it. Resolves with the exit code. */
 export async function play (options: Options): Promise<number> {
@@ -26,6 +27,7 @@ export async function play (options: Options): Promise<number> {
     await cluster.startAll()
     isStarted = true
     output.line(cluster.nodes.map(({ name, options: { host, port } }) => `${name} on ${host}:${port}`).join(', '))
+    if (output.isTerminal && cluster.isSites) output.line(`${sitesHelp}\n`)
     if (output.isTerminal) output.line('Ready. "help" lists the commands.')
     return await readCommands(cluster, output)
   } finally {

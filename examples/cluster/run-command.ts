@@ -1,9 +1,10 @@
 import { resolve } from 'node:path'
-import { checkReplicas } from './check.ts'
+import { checkReplicas, checkSites } from './check.ts'
 import type { Cluster } from './cluster.ts'
 import type { Failure, LoadProgress, LoadResult } from './messages.ts'
 import { CallError, nodeDown, nodePaused } from './node-process.ts'
 import { quote, shorten, type Command } from './parse-command.ts'
+import { describeConflict, describeSites, syncSites } from './sites.ts'
 import { describeStatus } from './status.ts'
 import { describeTrace } from './trace.ts'
 
@@ -30,6 +31,13 @@ export async function runCommand (
   }
 
   try {
+    if (cluster.isSites && ['join', 'leave', 'remove', 'recover'].includes(command.type)) {
+      throw new CallError({ message: 'that is for the members of a cluster: start without --sites' })
+    }
+    if (!cluster.isSites && ['sync', 'conflicts'].includes(command.type)) {
+      throw new CallError({ message: 'the members of a cluster never differ: start with --sites' })
+    }
+
     switch (command.type) {
       case 'put':
         await cluster.node(command.node).call('put', [command.key, command.value])
@@ -96,6 +104,16 @@ export async function runCommand (
         await cluster.node(command.node).cut(false)
         return ok(`${describeCommand(command)}: mended`)
 
+      case 'sync':
+        await syncSites(cluster)
+        return ok('sync: each site has the writes of the others')
+
+      case 'conflicts': {
+        const conflicts = await cluster.node(command.node).call('conflicts', [])
+        const count = conflicts.length === 0 ? 'none' : `${conflicts.length}; a put or del of the key resolves it`
+        return { ok: true, detail: conflicts.map(describeConflict).join('\n'), text: `${describeCommand(command)}: ${count}` }
+      }
+
       case 'join': {
         const isReady = await cluster.join(command.node, command.witness)
         return ok(`${describeCommand(command)}: ${isReady ? 'is a member' : `started; ${cluster.hint}`}`)
@@ -113,7 +131,7 @@ export async function runCommand (
         return ok(`recover: the cluster is now ${(await cluster.recover()).join(', ')}`)
 
       case 'status':
-        return ok(await describeStatus(cluster))
+        return ok(await (cluster.isSites ? describeSites : describeStatus)(cluster))
 
       case 'trace': {
         const nodes = command.node === null ? cluster.nodes.filter((node) => node.isUp && !node.isPaused) : [cluster.node(command.node)]
@@ -122,7 +140,7 @@ export async function runCommand (
       }
 
       case 'check': {
-        const { identical, table, text } = await checkReplicas(cluster)
+        const { identical, table, text } = await (cluster.isSites ? checkSites : checkReplicas)(cluster)
         return { ok: identical, detail: table, text: `check: ${text}` }
       }
     }
@@ -142,7 +160,7 @@ export function describeCommand (command: Command): string {
     case 'join': return `join ${command.node}${command.witness ? ' witness' : ''}`
     case 'remove': return `remove ${command.node}${command.force ? ' force' : ''}`
     case 'trace': return command.node === null ? 'trace' : `trace ${command.node}`
-    case 'recover': case 'status': case 'check': case 'wait': case 'help': case 'quit': return command.type
+    case 'recover': case 'status': case 'check': case 'sync': case 'wait': case 'help': case 'quit': return command.type
     default: return `${command.type} ${command.node}`
   }
 }

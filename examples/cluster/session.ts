@@ -4,6 +4,7 @@ import type { Output } from './output.ts'
 import { commandsHelp, parseLine } from './parse-command.ts'
 import { progressOf } from './progress.ts'
 import { describeCommand, runCommand, type ClusterCommand } from './run-command.ts'
+import { sitesHelp } from './sites.ts'
 
 /** How long a command on a terminal may hold the prompt. */
 const patienceMs = 1000
@@ -35,7 +36,7 @@ export class Session {
     const { command, background } = line
     switch (command.type) {
       case 'quit': return true
-      case 'help': this.#output.line(commandsHelp); return false
+      case 'help': this.#output.line(this.#cluster.isSites ? `${commandsHelp}\n\n${sitesHelp}` : commandsHelp); return false
       case 'wait': await this.settled(); return false
     }
 

@@ -62,6 +62,31 @@ test('a file is loaded, and is there after a restart', { timeout }, async (t) =>
   t.ok((await portsOf(folder)).some((port) => ports.includes(port)), 'the ports are kept')
 })
 
+test('two sites are cut apart, written to and joined again', { timeout }, async (t) => {
+  const folder = await temporaryFolder(t)
+  const { lines, stderr } = await runPrompt(folder, ['--sites', ...patient], [
+    'cut b', 'put a monday dentist', 'put b monday skiing', 'check', 'sync', 'mend b', 'sync', 'get a monday', 'conflicts a',
+    'put a monday both', 'sync', 'conflicts b', 'check', 'join c'
+  ])
+  t.same(lines.filter((line) => !/^a on /.test(line)).map((line) => line.replace(/ at \d\d:\d\d:\d\d| after .* s$/, '')), [
+    'cut b: cut off',
+    'put a monday dentist: written',
+    'put b monday skiing: written',
+    'line 4: check: the sites differ; "sync" waits until they agree:', '  monday: a dentist, b skiing',
+    'line 5: sync: failed: b is cut off: "mend b"',
+    'mend b: mended',
+    'sync: each site has the writes of the others',
+    'get a monday: skiing',
+    '  monday', '    a wrote dentist', '    b wrote skiing (wins)', 'conflicts a: 1; a put or del of the key resolves it',
+    'put a monday both: written',
+    'sync: each site has the writes of the others',
+    'conflicts b: none',
+    'check: all 2 sites are identical',
+    'line 14: join c: failed: that is for the members of a cluster: start without --sites'
+  ], stderr)
+  t.match((await runPrompt(folder, [], [])).stderr, /has sites: add --sites/, 'their data are never opened as a cluster')
+})
+
 test('a page shows the cluster', { timeout }, async (t) => {
   const prompt = new Prompt(await temporaryFolder(t), patient)
   prompt.send('page b')
