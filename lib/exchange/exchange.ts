@@ -223,7 +223,11 @@ export class Exchange<K = any, V = any> {
     const stirred = new Conditions(env)
     const stir = (): void => { stirred.check() }
     const isOver = (): boolean => this.#closing.signal.aborted || runner.closed
-    const isBack = (): boolean => runner.status === 'ready' && runner.run.life.is === 'running'
+    // As early as that, so that the exchange can be called when `db.open()` resolves.
+    const isBack = (): boolean =>
+      runner.db.status === 'opening' || (runner.status === 'ready' && runner.run.life.is === 'running')
+    const db = runner.db as unknown as EventEmitter
+    db.on('opening', stir)
     const events = ['ready', 'closed']
     for (const event of events) this.#replicator.on(event, stir)
     const unlisten = onAbort(this.#closing.signal, stir)
@@ -231,6 +235,7 @@ export class Exchange<K = any, V = any> {
     last.changed.until(() => last.life.is === 'running' || last.life.is === 'stopped').then(stir, stir)
     await stirred.until(() => isOver() || isBack())
     unlisten()
+    db.off('opening', stir)
     for (const event of events) this.#replicator.off(event, stir)
     return !isOver()
   }
