@@ -22,7 +22,7 @@ import type { ReplicatorOptions, Settings } from './options/options.ts'
 import type { WriteOutcome } from './node/outcomes.ts'
 import { readTransaction } from './node/outcomes.ts'
 import { assertOptions, readFlags } from './base/read-flags.ts'
-import { eventualError, readOptions } from './options/read-options.ts'
+import { readOptions } from './options/read-options.ts'
 import { readAddress } from './options/read-peers.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
@@ -130,7 +130,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       this.#settings.minConsensus === 0 &&
       this.#settings.consistency === null
     ) {
-      throw eventualError()
+      throw new ReplicatorError(
+        codes.notSupported,
+        'This node has minConsensus 0 and started without peers, so it is unclear what a peer means: ' +
+          "say consistency: 'eventual' for nodes that write alone, or 'strong' for a cluster"
+      )
     }
     this.#runner.addPeer(address)
   }
@@ -480,24 +484,3 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     return this.#transacting
   }
 }
-
-/** Makes replicators, with or without `new`. */
-export interface ReplicatorConstructor {
-  <T extends AnyLevel>(db: T, opts?: ReplicatorOptions): DatabaseReplicator<T>
-  new <T extends AnyLevel>(db: T, opts?: ReplicatorOptions): DatabaseReplicator<T>
-  readonly prototype: DatabaseReplicator
-}
-
-/**
- * Replicates an abstract-level database: from here on, every put, del, batch and clear on `db` is committed by all
- * live members of the cluster in one order before its promise resolves, and every read on any member sees it.
- *
- * Throws a TypeError on wrong options, and a ReplicatorError with code LEVEL_NOT_SUPPORTED on options or databases that
- * this version cannot work with, LEVEL_ALREADY_WRAPPED on a database that is wrapped already.
- */
-export const Replicator = function (db: AnyLevel, opts?: ReplicatorOptions): DatabaseReplicator {
-  return new DatabaseReplicator<AnyLevel>(db, opts)
-} as unknown as ReplicatorConstructor
-
-Object.defineProperty(Replicator, 'prototype', { value: DatabaseReplicator.prototype })
-export type Replicator<T = AnyLevel> = DatabaseReplicator<T>

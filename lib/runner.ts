@@ -348,6 +348,19 @@ export class Runner {
     changed.check()
   }
 
+  /** For whatever makes the connections: the node, or the exchange of an eventual replicator. */
+  get connectionEvents (): Pick<NodeEvents, 'onConnect' | 'onDisconnect' | 'onReconnect' | 'onFail'> {
+    return {
+      onConnect: ({ host, port }) => {
+        this.notices.reached(`${host}:${port}`)
+        this.#emit('connect', host, port)
+      },
+      onDisconnect: ({ host, port }) => { this.#emit('disconnect', host, port) },
+      onReconnect: ({ host, port }) => { this.#emit('reconnect', host, port) },
+      onFail: ({ host, port }) => { this.#emit('fail', host, port) }
+    }
+  }
+
   #events (): NodeEvents {
     let last: View | null = null
     return {
@@ -370,13 +383,7 @@ export class Runner {
       },
       onApplied: () => { if (this.#program.hears('change')) this.#emit('change') },
       onSync: (progress) => { this.#emit('sync', { ...progress }) },
-      onConnect: ({ host, port }) => {
-        this.notices.reached(`${host}:${port}`)
-        this.#emit('connect', host, port)
-      },
-      onDisconnect: ({ host, port }) => { this.#emit('disconnect', host, port) },
-      onReconnect: ({ host, port }) => { this.#emit('reconnect', host, port) },
-      onFail: ({ host, port }) => { this.#emit('fail', host, port) },
+      ...this.connectionEvents,
       onError: (error) => {
         this.trace.error(error)
         // Keep the error of the failure.

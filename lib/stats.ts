@@ -50,6 +50,8 @@ export interface ReplicatorStats {
   /** Of a member, the name with which it joined; of other nodes, the option `name`. */
   name: string
   role: 'member' | 'witness' | 'observer'
+  /** `'eventual'`: this node writes alone, and its connections are among `exchanges`. */
+  consistency: 'strong' | 'eventual'
   /** Of this package. */
   version: string
   /** The newest version of the protocol that it speaks. */
@@ -204,6 +206,7 @@ export function statsOf (
     id: standing.id,
     name: standing.name,
     role: settings.role,
+    consistency: settings.consistency ?? 'strong',
     version,
     protocol: ownVersions.max,
     status,

@@ -28,11 +28,16 @@ try {
     `
     import { Replicator } from '${name}'
     import { SimCluster } from '${name}/sim'
+    import { Replicator as EventualReplicator } from '${name}/eventual'
+    import { exchange, s3 } from '${name}/exchange'
     import { messagePortTransport } from '${name}/transport/message-port'
     import { suite } from '${name}/transport/test'
     import { webSocketTransport } from '${name}/transport/websocket'
     for (const fn of [messagePortTransport, suite, webSocketTransport]) {
       if (typeof fn !== 'function') throw new Error('import gives no transport')
+    }
+    for (const fn of [EventualReplicator, exchange, s3]) {
+      if (typeof fn !== 'function') throw new Error('import gives no exchange')
     }
     if (typeof Replicator !== 'function') throw new Error('import gives no Replicator')
     if (typeof SimCluster !== 'function') throw new Error('import gives no SimCluster')
@@ -114,6 +119,8 @@ function checkTypes (): void {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
   writeFileSync(join(folder, 'use.ts'), `
     import { Replicator, ReplicatorError } from '${name}'
+    import { Replicator as Eventual } from '${name}/eventual'
+    import { exchange } from '${name}/exchange'
     import { readLog } from '${name}/log'
     import { monitor } from '${name}/monitor'
     import { SimCluster } from '${name}/sim'
@@ -129,6 +136,11 @@ function checkTypes (): void {
     export const status: string = replicator.status
     export const isError = (err: unknown): boolean => err instanceof ReplicatorError
     export const listener = monitor(overClassic, { path: '/monitor' })
+    export const sync = exchange(overClassic, { folder: 'shared', merge: (_key, values) => values.join() })
+    export const eventual = Eventual(classic)
+    export const picked = Replicator(classic, { consistency: 'eventual' })
+    export const conflicts = [eventual.exchange.conflicts(), picked.exchange.conflicts()]
+    export const watching = monitor(eventual)
     export const positions = async () => { for await (const { position } of readLog('db')) return position }
     export const makeCluster = (...args: ConstructorParameters<typeof SimCluster>) => new SimCluster(...args)
   `)

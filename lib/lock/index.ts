@@ -192,6 +192,12 @@ async function stand (
   waits: boolean
 ): Promise<Lock | null> {
   spaceOf(replicator)
+  if (replicator.stats().consistency === 'eventual') {
+    throw new ReplicatorError(
+      codes.notSupported,
+      "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
+    )
+  }
   assertOptions(options, lockOptions)
   const { queue = false } = options
   const signal = options.signal ?? undefined

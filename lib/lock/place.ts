@@ -18,7 +18,12 @@ export interface Replicated extends Watched {
   on(event: 'change' | 'ready', listener: () => void): unknown
   off(event: 'change' | 'ready', listener: () => void): unknown
   task?<Result>(fn: (signal: AbortSignal) => Promise<Result>, options?: { readOnly?: boolean }): Promise<Result>
-  stats(): { readonly applied: number, readonly lease: string, readonly members: readonly unknown[] }
+  stats(): {
+    readonly applied: number
+    readonly lease: string
+    readonly members: readonly unknown[]
+    readonly consistency?: string
+  }
   transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
 }
 

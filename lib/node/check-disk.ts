@@ -1,3 +1,4 @@
+import { codes, ReplicatorError } from '../base/errors.ts'
 import { samePart } from '../core/model/part.ts'
 import { staleIdentityError } from '../links/sightings.ts'
 import type { Settings } from '../options/options.ts'
@@ -8,6 +9,16 @@ import { levelError, partError, reachedError } from './changes.ts'
 export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, settings: Settings): void {
   const { view, accepted, data } = recovered
   if (stale) throw staleIdentityError()
+  // One that joins or observes has data of the cluster before it has a view.
+  const hasOthers = view === null && accepted === null
+    ? recovered.copy !== null || recovered.applied > 0
+    : [view, accepted].some(each => each?.members.some(id => id !== identity?.id) === true)
+  if (hasOthers && settings.consistency === 'eventual') {
+    throw new ReplicatorError(
+      codes.notSupported,
+      "This database belongs to a cluster with other members: say consistency: 'strong', or leave() and purge it first"
+    )
+  }
   if (identity !== null) {
     const { id } = identity
     const role = view?.witnesses.includes(id) === true ? 'witness' : 'member'

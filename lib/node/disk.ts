@@ -79,7 +79,8 @@ export class Disk {
     let doing = 'The log and the state of this node could not be read'
     let files: FileLog | null = null
     try {
-      files = directory === null ? null : fileLog(await directory.files(), logBytesMax, env)
+      const place = directory === null ? null : await directory.files()
+      files = place === null ? null : fileLog(place, logBytesMax, env)
       const found = await recover(store, files, isStopping)
       if (isStopping()) return null
       checkDisk(found, settings)

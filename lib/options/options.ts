@@ -29,11 +29,10 @@ export interface ReplicatorOptions {
    */
   minConsensus?: number | undefined
   /**
-   * `'strong'`: all guarantees of docs/guarantees.md, also with `minConsensus: 0`, which needs this option: without it,
-   * 0 will mean eventual consistency one day. The only value of this version. Default: strong, if `minConsensus` is not
-   * 0.
+   * `'strong'`: all guarantees of docs/guarantees.md. `'eventual'`: each node writes alone, and all converge; see
+   * docs/eventual.md. Default: eventual with `minConsensus: 0` and peers, else strong.
    */
-  consistency?: 'strong' | undefined
+  consistency?: 'strong' | 'eventual' | undefined
   /** After this many failed attempts in a row to reach a peer, `fail` is emitted; dialling goes on. Default 16. */
   failAfter?: number | undefined
   /** Replaces plain TCP on the dialling side. */
@@ -157,8 +156,8 @@ export interface Settings {
   readonly mayFound: boolean
   /** Null: as many as there are peers. */
   readonly minConsensus: number | null
-  /** Null: not given. It is strong all the same. */
-  readonly consistency: 'strong' | null
+  /** Null: not given, and strong. */
+  readonly consistency: 'strong' | 'eventual' | null
   readonly failAfter: number
   readonly transport: Transport | null
   /** Null: any peer may connect. */

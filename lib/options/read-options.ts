@@ -1,6 +1,5 @@
 import type { Schema } from '../core/model/level.ts'
 import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
-import { codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits, optionLimits } from '../limits.ts'
 import { integer, oneOf } from './option-values.ts'
 import { assertOptions } from '../base/read-flags.ts'
@@ -51,10 +50,7 @@ const known = new Set<string>([
 /** An observer takes none of them. */
 export const memberOptions = ['minConsensus', 'founders', 'replaces', 'observersMax'] as const
 
-/**
- * Checks options and fills in defaults. Throws a TypeError on a wrong one, a ReplicatorError on one that is not
- * supported yet.
- */
+/** Checks options and fills in defaults. Throws a TypeError on a wrong one. */
 export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () => {}): Settings {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     throw new TypeError("The second argument 'opts' must be an object")
@@ -83,12 +79,10 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     options.minConsensus === undefined
       ? null
       : integer('minConsensus', options.minConsensus, 0, fixedLimits.members.value - 1)
-  const consistency = readConsistency(options.consistency)
+  if (options.consistency !== undefined) oneOf('consistency', options.consistency, ['strong', 'eventual'])
+  const consistency =
+    options.consistency ?? (minConsensus === 0 && peers.length + discovery.length > 0 ? 'eventual' : null)
 
-  // Later versions shall be able to give it another meaning.
-  if (minConsensus === 0 && peers.length + discovery.length > 0 && consistency === null) {
-    throw eventualError()
-  }
   if (transport !== undefined && typeof transport !== 'function') {
     throw new TypeError("The option 'transport' must be a function")
   }
@@ -173,15 +167,15 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
   }
 }
 
-/** The error for `minConsensus: 0` with peers, unless `consistency` is `'strong'`. */
-export function eventualError (): ReplicatorError {
-  return new ReplicatorError(
-    codes.notSupported,
-    'minConsensus 0 with peers will mean eventual consistency, which this version does not have. ' +
-      "Say consistency: 'strong' " +
-      'for a cluster in which a node takes writes that no peer holds yet, ' +
-      'as long as a majority of the members takes part; or set minConsensus to 1 or more.'
-  )
+/** Whether the main entry point makes an eventual replicator of these options. May throw like `readOptions()`. */
+export function isEventual (options: (ReplicatorOptions & { merge?: unknown }) | undefined): boolean {
+  if (typeof options !== 'object' || options === null) return false
+  const { merge, ...common } = options
+  // Its own address is no peer, so all options have to be read.
+  const mayBe = common.consistency === 'eventual' || common.minConsensus === 0
+  if (mayBe && readOptions(common).consistency === 'eventual') return true
+  if (merge !== undefined) throw new TypeError("The option 'merge' needs consistency: 'eventual'")
+  return false
 }
 
 function readLogger (logger: ReplicatorOptions['logger']): Logger | null {
@@ -220,16 +214,4 @@ export function readSecret (secret: unknown): Uint8Array | null {
     throw new TypeError(`The option 'secret' must be a string or a Uint8Array of at least ${SECRET_BYTES_MIN} bytes`)
   }
   return Uint8Array.from(bytes)
-}
-
-function readConsistency (consistency: unknown): 'strong' | null {
-  if (consistency === undefined) return null
-  if (consistency === 'eventual') {
-    throw new ReplicatorError(
-      codes.notSupported,
-      "The option 'consistency' must be 'strong': this version has no eventual consistency"
-    )
-  }
-  if (consistency !== 'strong') throw new TypeError("The option 'consistency' must be one of: strong")
-  return consistency
 }

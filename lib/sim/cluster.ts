@@ -1,8 +1,10 @@
 import type { ViewInfo } from '../events.ts'
+import type { EventualOptions } from '../eventual/options.ts'
+import { EventualReplicator } from '../eventual/replicator.ts'
 import type { PeerName } from '../net/network.ts'
 import type { ReplicatorOptions } from '../options/options.ts'
 import { assertOptions, withDefaults } from '../base/read-flags.ts'
-import { memberOptions } from '../options/read-options.ts'
+import { isEventual, memberOptions } from '../options/read-options.ts'
 import { DatabaseReplicator } from '../replicator.ts'
 import type { DiskImage } from './disk.ts'
 import { SimDisk } from './disk.ts'
@@ -17,7 +19,8 @@ import { SimProcess } from './process.ts'
 import { World } from './world.ts'
 
 /** Options of the replicator on one machine. */
-export type MachineOptions = Omit<ReplicatorOptions, 'host' | 'port' | 'peers' | 'transport' | 'secret'>
+export type MachineOptions =
+  Omit<ReplicatorOptions & Pick<EventualOptions, 'merge'>, 'host' | 'port' | 'peers' | 'transport' | 'secret'>
 
 export interface SimClusterOptions {
   /** Decides everything that happens. */
@@ -128,9 +131,10 @@ export class SimMachine {
     this.#process = process
     const db = (this.#db = new SimLevel(this.disk, process, world.random.fork(), this.behaviour))
     const peers = [...this.peers.map(host => ({ host, port: 1 })), ...this.discovery]
-    this.#replicator = new DatabaseReplicator(
+    const all = { name: this.name, ...this.options, host: this.host ?? address, port: 1, peers }
+    this.#replicator = new (isEventual(all) ? EventualReplicator : DatabaseReplicator)(
       db,
-      { name: this.name, ...this.options, host: this.host ?? address, port: 1, peers },
+      all,
       {
         env: process,
         directory: () => ({ ...ownDirectory, files: async () => db.files }),

@@ -35,8 +35,8 @@ export interface WritableFile {
 export interface Directory {
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
-  /** Once the store is open. */
-  files (): Promise<Files>
+  /** Once the store is open. Null: it only keeps other nodes out. */
+  files (): Promise<Files | null>
   /** What the store has synced is on stable storage when this resolves; null: it was before. */
   settle (): Promise<void> | null
   /** The node has ended. Never rejects. */

@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Address } from '../net/network.ts'
 import type { Transport } from '../net/transport.ts'
-import { Replicator } from '../replicator.ts'
+import { Replicator } from '../factory.ts'
 import type { DatabaseReplicator } from '../replicator.ts'
 import { bytesAt, closed, gone, Reading, writeBytes, writeToLazyReader } from './test-bytes.ts'
 

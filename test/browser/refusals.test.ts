@@ -19,6 +19,12 @@ test('what a browser does not have is refused, in words that say what to do', { 
     t.match(refusal?.message ?? '', /the option 'transport' .* webSocketTransport\(\)/)
   }
 
+  const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
+  const eventual = await openMember(page, { store: 'memory', location: '', options: { consistency: 'eventual' }, isOnline: true })
+    .then(() => null, (error: RemoteError) => error)
+  t.equal(eventual?.code, 'LEVEL_NOT_SUPPORTED')
+  t.match(eventual?.message ?? '', /from 'quorum-level\/eventual'/)
+
   const resolver = await open([{ dns: 'localhost', port: 1 }], true)
   const resolved = await resolver.error()
   t.equal(resolved.code, 'LEVEL_NOT_SUPPORTED')

@@ -8,10 +8,19 @@ import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import type { Lifetime } from '../support/cluster/cluster.ts'
+import { blockOf } from '../support/eventual-manual.ts'
 
 const run = promisify(execFile)
 const types: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript' }
-const scripts = ['page.ts', 'worker.ts', 'hub-worker.ts']
+const scripts = ['page.ts', 'worker.ts', 'hub-worker.ts', 'offline.js']
+
+/** The page of docs/eventual.md. Its URL gives the port and the secret. */
+const offlineScript = `
+  const query = new URLSearchParams(location.search)
+  const secret = query.get('secret')
+  ${blockOf('page').replace('3000', "Number(query.get('port'))")}
+  globalThis.harness = r
+`
 
 type Bundler = 'esbuild' | 'vite'
 
@@ -29,6 +38,7 @@ async function bundle (bundler: Bundler): Promise<string> {
   process.prependOnceListener('exit', () => { rmSync(folder, { recursive: true, force: true }) })
   const target = join(folder, 'node_modules/quorum-level')
   await cp('test/browser/page', folder, { recursive: true })
+  await writeFile(join(folder, 'offline.js'), offlineScript)
   await mkdir(target, { recursive: true })
   await cp('package.json', join(target, 'package.json'))
   await run(process.execPath, ['node_modules/@typescript/native/bin/tsc', '-p', 'tsconfig.build.json', '--outDir', join(target, 'dist')])
@@ -44,6 +54,7 @@ async function bundle (bundler: Bundler): Promise<string> {
     await build({ entryPoints: scripts.map(script => join(folder, script)), bundle: true, format: 'esm', outdir: out, logLevel: 'error' })
     const html = await readFile(join(folder, 'index.html'), 'utf8')
     await writeFile(join(out, 'index.html'), html.replace('page.ts', 'page.js'))
+    await writeFile(join(out, 'offline.html'), html.replace('page.ts', 'offline.js'))
   }
   return out
 }

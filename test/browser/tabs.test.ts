@@ -1,5 +1,10 @@
+import { MemoryLevel } from 'memory-level'
 import type { Page } from 'playwright-core'
 import test from 'tape'
+import type { WebSocketServer } from 'ws'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import type { EventualReplicator } from '../../index.ts'
+import { runBlock } from '../support/eventual-manual.ts'
 import { openMember, openPage, startBrowser } from './chromium.ts'
 import type { Configuration } from './page/open.ts'
 import { inPage, inWorker } from './remote.ts'
@@ -65,4 +70,56 @@ test('two tabs and a server: one tab may be closed, and come back', { timeout },
   const again = inPage(await open('right', 'left'))
   t.deepEqual([await again.get('b'), await again.get('c')], ['2', '3'], 'and it catches up when it is back')
   t.equal((await again.stats()).start, 2)
+})
+
+test('docs/eventual.md: a page writes offline, is reloaded, and converges; a second tab has to wait', { timeout }, async (t) => {
+  type Node = EventualReplicator<MemoryLevel<string, string>>
+  const [url, browser, [port = 0]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), freePorts(1)])
+  const secret = 'sixteen-or-more-bytes'
+  const open = (): Promise<Page> => openPage(browser, `${url}offline.html?port=${port}&secret=${secret}`, (error) => { t.fail(error.stack) })
+  const inTab = async <Result>(page: Page, fn: (r: Node) => Promise<Result>): Promise<Result> => {
+    const replicator = await page.waitForFunction(() => globalThis.harness as unknown as Node)
+    return await replicator.evaluate(fn)
+  }
+
+  const page = await open()
+  await inTab(page, async ({ db }) => {
+    // More than one step of the exchange takes.
+    await db.batch(Array.from({ length: 2100 }, (_, i) => ({ type: 'put', key: `note ${i}`, value: `${i}` })))
+    await db.del('note 0')
+    await db.put('title', 'of the page')
+  })
+  await page.reload()
+  t.deepEqual(await inTab(page, ({ db }) => db.getMany(['note 0', 'note 1', 'title'])), [undefined, '1', 'of the page'])
+
+  const second = await open()
+  const refusal = await inTab(second, r => r.ready().then(() => 'ready', error => `${error.code} ${error.message}`))
+  t.match(refusal, /^LEVEL_ALREADY_WRAPPED Another tab/)
+
+  const db = new MemoryLevel<string, string>()
+  await db.batch([{ type: 'put', key: 'news', value: 'of the server' }, { type: 'put', key: 'title', value: 'older' }])
+  const { r, server } = await runBlock<{ r: Node, server: WebSocketServer }>('server', port, { db, secret, host: '127.0.0.1' }, 'r, server')
+  t.teardown(async () => {
+    await db.close()
+    server.close()
+  })
+  r.on('error', (error) => { t.fail(error.stack) })
+  const entries = await inTab(page, async ({ db, exchange }) => {
+    // IndexedDB has no snapshots, so these race with the export.
+    await Promise.all([exchange.flush(), (async () => { for (let i = 1; i <= 20; i++) await db.put(`note ${i}`, 'edited') })()])
+    await exchange.flush()
+    return await db.iterator().all()
+  })
+  t.deepEqual(await db.iterator().all(), entries, 'both have the same')
+  t.deepEqual([entries.length, ...await db.getMany(['news', 'note 20', 'title'])], [2101, 'of the server', 'edited', 'of the page'])
+
+  await page.close()
+  await db.del('news')
+  const later = await inTab(second, async ({ db, exchange }) => {
+    await db.open()
+    await db.put('tab', 'second')
+    await exchange.flush()
+    return await db.getMany(['news', 'title'])
+  })
+  t.deepEqual([...later, await db.get('tab')], [undefined, 'of the page', 'second'], 'the second tab takes over')
 })

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import test from 'tape'
 import type { Test } from 'tape'
+import type { EventualReplicator } from '../../index.ts'
 import { Random } from '../support/check/random.ts'
 import { createMesh, createNode, emitted, freeAddresses } from '../support/cluster/in-process.ts'
 import type { Address, LocalNode } from '../support/cluster/in-process.ts'
@@ -300,3 +301,23 @@ for (const minConsensus of [1, 2]) {
     await assertEverywhere(t, nodes, [...before, { key: 'late', value: 'with its vote' }])
   })
 }
+
+// There, the first node wrote alone and the second waited for it. Here the two have to agree on the mode.
+test('ancestor: a node with minConsensus 0 is ready alone, and pairs with another like it, but not with 1', { timeout }, async function (t) {
+  const [here, there, elsewhere] = await freeAddresses(3) as [Address, Address, Address]
+  const first = await createNode(t, { address: here, peers: [there], replicator: { minConsensus: 0 } })
+  first.replicator.on('error', () => {})
+  await first.db.put('x', '1')
+  t.equal(first.replicator.status, 'ready')
+  await first.listen()
+
+  const strong = await createNode(t, { address: elsewhere, peers: [here], replicator: { minConsensus: 1 } })
+  const refusal = await new Promise<Error>((resolve) => { strong.replicator.on('error', resolve) })
+  t.match(refusal.message, /'consistency' must be the same on all nodes/)
+  t.notEqual(strong.replicator.status, 'ready')
+
+  const second = await createNode(t, { address: there, peers: [here], replicator: { minConsensus: 0 } })
+  await second.db.put('y', '2')
+  await (second.replicator as EventualReplicator).exchange.flush()
+  await assertEverywhere(t, [first, second], [{ key: 'x', value: '1' }, { key: 'y', value: '2' }])
+})

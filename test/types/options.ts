@@ -69,8 +69,11 @@ Replicator(db, { peers: null })
 Replicator(db, { durability: 'none' })
 // @ts-expect-error only these two
 Replicator(db, { reads: 'eventual' })
-// @ts-expect-error only strong
-Replicator(db, { consistency: 'eventual' })
+// @ts-expect-error only strong and eventual
+Replicator(db, { consistency: 'causal' })
+export const flushed: Promise<void> = Replicator(db, { consistency: 'eventual', merge: (_key, [first]) => first }).exchange.flush()
+// @ts-expect-error a cluster has no conflicts to merge
+Replicator(db, { merge: () => '' })
 // @ts-expect-error a transport gives a stream
 Replicator(db, { transport: () => 'stream' })
 // @ts-expect-error a peer has a port

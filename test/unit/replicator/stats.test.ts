@@ -30,6 +30,7 @@ test('before the database is open', { timeout }, async (t) => {
     id: '',
     name: 'one',
     role: 'member',
+    consistency: 'strong',
     version: stats.version,
     protocol: ownVersions.max,
     status: 'opening',
@@ -65,6 +66,7 @@ test('before the database is open', { timeout }, async (t) => {
     rejectedWrites: {},
     unknownWrites: 0,
     peers: [],
+    exchanges: [],
     failure: null,
     lastError: null
   })
