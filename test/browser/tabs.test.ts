@@ -83,9 +83,10 @@ test('docs/eventual.md: a page writes offline, is reloaded, and converges; a sec
   }
 
   const page = await open()
-  await inTab(page, async ({ db }) => {
-    // More than one step of the exchange takes.
-    await db.batch(Array.from({ length: 2100 }, (_, i) => ({ type: 'put', key: `note ${i}`, value: `${i}` })))
+  await inTab(page, async ({ db, exchange }) => {
+    // Waits for the first step, and for no peer. After a reload before that, the writes would be adopted, with time 0.
+    await exchange.accept()
+    await db.batch(Array.from({ length: 200 }, (_, i) => ({ type: 'put', key: `note ${i}`, value: `${i}` })))
     await db.del('note 0')
     await db.put('title', 'of the page')
   })
@@ -111,7 +112,7 @@ test('docs/eventual.md: a page writes offline, is reloaded, and converges; a sec
     return await db.iterator().all()
   })
   t.deepEqual(await db.iterator().all(), entries, 'both have the same')
-  t.deepEqual([entries.length, ...await db.getMany(['news', 'note 20', 'title'])], [2101, 'of the server', 'edited', 'of the page'])
+  t.deepEqual([entries.length, ...await db.getMany(['news', 'note 20', 'title'])], [201, 'of the server', 'edited', 'of the page'])
 
   await page.close()
   await db.del('news')

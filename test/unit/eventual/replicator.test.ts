@@ -1,4 +1,7 @@
+import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
@@ -11,6 +14,7 @@ import { archive, restore } from '../../../lib/archive/index.ts'
 import { Replicator } from '../../../lib/eventual/index.ts'
 import type { EventualOptions } from '../../../lib/eventual/index.ts'
 import { acquire, runOnOne, tryAcquire } from '../../../lib/lock/index.ts'
+import { monitor } from '../../../lib/monitor/index.ts'
 import { runBlock } from '../../support/eventual-manual.ts'
 
 const timeout = 30_000
@@ -154,6 +158,18 @@ test('feeds, archives and stats include what arrives, and reset() gets it again'
   await second.exchange.reset()
   await second.exchange.flush()
   t.equal(await second.db.get('a'), '1')
+})
+
+test('the monitor shows the exchange, and calls a node ready whose peer has gone', { timeout }, async (t) => {
+  const [first, second] = await pair(t)
+  await second.exchange.flush()
+  await Promise.all([next(second, 'disconnect'), first.close()])
+  const server = createServer(monitor(second)).listen(0, host)
+  t.teardown(() => { server.close().closeAllConnections() })
+  await once(server, 'listening')
+  const get = (path: string): Promise<Response> => fetch(`http://${host}:${(server.address() as AddressInfo).port}/${path}`)
+  t.equal((await get('readyz')).status, 200)
+  for (const path of ['status.json', 'metrics']) t.ok((await (await get(path)).text()).includes('"quorum-level/eventual"'), path)
 })
 
 test('both sides go on after db.close() and db.open()', { timeout }, async (t) => {
