@@ -17,7 +17,7 @@ interface Write {
 export class RecentWrites {
   readonly #bytesMax: number
   readonly #keysMax: number
-  #writes: Write[] = []
+  #writes: Array<Write | null> = []
   #head = 0
   #bytes = 0
   /** Every write after this position is here. */
@@ -90,7 +90,9 @@ export class RecentWrites {
   }
 
   #forget (): void {
-    const { position, bytes } = this.#writes[this.#head++] as Write
+    const { position, bytes } = this.#writes[this.#head] as Write
+    // Its body may have megabytes, and its slot stays for a while.
+    this.#writes[this.#head++] = null
     this.#base = position
     this.#bytes -= bytes
     // Shifting an array once per write would cost its length each time.
