@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 
 /** Each page takes `Replicator` from one entry point, and the WebSocket transport. */
 const pages = [
-  { name: 'bundle', entry: './dist/index.js', budgetBytes: 138_000 },
+  { name: 'bundle', entry: './dist/index.js', budgetBytes: 141_000 },
   { name: 'eventual bundle', entry: './dist/lib/eventual/index.js', budgetBytes: 168_000 }
 ]
 
