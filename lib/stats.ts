@@ -156,10 +156,12 @@ const absent = {
   bytesOut: 0
 }
 
+/** What the node does not know. */
+type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges'
+
 export function statsOf (
   node: Node,
-  { status, statusSince, lastError, exchanges }:
-    Pick<ReplicatorStats, 'status' | 'statusSince' | 'lastError' | 'exchanges'>,
+  { status, statusSince, lastError, exchanges }: Pick<ReplicatorStats, Given>,
   settings: Settings
 ): ReplicatorStats {
   const { core, standing } = node

@@ -3,7 +3,7 @@ import type { Decoder } from '../database/decoder.ts'
 import { Draft, findValue, needed } from './draft.ts'
 import { after } from './model/records.ts'
 import type { Version } from './model/row.ts'
-import { compareVersions, distinct, isLive } from './model/row.ts'
+import { compareVersions, distinct, isDeletion, isLive } from './model/row.ts'
 import type { Scope } from './scope.ts'
 import type { Site } from './site.ts'
 import { listedFrom } from './upkeep.ts'
@@ -40,7 +40,7 @@ export async function * conflictsOf<K, V> (
       const of = (version: Version): Uint8Array => needed(findValue(slot, version))
       const { versions: all } = slot.row
       const live = all.filter(each => isLive(each) && (each.kind !== 'put' || each.at === 0 || each.at > page.now))
-      const deletion = all.filter(({ kind }) => kind === 'tombstone').sort(compareVersions).slice(-1)
+      const deletion = all.filter(isDeletion).sort(compareVersions).slice(-1)
       const versions = [...distinct(live, { of }), ...deletion].sort(compareVersions).map(version =>
         ({ value: isLive(version) ? decoder.value(of(version)) : undefined, site: version.site, time: version.time }))
       if (versions.length > 1) yield { key: decoder.key(slot.key), versions }

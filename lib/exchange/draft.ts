@@ -44,21 +44,22 @@ export class Draft {
   readonly ranges: KeyRange[] = []
   /** The slots that an import has left pending. */
   readonly joined = new Set<Slot>()
+  /** Those that it has loaded, by `nameOf()` their keys. */
+  readonly slots = new Map<string, Slot>()
   readonly #keys: Keys
-  readonly #slots = new Map<string, Slot>()
   readonly #shown = new Map<Slot, Visible>()
   readonly #others: Array<readonly [key: Uint8Array, value: Uint8Array | null]> = []
   readonly #erased: Uint8Array[] = []
   #cost = 0
 
   constructor (moment: Moment, scope: Scope, head: Head, newDot: () => Dot) {
-    const { site, keepMs, leaseMs, env } = scope
+    const { site, keepMs, leaseMs } = scope
     this.moment = moment
     this.scope = scope
     this.head = head
     this.#keys = scope.keys
     const now = Math.max(1, moment.age + head.offset)
-    this.author = { site, now, time: Math.floor(Math.max(moment.stamp.time, env.wall())), keepMs, leaseMs, newDot }
+    this.author = { site, now, keepMs, leaseMs, newDot }
   }
 
   /** The visible keys that it writes, which must not have changed meanwhile. */
@@ -77,22 +78,22 @@ export class Draft {
   }
 
   /** Whether all of this would fit, without the exception for one large thing. */
-  hasRoom (cost: number): boolean { return this.#cost + cost <= COST_MAX }
+  hasRoom (cost: number, costMax = COST_MAX): boolean { return this.#cost + cost <= costMax }
 
   /** The slot of each key. */
   async load (keys: readonly Uint8Array[]): Promise<Slot[]> {
     const names = keys.map(nameOf)
     const missing = new Map<string, Uint8Array>()
-    names.forEach((name, i) => { if (!this.#slots.has(name)) missing.set(name, keys[i] as Uint8Array) })
+    names.forEach((name, i) => { if (!this.slots.has(name)) missing.set(name, keys[i] as Uint8Array) })
     const records = [...missing.values()].map(key => this.#keys.row(key))
     const found = await this.moment.getMany(records)
     let i = 0
     for (const [name, key] of missing) {
       const [record, bytes] = [records[i] as Uint8Array, found[i++]]
       const stored = bytes === undefined ? NO_ROW : decodeRow(bytes)
-      this.#slots.set(name, { key, record, stored, row: stored, values: [] })
+      this.slots.set(name, { key, record, stored, row: stored, values: [] })
     }
-    return names.map(name => this.#slots.get(name) as Slot)
+    return names.map(name => this.slots.get(name) as Slot)
   }
 
   /** `added`: the value of a version that is new in this row. */
@@ -149,10 +150,10 @@ export class Draft {
   finish (): OperationsWriter {
     const out = new OperationsWriter()
     this.#addVisible(out)
-    const scratch = new ByteWriter(256 * this.#slots.size)
+    const scratch = new ByteWriter(256 * this.slots.size)
     const cut = (start: number): Uint8Array => scratch.finish().subarray(start)
     const writers = new Set<string>()
-    for (const slot of this.#slots.values()) {
+    for (const slot of this.slots.values()) {
       const { key, record, stored, row } = slot
       if (row === stored) continue
       const isKept = finderOf(row.versions)

@@ -145,7 +145,14 @@ export class Exchange<K = any, V = any> {
   async purge (): Promise<void> {
     const { kernel, scope } = this.#host
     await this.close()
-    await kernel.runner.task(signal => new Site(kernel, scope, signal, () => {}).wipe('purge'), false)
+    await kernel.runner.task(async shutdown => {
+      const over = new AbortController()
+      const unlisten = onAbort(shutdown, () => { over.abort(shutdown.reason) })
+      await new Site(kernel, scope, over.signal, () => {}).wipe('purge').finally(() => {
+        unlisten()
+        over.abort()
+      })
+    }, false)
   }
 
   stats (): ExchangeStats {
@@ -154,7 +161,8 @@ export class Exchange<K = any, V = any> {
     const links = couriers.flatMap(({ links }) => links).map(({ vector, sends, error, ...link }): LinkStats => ({
       ...link,
       unsent: !sends ? 0 : vector === null ? null : countBeyond(head?.vector ?? EMPTY, vector),
-      lagMs: sends ? this.#lag.of(vector ?? EMPTY, env.now()) : 0,
+      // One that has just connected is about to say what it has.
+      lagMs: sends && (vector !== null || !link.connected) ? this.#lag.of(vector ?? EMPTY, env.now()) : 0,
       error: plain(error)
     }))
     const isStarting = head === null || head.scan !== null || head.audit !== null

@@ -1,13 +1,17 @@
 /** Reads a delta from one moment of a site whose head is whole. */
 import { assert } from '../base/errors.ts'
 import type { Outgoing } from './courier.ts'
-import { needed } from './draft.ts'
+import type { Draft } from './draft.ts'
+import { findValue, needed } from './draft.ts'
 import type { Header, Item } from './model/delta.ts'
-import { encodePiece, isFull, PIECE_BYTES } from './model/delta.ts'
+import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
+import type { Head } from './model/head.ts'
+import { isWhole } from './model/head.ts'
 import { after, decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
 import { isLive, writeOf } from './model/row.ts'
-import { hasDot, sameDot } from './model/vector.ts'
+import type { Vector } from './model/vector.ts'
+import { covers, hasDot, sameDot } from './model/vector.ts'
 import type { Moment } from './moment.ts'
 import type { Scope } from './scope.ts'
 
@@ -27,6 +31,7 @@ interface Planned extends Cursor {
   value: Uint8Array | null
 }
 
+const LATEST_KEYS = 256
 const NOTHING = new Uint8Array(0)
 
 export class Export implements Outgoing {
@@ -37,6 +42,8 @@ export class Export implements Outgoing {
   /** Those with something new, in key order; null: all rows are read instead, in key order. */
   readonly #writers: string[] | null
   readonly #starts: Cursor[]
+  /** How many rows are read at once: few, where values are large. */
+  #rows: number
 
   /** Closes `moment`. `offset`: of the site's clock. */
   constructor (moment: Moment, scope: Scope, header: Header, offset: number) {
@@ -45,6 +52,7 @@ export class Export implements Outgoing {
     this.#moment = moment
     this.#scope = scope
     this.#offset = offset
+    this.#rows = scope.batchKeys + 1
     this.#writers = isFull(header) || since.size === 0
       ? null
       : [...vector].filter(([writer, counter]) => counter > (since.get(writer) ?? 0)).map(([writer]) => writer).sort()
@@ -55,31 +63,36 @@ export class Export implements Outgoing {
   async piece (number: number): Promise<Encoded> {
     const start = this.#starts[number]
     assert(start !== undefined, 'pieces are asked for in order')
-    const planned: Planned[] = []
-    let bytes = 0
-    let next: Cursor | null = null
-    fill: for await (const batch of this.#writers === null ? this.#byKey(start) : this.#byDot(start, this.#writers)) {
-      for (const item of batch) {
-        bytes += bytesOf(item)
-        if (planned.length > 0 && (planned.length === this.#scope.batchKeys || bytes > PIECE_BYTES)) {
-          next = { record: new Uint8Array(item.record), skip: item.skip }
-          break fill
-        }
-        planned.push(item)
-      }
-    }
+    const { planned, next } = await this.#plan(start)
     if (next !== null) this.#starts[number + 1] = next
+    this.#rows = Math.min(this.#scope.batchKeys, 2 * planned.length) + 1
     const isLast = next === null
     return { bytes: encodePiece({ id: this.header.id, number, isLast, items: await this.#itemsOf(planned) }), isLast }
   }
 
   close (): Promise<void> { return this.#moment.close() }
 
+  /** The items of one piece, and where the next begins; null if there is none. */
+  async #plan (start: Cursor): Promise<{ planned: Planned[], next: Cursor | null }> {
+    const planned: Planned[] = []
+    let bytes = 0
+    for await (const batch of this.#writers === null ? this.#byKey(start) : this.#byDot(start, this.#writers)) {
+      for (const item of batch) {
+        bytes += bytesOf(item)
+        if (planned.length > 0 && (planned.length === this.#scope.batchKeys || bytes > PIECE_BYTES)) {
+          return { planned, next: { record: new Uint8Array(item.record), skip: item.skip } }
+        }
+        planned.push(item)
+      }
+    }
+    return { planned, next: null }
+  }
+
   async * #byKey ({ record: from, skip }: Cursor): AsyncGenerator<Planned[]> {
     const { keys, range } = this.#scope
     const isListing = isFull(this.header)
     for (;;) {
-      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], this.#scope.batchKeys + 1)
+      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], this.#rows)
       const batch: Planned[] = []
       for (const [record, bytes] of entries) {
         const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
@@ -147,8 +160,42 @@ function bytesOf ({ key, row: { versions }, index }: Planned): number {
 export async function spooled (source: Outgoing): Promise<Outgoing> {
   const pieces: Encoded[] = []
   while (pieces.at(-1)?.isLast !== true) pieces.push(await source.piece(pieces.length))
+  return inMemory(source.header, pieces)
+}
+
+/** What the last step has added to a whole head, if that is little: live writes are sent without reading the store. */
+export interface Latest {
+  readonly before: Vector
+  readonly draft: Draft
+}
+
+export function latestOf (before: Head, draft: Draft): Latest | null {
+  const isSmall = draft.slots.size <= LATEST_KEYS && draft.hasRoom(0, PIECE_BYTES)
+  return isSmall && isWhole(before) && isWhole(draft.head) ? { before: before.vector, draft } : null
+}
+
+/** Null if the header asks for more than that. */
+export function exportLatest ({ before, draft }: Latest, header: Header): Outgoing | null {
+  if (isFull(header) || !covers(header.since, before)) return null
+  const now = draft.moment.age + draft.head.offset
+  const items: Item[] = []
+  for (const slot of draft.slots.values()) {
+    const { key, row } = slot
+    row.versions.forEach((version, index) => {
+      if (hasDot(header.since, version)) return
+      const value = isLive(version) ? needed(findValue(slot, version)) : NOTHING
+      items.push({ key, dots: row.versions, write: writeOf(row, index, value, now, draft.scope.leaseMs) })
+    })
+  }
+  if (items.length > draft.scope.batchKeys || items.reduce((sum, item) => sum + itemBytes(item), 0) > PIECE_BYTES) {
+    return null
+  }
+  return inMemory(header, [{ bytes: encodePiece({ id: header.id, number: 0, isLast: true, items }), isLast: true }])
+}
+
+function inMemory (header: Header, pieces: Encoded[]): Outgoing {
   return {
-    header: source.header,
+    header,
     piece: async number => {
       const piece = pieces[number]
       assert(piece !== undefined, 'pieces are asked for in order, before the delta is closed')

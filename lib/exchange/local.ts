@@ -7,7 +7,7 @@ import { toHex } from '../wire/hex.ts'
 import type { Lasting } from '../wire/operations.ts'
 import type { Draft, Slot } from './draft.ts'
 import { nameOf } from './draft.ts'
-import { isSuspect } from './model/head.ts'
+import { beginAudit, isSuspect } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, isDeletable } from './model/row.ts'
@@ -24,7 +24,7 @@ export async function versionLocalWrites (draft: Draft, unfinished: Unfinished):
   if (!await followLog(draft, unfinished)) return false
   if (head.scan !== null) await compare(draft, head.scan)
   if (head.scan !== null) return false
-  if (head.audit !== null && isSuspect(head.audit, head.keys)) head.isHeld = draft.isDirty = true
+  if (head.audit !== null && isSuspect(head.audit)) head.isHeld = draft.isDirty = true
   head.audit = null
   return true
 }
@@ -53,7 +53,7 @@ async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean
     if (!(error instanceof GapError)) throw error
     // The writes since the place are unknown. An adoption that is interrupted stays one.
     head.scan = { from: range[0], time: Math.min(head.scan?.time ?? Infinity, Math.max(1, head.time)) }
-    head.audit ??= head.keys
+    beginAudit(head)
     draft.isDirty = true
   }
   head.place = moment.placeAt(moment.position + 1)
@@ -131,6 +131,11 @@ function putOf (value: Uint8Array, lasts: Lasting | undefined, now: number): Loc
 function write (draft: Draft, slot: Slot, put: LocalPut | null, time: number): void {
   // Before its adoption, a key has no row, and another site may have adopted it.
   if (put === null && !isDeletable(slot.row) && draft.head.scan === null) return
+  const { audit } = draft.head
+  if (put === null && audit !== null && slot.row.shown !== null) {
+    const isNew = slot.row.versions.some(version => version.isOwn && version.time > audit.time)
+    if (!isNew) draft.head.audit = { ...audit, deleted: audit.deleted + 1 }
+  }
   const row = afterWrite(slot.row, put, time, draft.author)
   // Of a key that is written again and again, only the last value is needed.
   slot.values.length = 0
@@ -138,8 +143,5 @@ function write (draft: Draft, slot: Slot, put: LocalPut | null, time: number): v
 }
 
 function expire (draft: Draft, slot: Slot): void {
-  const { head } = draft
-  if (slot.row.shown === null) return
-  if (head.audit !== null) head.audit = Math.max(0, head.audit - 1)
-  draft.update(slot, afterExpiry(slot.row, draft.author))
+  if (slot.row.shown !== null) draft.update(slot, afterExpiry(slot.row, draft.author))
 }

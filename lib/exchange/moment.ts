@@ -1,4 +1,5 @@
 import type { AbstractSnapshot } from 'abstract-level'
+import { abortable } from '../base/wait.ts'
 import type { Core } from '../core/core.ts'
 import { NOBODY } from '../core/model/entry.ts'
 import { HIDDEN_LEVEL } from '../core/model/level.ts'
@@ -7,12 +8,14 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import { NO_LINE, readHash } from '../core/model/read-set.ts'
 import type { Hub } from '../feeds/hub.ts'
 import { isImport } from '../feeds/imports.ts'
+import { GapError } from '../feeds/log-reader.ts'
 import type { Kernel } from '../kernel.ts'
 import type { Node } from '../node/node.ts'
 import { reachLevel } from '../node/reach-level.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Lasting, Operation } from '../wire/operations.ts'
 import type { Place } from './model/head.ts'
+import { after } from './model/records.ts'
 
 export type Entry = [key: Uint8Array, value: Uint8Array]
 
@@ -36,31 +39,37 @@ export class Moment {
   readonly position: number
   /** The clocks of the log at `position`. */
   readonly stamp: { readonly time: number, readonly age: number }
+  /** Its snapshot has nothing that is newer than `position`. */
+  readonly isExact: boolean
+  readonly hub: Hub
   hasCommitted = false
   readonly #kernel: Kernel
   readonly #node: Node
+  readonly #signal: AbortSignal
   readonly #core: Core
-  readonly #hub: Hub
   readonly #line: string
   readonly #snapshot: AbstractSnapshot | null
 
   /** One that has every write which was acknowledged anywhere before. */
-  static async take (kernel: Kernel): Promise<Moment> {
-    if (!kernel.runner.isOpen) await kernel.runner.opened()
+  static async take (kernel: Kernel, signal: AbortSignal): Promise<Moment> {
+    if (!kernel.runner.isOpen) await abortable(kernel.runner.opened(), signal)
     const { node } = kernel.runner
-    await reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
-    return new Moment(kernel, node)
+    const waiting = reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
+    if (waiting !== null) await abortable(waiting, signal)
+    return new Moment(kernel, node, signal)
   }
 
-  private constructor (kernel: Kernel, node: Node) {
+  private constructor (kernel: Kernel, node: Node, signal: AbortSignal) {
+    this.#signal = signal
     this.#kernel = kernel
     this.#node = node
     this.#core = node.core as Core
-    this.#hub = kernel.feeds().hubOf(node)
+    this.hub = kernel.feeds().hubOf(node)
     this.position = this.#core.applied
     this.stamp = this.#core.lineageApplied.stamp
     this.#line = this.placeAt(this.position + 1).line
     this.#snapshot = kernel.db.supports.explicitSnapshots === true ? kernel.db.snapshot() : null
+    this.isExact = this.#snapshot !== null && this.#core.applying <= this.position
   }
 
   get hasSnapshot (): boolean { return this.#snapshot !== null }
@@ -80,7 +89,7 @@ export class Moment {
   /** From the group that begins at `first`, without imports. Rejects with a GapError if the log is truncated. */
   async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
     while (first <= this.position) {
-      const { touches, last } = await this.#hub.touches(first, this.position, range)
+      const { touches, last } = await this.hub.touches(first, this.position, range)
       const groups: LocalGroup[] = []
       for (const { group, index, changes } of touches) {
         const entry = group.entries[index]
@@ -92,6 +101,16 @@ export class Moment {
       }
       yield * groups
       first = last + 1
+    }
+  }
+
+  /** Whether the log has a write of this key from `first` on, or may have had. */
+  async wasWritten (key: Uint8Array, first: number): Promise<boolean> {
+    try {
+      return (await this.localWrites([key, after(key)], first).next()).done !== true
+    } catch (error) {
+      if (error instanceof GapError) return true
+      throw error
     }
   }
 
@@ -139,7 +158,7 @@ export class Moment {
     const hashes = [...new Set(keys.map(readHash))]
     const reads = { line: this.#line, position: this.position, keys: hashes, ranges, favourMs: claimMs }
     const deadline = internals.env.now() + settings.writeTimeoutMs
-    await this.#node.requests.submit({ body, kind: 'write', key: '', reads }, deadline, false)
+    await abortable(this.#node.requests.submit({ body, kind: 'write', key: '', reads }, deadline, false), this.#signal)
     this.hasCommitted = true
   }
 

@@ -1,7 +1,7 @@
 import { closedError, codes } from '../base/errors.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Environment } from '../base/env.ts'
-import { abortable, onAbort, sleep } from '../base/wait.ts'
+import { abortable, Conditions, onAbort, sleep } from '../base/wait.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
 import type { Courier, CourierHost } from './courier.ts'
@@ -38,6 +38,7 @@ export class Shift {
   readonly #over = new AbortController()
   /** Its timers keep no process alive. */
   readonly #timers: Pick<Environment, 'setTimer'>
+  readonly #pauses: Conditions
   readonly #courierHost: CourierHost
   #stream: StreamCourier | null = null
 
@@ -46,6 +47,7 @@ export class Shift {
     const { kernel, scope, options, direction, onError } = host
     this.#host = host
     this.#timers = { setTimer: (fn, delayMs) => scope.env.setTimer(fn, delayMs, false) }
+    this.#pauses = new Conditions(this.#timers)
     this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
     this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
@@ -113,6 +115,7 @@ export class Shift {
         this.site.isLate ||= watch.isLate
         if (watch.isLate) hub.onTold(watch)
         this.site.onChange()
+        this.#pauses.check()
       }
     } finally {
       hub.unwatch(watch)
@@ -145,8 +148,9 @@ export class Shift {
       const unlisten = onAbort(signal, () => { rest.abort() })
       const due = sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), rest.signal)
       const changed = site.changed(revision, { signal: rest.signal })
+      const pause = this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
       // These reject only when they are aborted.
-      await Promise.allSettled([Promise.race([due, changed]), sleep(this.#timers, pauseMs, signal)])
+      await Promise.allSettled([Promise.race([due, changed]), pause])
       unlisten()
       rest.abort()
     }

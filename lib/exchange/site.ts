@@ -6,7 +6,7 @@ import { isLegacyOwnKey } from '../store/own-keys.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
 import type { Draft } from './draft.ts'
-import { Export, spooled } from './export.ts'
+import { Export, exportLatest, spooled } from './export.ts'
 import { applyInbox, takePiece } from './inbox.ts'
 import type { Unfinished } from './local.ts'
 import { versionLocalWrites } from './local.ts'
@@ -14,12 +14,13 @@ import { checkHeader, checkPiece } from './model/admission.ts'
 import type { Header } from './model/delta.ts'
 import { decodePiece, ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
-import { isWhole } from './model/head.ts'
+import { beginAudit, isWhole } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
 import { Moment } from './moment.ts'
 import type { Scope } from './scope.ts'
+import type { Work } from './steps.ts'
 import { newHead, Steps } from './steps.ts'
 import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
 
@@ -53,7 +54,7 @@ export class Site implements Replica {
     this.#scope = scope
     this.#signal = signal
     this.#changed = new Conditions(scope.env)
-    this.steps = new Steps(kernel, scope, head => {
+    this.steps = new Steps(kernel, scope, signal, head => {
       this.head = head
       onHead(head)
     })
@@ -77,6 +78,8 @@ export class Site implements Replica {
 
   /** Resolves with a whole head that has a version of every write before the call. */
   settle (): Promise<Head> {
+    const { current } = this.steps
+    if (current !== null && isWhole(current) && !this.isLate) return Promise.resolve(current)
     this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
       for (let target: number | undefined; ;) {
         const { head, moment } = await this.#step(null)
@@ -95,7 +98,11 @@ export class Site implements Replica {
 
   async export (since: Vector): Promise<Outgoing | null> {
     for (;;) {
-      if (covers(since, (await this.settle()).vector)) return null
+      const head = await this.settle()
+      if (covers(since, head.vector)) return null
+      const { latest } = this.steps
+      const quick = latest?.draft.head.stamp === head.stamp ? exportLatest(latest, this.#headerOf(head, since)) : null
+      if (quick !== null) return quick
       const outgoing = this.#kernel.db.supports.explicitSnapshots === true
         ? await this.#exportFromSnapshot(since)
         : await this.steps.alone(() => this.steps.read(async moment => {
@@ -110,10 +117,12 @@ export class Site implements Replica {
 
   async receive (header: Header, bytes: Uint8Array): Promise<Receipt> {
     const piece = decodePiece(bytes)
-    const receipt = await this.#perform(async (draft, attempt) => {
+    let isChecked = false
+    const receipt = await this.#perform(async draft => {
       // The site's schema is known only now.
-      if (attempt === 0) this.check(header)
-      if (attempt === 0) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
+      this.check(header)
+      if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
+      isChecked = true
       return await takePiece(draft, header, piece, bytes)
     })
     if (receipt !== 'applied') return receipt
@@ -159,25 +168,16 @@ export class Site implements Replica {
       if (draft.head.isHeld) draft.isDirty = true
       draft.head.isHeld = false
       return undefined
-    }, this.#signal)
+    })
   }
 
   /** Deletes the state; for a reset, the data too. If this is interrupted, any later step goes on with it. */
   async wipe (kind: 'reset' | 'purge'): Promise<void> {
-    let isErased = false
-    let { head } = await this.steps.run(async draft => {
-      Object.assign(draft.head, newHead(draft.moment, this.#scope), { wiping: kind })
-      draft.isDirty = true
-      return undefined
-    }, this.#signal, kind === 'purge')
-    while (head.wiping !== null && !isErased) {
-      ({ head } = await this.steps.run(async draft => {
-        // Another node may have finished it.
-        if (draft.head.wiping === null) return undefined
-        const ending = await this.#wipe(draft)
-        isErased = ending === 'erase'
-        return ending
-      }, this.#signal, kind === 'purge'))
+    let { head } = await this.steps.run(draft => this.#wipe(draft), kind)
+    while (head.wiping !== null) {
+      // Another node may have finished it.
+      const work: Work = async draft => draft.head.wiping === null ? undefined : await this.#wipe(draft)
+      ;({ head } = await this.steps.run(work, kind === 'purge' ? kind : null))
     }
   }
 
@@ -199,7 +199,7 @@ export class Site implements Replica {
       if (head.wiping !== null) return await this.#wipe(draft)
       const wasAuditing = head.audit !== null
       // What was written while this node ran no exchange may be an accident.
-      if (this.head === null) head.audit ??= head.keys
+      if (this.head === null) beginAudit(head)
       const isCurrent = await versionLocalWrites(draft, this.#unfinished)
       draft.isDirty ||= wasAuditing
       if (!isCurrent || head.isHeld) return undefined
@@ -207,7 +207,7 @@ export class Site implements Replica {
       else if (task !== null) result = await task(draft, attempt)
       if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
       return undefined
-    }, this.#signal)
+    })
     return { head, moment, result }
   }
 
@@ -219,7 +219,7 @@ export class Site implements Replica {
   }
 
   async #exportFromSnapshot (since: Vector): Promise<Outgoing | null> {
-    const moment = await Moment.take(this.#kernel)
+    const moment = await Moment.take(this.#kernel, this.#signal)
     let outgoing: Outgoing | null = null
     try {
       outgoing = await this.#exportAt(moment, since)
@@ -231,13 +231,15 @@ export class Site implements Replica {
 
   /** Null if a step has come in between, and left no whole head. */
   async #exportAt (moment: Moment, known: Vector): Promise<Outgoing | null> {
-    const { head } = await this.steps.headAt(moment) ?? {}
+    const { head } = await this.steps.heads.at(moment) ?? {}
     if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
+    return new Export(moment, this.#scope, this.#headerOf(head, known), head.offset)
+  }
+
+  #headerOf ({ vector, horizon }: Head, known: Vector): Header {
     const { name, range, site, schema, env } = this.#scope
-    const { vector, horizon } = head
     const [id, since] = [toHex(env.randomBytes(ID_BYTES)), intersection(vector, known)]
-    const header = { id, name, range, schema: schema.current, site, since, vector, horizon }
-    return new Export(moment, this.#scope, header, head.offset)
+    return { id, name, range, schema: schema.current, site, since, vector, horizon }
   }
 }
 

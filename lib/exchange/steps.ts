@@ -2,34 +2,24 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { sleep } from '../base/wait.ts'
 import type { Kernel } from '../kernel.ts'
 import { HIDDEN, hiddenOwners } from '../store/keys.ts'
-import { ARCHIVE_SUBLEVEL } from '../store/own-keys.ts'
 import { compareBytes, WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
-import { Draft, needed } from './draft.ts'
-import { isSameRange } from './model/admission.ts'
+import { Draft } from './draft.ts'
+import type { Latest } from './export.ts'
+import { latestOf } from './export.ts'
+import type { Stored } from './heads.ts'
+import { Heads, register, RESTORING } from './heads.ts'
 import { ID_BYTES } from './model/delta.ts'
-import type { Base, Head } from './model/head.ts'
-import {
-  baseFor, baseIdOf, decodeBase, decodeHead, encodeBase, encodeHead, FIRST_BASE, firstHead
-} from './model/head.ts'
-import { after, decodeRegistration, encodeRegistration } from './model/records.ts'
+import type { Head } from './model/head.ts'
+import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
 import { union, WRITER_BYTES } from './model/vector.ts'
 import { Moment } from './moment.ts'
 import type { Scope } from './scope.ts'
 
 /** The records of all exchanges begin with this. */
 export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
-const RESTORING = new TextEncoder().encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 const CLAIM_MS_MIN = 50
 const PAUSE_MS_MAX = 50
-
-/** A head, as it is stored. */
-interface Stored {
-  readonly bytes: Uint8Array
-  readonly base: Base
-  /** Its place may be further on, if the log has nothing for the exchange up to there. */
-  readonly head: Head
-}
 
 /** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
 export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefined>
@@ -39,26 +29,40 @@ export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefine
  * other on all nodes of the site, without a lock. On this node they run one after the other.
  */
 export class Steps {
+  readonly heads: Heads
+  latest: Latest | null = null
   readonly #kernel: Kernel
   readonly #scope: Scope
+  readonly #signal: AbortSignal
   readonly #onHead: (head: Head) => void
-  #stored: Stored | null = null
   /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
   #began: number | null = null
   /** Never stored: a site that is restored or cloned must not use its dots again. */
   #writer = { id: '', counter: -1 }
   #last: Promise<unknown> = Promise.resolve()
 
-  constructor (kernel: Kernel, scope: Scope, onHead: (head: Head) => void) {
+  /** `signal`: ends the step that is under way, and no other begins. */
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+    this.heads = new Heads(scope, signal)
     this.#kernel = kernel
     this.#scope = scope
+    this.#signal = signal
     this.#onHead = onHead
     const { run } = kernel.runner
     // A founder's data pass through the log before it is ready. If the run ends before, there is no step.
     run.changed.until(() => {
-      if (run.status === 'ready') this.#began = run.node.core?.applied ?? null
+      if (run.status === 'ready') this.#began ??= run.node.core?.applied ?? null
       return this.#began !== null
-    }).catch(() => {})
+    }, { signal }).catch(() => {})
+  }
+
+  /** The head, if nothing can have been written since its last step; else null. */
+  get current (): Head | null {
+    const { head } = this.heads.last ?? {}
+    const { core, standing } = this.#kernel.runner.node
+    return head !== undefined && head.place.first - 1 === core?.applied && standing.passes && !this.#signal.aborted
+      ? head
+      : null
   }
 
   /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
@@ -68,28 +72,27 @@ export class Steps {
     return result
   }
 
-  /** One step, which runs again after a conflict. `anyRange`: the stored exchange may have another range. */
-  run (work: Work, signal: AbortSignal, anyRange = false): Promise<Draft> {
-    const { env } = this.#scope
+  /** One step, which runs again after a conflict. `wiping`: it begins that, whatever head is stored. */
+  run (work: Work, wiping: Head['wiping'] = null): Promise<Draft> {
     return this.alone(async () => {
       for (let attempt = 0; ; attempt++) {
-        signal.throwIfAborted()
-        const draft = await this.read(async moment => await this.#attempt(moment, work, attempt, anyRange))
+        this.#signal.throwIfAborted()
+        const draft = await this.read(async moment => await this.#attempt(moment, work, attempt, wiping))
         if (draft !== null) return draft
-        if (attempt > 1) await sleep(env, Math.min(attempt, PAUSE_MS_MAX), signal)
+        if (attempt > 1) await sleep(this.#scope.env, Math.min(attempt, PAUSE_MS_MAX), this.#signal)
       }
     })
   }
 
   /** Calls `fn` with a new moment, and closes that. Null if another node has changed the exchange under it. */
   async read<Result> (fn: (moment: Moment) => Promise<Result>): Promise<Result | null> {
-    const moment = await Moment.take(this.#kernel)
+    const moment = await Moment.take(this.#kernel, this.#signal)
     try {
-      const before = moment.hasSnapshot ? null : await this.#headBytes(moment)
+      const before = moment.hasSnapshot ? null : await this.heads.bytesAt(moment)
       const [outcome] = await Promise.allSettled([fn(moment)])
       // A step that has committed was validated by the coordinator.
       const isValid = before === null || (outcome.status === 'fulfilled' && moment.hasCommitted)
-      if (!isValid && compareBytes(before, await this.#headBytes(moment)) !== 0) return null
+      if (!isValid && compareBytes(before, await this.heads.bytesAt(moment)) !== 0) return null
       if (outcome.status === 'fulfilled') return outcome.value
       throw outcome.reason instanceof WireError ? corruptError(outcome.reason) : outcome.reason
     } finally {
@@ -97,50 +100,21 @@ export class Steps {
     }
   }
 
-  /** The head at this moment; null if there is none. */
-  async headAt (moment: Moment, anyRange = false): Promise<Stored | null> {
-    const { keys, name, range } = this.#scope
-    const [bytes, registration, restoring] = await moment.getMany([keys.head, keys.registration, RESTORING])
-    if (restoring !== undefined) {
-      throw new ReplicatorError(codes.incomplete, 'This database is being restored: the exchange waits until that ends')
-    }
-    if (bytes === undefined) return null
-    const stored = await this.#decode(moment, bytes)
-    const known = decodeRegistration(needed(registration))
-    if (known.name === name && (anyRange || stored.head.wiping === 'purge' || isSameRange(known.range, range))) {
-      return stored
-    }
-    const remedy = 'call purge() on it first, or use another name'
-    throw mismatchError(`This database has the exchange ${JSON.stringify(known.name)} with another range: ${remedy}`)
-  }
-
-  async #headBytes (moment: Moment): Promise<Uint8Array> {
-    return (await moment.getMany([this.#scope.keys.head]))[0] ?? new Uint8Array(0)
-  }
-
-  async #decode (moment: Moment, bytes: Uint8Array): Promise<Stored> {
-    const known = this.#stored
-    if (known !== null && compareBytes(known.bytes, bytes) === 0) return known
-    const id = baseIdOf(bytes)
-    const base = [FIRST_BASE, known?.base].find(base => base?.id === id) ??
-      decodeBase(needed((await moment.getMany([this.#scope.keys.base]))[0]))
-    return { bytes, base, head: decodeHead(bytes, base) }
-  }
-
   /** Null after a conflict. */
-  async #attempt (moment: Moment, work: Work, attempt: number, anyRange: boolean): Promise<Draft | null> {
+  async #attempt (moment: Moment, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
     const { env, keys } = this.#scope
     const began = env.now()
-    const stored = await this.headAt(moment, anyRange)
-    const last = Math.min((this.#stored === null ? this.#began : null) ?? Infinity, moment.position)
-    const head = stored === null ? newHead(moment, this.#scope, last) : withClockOf(moment, stored.head)
+    const stored = wiping === null ? await this.heads.at(moment) : await this.#purging(moment, wiping)
+    const head = stored === null ? await this.#firstHead(moment, wiping) : withClockOf(moment, stored.head)
     if ((head.vector.get(this.#writer.id) ?? 0) !== this.#writer.counter) this.#drawWriter()
     const writer = { ...this.#writer }
     const draft = new Draft(moment, this.#scope, head, () => ({ writer: writer.id, counter: ++writer.counter }))
+    // There is nothing left to purge.
+    if (wiping === 'purge' && head.wiping === null) return draft
     const isErased = await work(draft, attempt) === 'erase'
-    if (stored === null && !isErased) await register(draft)
+    if (stored === null && wiping !== 'purge') await register(draft)
     if (!draft.isDirty && stored !== null) {
-      this.#remember({ ...stored, head })
+      this.#keep({ ...stored, head }, moment, moment.position)
       return draft
     }
 
@@ -164,13 +138,38 @@ export class Steps {
       throw error
     }
     this.#writer = writer
-    this.#remember({ bytes, base, head })
+    this.latest = stored && latestOf(stored.head, draft)
+    this.#keep(isErased ? null : { bytes, base, head }, moment, moment.position + 1)
     return draft
   }
 
-  #remember (stored: Stored): void {
-    this.#stored = stored
-    this.#onHead(stored.head)
+  /** The head, if a purge is under way. Any other is given up, so it may be damaged. */
+  async #purging (moment: Moment, wiping: 'reset' | 'purge'): Promise<Stored | null> {
+    const stored = await this.heads.at(moment).catch((error: ReplicatorError) => {
+      if (error instanceof WireError || error.code === codes.logCorrupt) return null
+      if (wiping === 'purge' && error.code === codes.exchangeMismatch) return null
+      throw error
+    })
+    return wiping === 'purge' && stored?.head.wiping === wiping ? stored : null
+  }
+
+  async #firstHead (moment: Moment, wiping: Head['wiping']): Promise<Head> {
+    const head = newHead(moment, this.#scope)
+    if (wiping === 'purge' && (await this.heads.bytesAt(moment)).length === 0) return head
+    const began = this.#began ?? Infinity
+    if (wiping !== null || began >= moment.position) return { ...head, wiping }
+    // What a restore has written meanwhile is old.
+    return await moment.wasWritten(RESTORING, began + 1) ? head : { ...head, place: moment.placeAt(began + 1) }
+  }
+
+  /** `end`: where the log ends if nothing but this step has been applied since its moment. */
+  #keep (stored: Stored | null, moment: Moment, end: number): void {
+    const isNewest = moment.hub.applied === end
+    // Its own write needs no version.
+    if (isNewest && stored?.head.place.first === moment.position + 1) stored.head.place = moment.placeAt(end + 1)
+    this.#began = Infinity
+    this.heads.keep(stored, moment, isNewest)
+    if (stored !== null) this.#onHead(stored.head)
   }
 
   #drawWriter (): void {
@@ -178,9 +177,9 @@ export class Steps {
   }
 }
 
-/** What was written up to the position `last` is adopted. */
-export function newHead (moment: Moment, { range }: Scope, last = moment.position): Head {
-  return firstHead(moment.placeAt(last + 1), moment.stamp.time, Math.max(1, moment.stamp.age), range[0])
+/** That of a site that adopts all its data. */
+export function newHead (moment: Moment, { range }: Scope): Head {
+  return firstHead(moment.placeAt(moment.position + 1), moment.stamp.time, Math.max(1, moment.stamp.age), range[0])
 }
 
 /** A copy. After a restore, the age of the log has begun anew: the site's clock goes on by the wall clock. */
@@ -189,28 +188,7 @@ function withClockOf (moment: Moment, head: Head): Head {
   return { ...head, offset: head.now + Math.max(0, moment.stamp.time - head.time) - moment.stamp.age }
 }
 
-/** Two exchanges of one key would each take the imports of the other for nothing, and lose them. */
-async function register (draft: Draft): Promise<void> {
-  const { moment, scope: { keys, name, range } } = draft
-  for (let from = keys.registry[0], isEnd = false; !isEnd;) {
-    const found = await moment.entries([from, keys.registry[1]], Infinity)
-    for (const [key, bytes] of found.entries) {
-      const other = decodeRegistration(bytes)
-      from = after(key)
-      if (compareBytes(other.range[0], range[1]) >= 0 || compareBytes(range[0], other.range[1]) >= 0) continue
-      const names = `${JSON.stringify(name)} overlaps that of ${JSON.stringify(other.name)}`
-      throw mismatchError(`The range of the exchange ${names}: call purge() on the one that is not used any more`)
-    }
-    isEnd = found.isEnd
-  }
-  draft.ranges.push(keys.registry)
-  draft.store(keys.registration, encodeRegistration({ name, range }))
-}
-
-function mismatchError (message: string): ReplicatorError {
-  return new ReplicatorError(codes.exchangeMismatch, message)
-}
-
 function corruptError (cause: WireError): ReplicatorError {
-  return new ReplicatorError(codes.logCorrupt, `A record of an exchange is damaged: ${cause.message}`, { cause })
+  const message = `A record of an exchange is damaged (${cause.message}): call reset() or purge() on it`
+  return new ReplicatorError(codes.logCorrupt, message, { cause })
 }

@@ -11,17 +11,18 @@ import { afterCollection, afterRenewal } from './model/row.ts'
 import { union } from './model/vector.ts'
 import type { Scope } from './scope.ts'
 
+const TIMED = ['ended', 'ephemeral', 'expiring'] as const
+type Timed = typeof TIMED[number]
+
 /** How long a row is in a list before it is due. */
-function waitsOf ({ keepMs, leaseMs }: Scope): { ended: number, ephemeral: number } {
-  return { ended: keepMs, ephemeral: Math.ceil(leaseMs / 3) }
+function waitOf (list: Timed, { keepMs, leaseMs }: Scope): number {
+  return list === 'ended' ? keepMs : list === 'ephemeral' ? Math.ceil(leaseMs / 3) : 0
 }
 
 /** When `doWhatIsDue()` has work, by the site's clock. */
 export function nextDue ({ lists, inbox }: Head, scope: Scope): number {
-  const waits = waitsOf(scope)
-  const dueOf = (list: keyof typeof waits): number =>
-    lists[list].count === 0 ? Infinity : lists[list].first + waits[list]
-  return Math.min(dueOf('ended'), dueOf('ephemeral'), inbox === null ? Infinity : inbox.at + IDLE_MS)
+  const times = TIMED.filter(list => lists[list].count > 0).map(list => lists[list].first + waitOf(list, scope))
+  return Math.min(...times, inbox === null ? Infinity : inbox.at + IDLE_MS)
 }
 
 export async function doWhatIsDue (draft: Draft): Promise<void> {
@@ -37,6 +38,8 @@ export async function doWhatIsDue (draft: Draft): Promise<void> {
     }
   }
 
+  for (const slot of await takeDue(draft, 'expiring')) draft.update(slot, { ...slot.row, isPending: true })
+
   const horizon = new Map<string, number>()
   for (const slot of await takeDue(draft, 'ended')) {
     const { row, collected } = afterCollection(slot.row, author)
@@ -47,16 +50,16 @@ export async function doWhatIsDue (draft: Draft): Promise<void> {
 }
 
 /** The first rows of a list that are due, as many as fit. */
-async function takeDue (draft: Draft, list: 'ended' | 'ephemeral'): Promise<Slot[]> {
+async function takeDue (draft: Draft, list: Timed): Promise<Slot[]> {
   const { head, moment, scope, scope: { keys, batchKeys } } = draft
   const { count, first } = head.lists[list]
-  const dueBy = draft.author.now - waitsOf(scope)[list]
+  const dueBy = draft.author.now - waitOf(list, scope)
   if (count === 0 || first > dueBy) return []
   const { entries } = await moment.entries([keys.listed(list, first), keys.listed(list, NUMBER_MAX)], batchKeys)
   const listed = entries.map(([record]) => keys.readListed(record))
   const due = await draft.load(listed.filter(({ time }) => time <= dueBy).map(({ key }) => key))
   const bytesOf = ({ row }: Slot): number =>
-    list === 'ended' ? 0 : row.versions.reduce((sum, { bytes }) => sum + bytes, 0)
+    list === 'ephemeral' ? row.versions.reduce((sum, { bytes }) => sum + bytes, 0) : 0
   let taken = 0
   for (const slot of due) {
     if (!draft.take(draft.costOf(slot.key, bytesOf(slot)))) break

@@ -108,7 +108,7 @@ function stateOf (generator: Generator): site.Head {
   return {
     ...site.firstHead({ line: generator.hex(8), first: number(), done: number() }, number(), number(), generator.bytes()),
     vector: vectorOf(generator),
-    audit: flag() ? number() : null,
+    audit: flag() ? { keys: number(), deleted: number(), time: number() } : null,
     inbox: flag() ? { id: generator.hex(8), pieces: number(), at: number(), patienceMs: number(), key: generator.bytes(), next } : null
   }
 }

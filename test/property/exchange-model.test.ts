@@ -43,7 +43,7 @@ function run (seed: number): string | null {
       state.vector = new Map(state.vector).set(dot.writer, dot.counter)
       return made[made.push(dot) - 1]!
     }
-    const row = fn(before, { site: site.name, now: ++clock, time: clock + site.skew, keepMs: 0, leaseMs: 1, newDot })
+    const row = fn(before, { site: site.name, now: ++clock, keepMs: 0, leaseMs: 1, newDot })
     const replaced = before.versions.map(nameOf).filter(name => !row.versions.map(nameOf).includes(name))
     for (const dot of made) {
       history.set(nameOf(dot), { dot, key, isPut: row.versions.some(v => nameOf(v) === nameOf(dot) && isLive(v)), replaced })
@@ -55,7 +55,7 @@ function run (seed: number): string | null {
     const value = `${site.writer}:${(site.state.vector.get(site.writer) ?? 0) + 1}`
     if (isPut) site.state.data.set(key, value)
     else site.state.data.delete(key)
-    return afterWrite(row, isPut ? { value: bytesOf(value), lasts: 0 } : null, isAdopted ? 0 : author.time, author)
+    return afterWrite(row, isPut ? { value: bytesOf(value), lasts: 0 } : null, isAdopted ? 0 : clock + site.skew, author)
   })
   const show = (site: Site, key: string) => change(site, key, (before, author) => {
     const { row, write } = afterShow(before, {

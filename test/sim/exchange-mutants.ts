@@ -7,12 +7,12 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [1, 'the head is not read', SIMULATOR, 'steps.ts', '[keys.head, RESTORING, ...', '[RESTORING, ...'],
   [1, 'the log leaves the head behind', RULES, 'site.ts', 'draft.isDirty ||= this.isLate', ''],
   [2, 'overwritten keys are not read', RULES, 'steps.ts', ', ...draft.overwritten]', ']'],
-  [2, 'an import does not wait for the end of the log', SIMULATOR, 'site.ts', '!isCurrent || head.isHeld', 'head.isHeld'],
+  [2, 'an import does not wait for the end of the log', RULES, 'site.ts', '!isCurrent || head.isHeld', 'head.isHeld'],
   [3, 'imports are taken for local writes', RULES, 'moment.ts', ' || isImport(entry.body)', ''],
   [4, 'a comparison misses deletions', RULES, 'model/row.ts', "shown.ends <= now) ? 'expiry' : 'write'", "shown.ends <= now) ? 'expiry' : null"],
-  [4, 'differences are dated now', RULES, 'local.ts', 'Math.max(1, head.time))', 'draft.author.time)'],
+  [4, 'differences are dated now', RULES, 'local.ts', 'Math.max(1, head.time))', 'moment.stamp.time)'],
   [5, 'adopted data are dated', RULES, 'model/head.ts', 'scan: { from, time: 0 }', 'scan: { from, time }'],
-  [5, 'an adopted value gets no tombstone of its own', MODEL, 'model/row.ts', '!isAdopted(version)), tombstone(author, author.time)]', '!isAdopted(version))]'],
+  [5, 'an adopted value gets no tombstone of its own', MODEL, 'model/row.ts', '!isAdopted(version)), tombstone(author, NO_DELETION)]', '!isAdopted(version))]'],
   [6, 'a site goes on with its stored writer', RULES, 'steps.ts', '!== this.#writer.counter) this.#drawWriter()', `!== this.#writer.counter) {
       const [own] = head.vector
       if (own === undefined) this.#drawWriter()
@@ -35,9 +35,9 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [15, 'an overwritten ephemeral key is still renewed', RULES, 'model/row.ts', "!isThere && version.kind === 'ephemeral'", 'false'],
   [15, 'ephemeral keys travel without a TTL', RULES, 'model/row.ts', "kind === 'ephemeral' ? leaseMs :", "kind === 'ephemeral' ? null :"],
   [16, 'the range of a delta is not checked', RULES, 'model/admission.ts', '!isSameRange(header.range, range)', 'false'],
-  [16, 'a stored range is not checked', RULES, 'steps.ts', 'isSameRange(known.range, range)', 'true'],
-  [17, 'steps run during a restore', RULES, 'steps.ts', 'restoring !== undefined', 'false'],
-  [18, 'a start audits nothing', RULES, 'site.ts', 'if (this.head === null) head.audit ??= head.keys', ''],
+  [16, 'a stored range is not checked', RULES, 'heads.ts', 'isSameRange(known.range, range)', 'true'],
+  [17, 'steps run during a restore', RULES, 'heads.ts', 'restoring !== undefined', 'false'],
+  [18, 'a start audits nothing', RULES, 'site.ts', 'if (this.head === null) beginAudit(head)', ''],
   [18, 'a reset is a local deletion', RULES, 'site.ts', 'if (head.wiping !== null) return await this.#wipe(draft)', 'head.wiping = null']
 ]
 

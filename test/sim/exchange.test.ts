@@ -64,8 +64,8 @@ async function run (seed: number): Promise<string[]> {
   const begin = (machine: SimMachine) => {
     machine.start()
     if (running.has(machine)) return
-    const merge = (key: string, values: string[]) => key === 'hot' ? values.at(-1)! : values.sort().join()
-    running.set(machine, runSite(machine.replicator, { site: machine.name[0], lt: 'x', keepMs, merge }, batchKeys))
+    const merge = (_key: string, values: string[]) => values.sort().join()
+    running.set(machine, runSite(machine.replicator, { site: machine.name[0], lt: 'x', keepMs, merge }, batchKeys, head => { seen.pending += head.lists.pending.count }))
   }
   const write = async ({ name, replicator }: SimMachine) => {
     const [id, key, isPut] = [`${name}.${++writes}`, random.pick(KEYS), random.chance(0.6)]
@@ -82,8 +82,7 @@ async function run (seed: number): Promise<string[]> {
   }
   const check = async (machine: SimMachine, { site, scope }: Running) => {
     const entries = await site.steps.read(async moment => {
-      const head = (await site.steps.headAt(moment))?.head
-      if (head !== undefined && head.lists.pending.count > 0) seen.pending++
+      const head = (await site.steps.heads.at(moment))?.head
       if (head === undefined || !moment.hasSnapshot || !isWhole(head) || head.lists.pending.count > 0) return null
       return (await moment.entries(scope.range, Infinity)).entries
     })

@@ -2,6 +2,7 @@
 import type { Receipt } from '../../lib/exchange/courier.ts'
 import type { Header } from '../../lib/exchange/model/delta.ts'
 import { decodeHeader, encodeHeader } from '../../lib/exchange/model/delta.ts'
+import type { Head } from '../../lib/exchange/model/head.ts'
 import type { Vector } from '../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../lib/exchange/options.ts'
 import { readScope } from '../../lib/exchange/options.ts'
@@ -26,13 +27,13 @@ export interface Running {
 }
 
 /** What `exchange()` runs, with batches of `batchKeys`. */
-export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeOptions = {}, batchKeys = 2000): Running {
+export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeOptions = {}, batchKeys = 2000, onHead = (_head: Head) => {}): Running {
   const kernel = kernelOf(replicator)!
   const errors: Error[] = []
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const shift = new Shift({ kernel, scope, options, direction, events: {}, onError, onHead: () => {} })
+  const shift = new Shift({ kernel, scope, options, direction, events: {}, onError, onHead })
   const stopping = new AbortController()
   const done = kernel.runner.opened().then(() => shift.run(stopping.signal)).catch(onError)
   return {

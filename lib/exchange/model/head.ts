@@ -46,8 +46,8 @@ export interface Head {
   horizon: Vector
   /** The keys from `from` on are yet to be compared with their rows. Differences are dated at `time`. */
   scan: { readonly from: Uint8Array, readonly time: number } | null
-  /** While a start or a comparison catches up: how many keys there were before, less those that have expired since. */
-  audit: number | null
+  /** While a start or a comparison catches up: how many keys there were at `time`, and how many of them are deleted. */
+  audit: { readonly keys: number, readonly deleted: number, readonly time: number } | null
   isHeld: boolean
   /** The state is being deleted; for `'reset'` the data, too. */
   wiping: 'reset' | 'purge' | null
@@ -89,7 +89,7 @@ export function firstHead (place: Place, time: number, now: number, from: Uint8A
     inbox: null,
     keys: 0,
     bytes: 0,
-    lists: { pending: none, ended: none, ephemeral: none, conflicts: none }
+    lists: { pending: none, ended: none, ephemeral: none, conflicts: none, expiring: none }
   }
 }
 
@@ -98,9 +98,13 @@ export function isWhole ({ place, scan, audit, isHeld, wiping, inbox }: Head): b
   return place.done === 0 && scan === null && audit === null && !isHeld && wiping === null && inbox?.next == null
 }
 
+export function beginAudit (head: Head): void {
+  head.audit ??= { keys: head.keys, deleted: 0, time: head.time }
+}
+
 /** So much is deleted that it may be an accident. */
-export function isSuspect (before: number, keys: number): boolean {
-  return before - keys > HELD_KEYS_MIN && 2 * keys < before
+export function isSuspect ({ keys, deleted }: NonNullable<Head['audit']>): boolean {
+  return deleted > HELD_KEYS_MIN && 2 * deleted > keys
 }
 
 /** The base for this head: the same one, or one that has to be stored with it. */
@@ -141,7 +145,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
   out.optionalBytes(scan?.from ?? null)
   if (scan !== null) out.varint(scan.time)
   out.flag(audit !== null)
-  if (audit !== null) out.varint(audit)
+  if (audit !== null) for (const number of [audit.keys, audit.deleted, audit.time]) out.varint(number)
   out.optionalBytes(inbox?.key ?? null)
   if (inbox !== null) {
     out.raw(fromHex(inbox.id))
@@ -176,7 +180,7 @@ export function decodeHead (bytes: Uint8Array, base: Base): Head {
   if (wiping === undefined) return reader.fail('unknown state')
   const from = reader.optionalBytes()
   const scan = from === null ? null : { from, time: number() }
-  const audit = reader.flag() ? number() : null
+  const audit = reader.flag() ? { keys: number(), deleted: number(), time: number() } : null
   const key = reader.optionalBytes()
   const arrival = key === null ? null : { key, id: id(), pieces: number(), at: number(), patienceMs: number() }
   const inbox = arrival && { ...arrival, next: reader.flag() ? { piece: number(), item: number() } : null }

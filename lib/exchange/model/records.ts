@@ -10,16 +10,19 @@ import type { Dot } from './vector.ts'
 import { bytesOfWriter, readDot, WRITER_BYTES, writeDot } from './vector.ts'
 
 /** Rows that need work later, each ordered by a time and then by key. */
-export const LISTS = ['pending', 'ended', 'ephemeral', 'conflicts'] as const
+export const LISTS = ['pending', 'ended', 'ephemeral', 'conflicts', 'expiring'] as const
 export type List = typeof LISTS[number]
 
 /** The time under which a row is in a list; null if it is not. */
 export function timeIn (list: List, { versions, isPending, isConflict }: Row): number | null {
   if (list === 'pending') return isPending ? 0 : null
   if (list === 'conflicts') return isConflict ? 0 : null
+  // The database tells when the visible value expires, but not when one that has lost does.
+  if (list === 'expiring' && (versions.length < 2 || isPending)) return null
   let first: number | null = null
   for (const version of versions) {
-    const belongs = list === 'ended' ? !isLive(version) : version.kind === 'ephemeral'
+    const { kind, at } = version
+    const belongs = list === 'ended' ? !isLive(version) : list === 'expiring' ? kind === 'put' && at > 0 : kind === list
     if (belongs && (first === null || version.at < first)) first = version.at
   }
   return first

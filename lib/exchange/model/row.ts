@@ -44,12 +44,13 @@ export interface Row {
 
 export const NO_ROW: Row = { versions: [], shown: null, isPending: false, isConflict: false }
 
+/** The time of a tombstone that the exchange writes itself: it is dated, and conflicts with nothing. */
+const NO_DELETION = 1
+
 /** The site, in one step. */
 export interface Author {
   readonly site: string
   readonly now: number
-  /** The wall clock. */
-  readonly time: number
   readonly keepMs: number
   readonly leaseMs: number
   newDot (): Dot
@@ -68,6 +69,10 @@ export function printOf (value: Uint8Array): number {
 
 export function isLive ({ kind }: Version): boolean {
   return kind === 'put' || kind === 'ephemeral'
+}
+
+export function isDeletion ({ kind, time }: Version): boolean {
+  return kind === 'tombstone' && time > NO_DELETION
 }
 
 /** A local write replaces the versions that it could see. Its version is the last of the row. `put`: null deletes. */
@@ -146,7 +151,7 @@ export function afterShow (row: Row, values: Values, author: Author): { row: Row
   const versions = withoutOutdated(current, author)
   const live = versions.filter(isLive)
   const rivals = distinct(live, values)
-  const isDeleted = versions.some(({ kind }) => kind === 'tombstone')
+  const isDeleted = versions.some(isDeletion)
   const isConflict = rivals.length + (isDeleted ? 1 : 0) > 1
   const dated = rivals.filter(({ time }) => time > 0)
   const winner = rivals.at(-1)
@@ -178,7 +183,7 @@ export function afterCollection (row: Row, author: Author): { row: Row, collecte
   const collected = row.versions.filter(version => isOld(version) && version.kind === 'tombstone')
   const versions = row.versions
     .filter(version => !collected.includes(version))
-    .map(version => isOld(version) ? tombstone(author, author.time) : version)
+    .map(version => isOld(version) ? tombstone(author, NO_DELETION) : version)
   return { row: { ...row, versions, isPending: row.isPending || row.isConflict }, collected }
 }
 
@@ -217,7 +222,7 @@ function withoutOutdated (versions: Version[], author: Author): Version[] {
   const isAdopted = (version: Version): boolean => version.time === 0 && isLive(version)
   const dated = versions.length < 2 ? [] : versions.filter(({ time }) => time > 0)
   if (dated.length === 0 || dated.some(isLive) || !versions.some(isAdopted)) return versions
-  return [...versions.filter(version => !isAdopted(version)), tombstone(author, author.time)]
+  return [...versions.filter(version => !isAdopted(version)), tombstone(author, NO_DELETION)]
 }
 
 function hasEnded ({ kind, at }: Version, { now }: Author): boolean {
@@ -226,7 +231,7 @@ function hasEnded ({ kind, at }: Version, { now }: Author): boolean {
 
 /** Only the site that wrote a version ends it for all: the clock of another site may be wrong. */
 function ended (version: Version, author: Author): Version {
-  return version.isOwn ? tombstone(author, author.time) : changed(version, 'expired', author.now)
+  return version.isOwn ? tombstone(author, NO_DELETION) : changed(version, 'expired', author.now)
 }
 
 function endOf ({ kind, at }: Version, { now, leaseMs }: Author): number {

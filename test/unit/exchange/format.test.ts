@@ -36,7 +36,7 @@ const head = {
   ...firstHead({ line: id, first: 17, done: 2 }, time, 4000, bytes('!c!a')),
   vector,
   offset: -3,
-  audit: 200,
+  audit: { keys: 200, deleted: 7, time },
   inbox: { id, pieces: 2, at: 3000, patienceMs: 5000, key: bytes('!c!b'), next: { piece: 1, item: 9 } }
 }
 

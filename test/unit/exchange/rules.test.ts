@@ -3,8 +3,12 @@ import tape from 'tape'
 import type { Test } from 'tape'
 import { sleep } from '../../../lib/base/wait.ts'
 import { decodePiece, encodeHeader, decodeHeader, encodePiece, isFull } from '../../../lib/exchange/model/delta.ts'
+import { decodeHead, FIRST_BASE } from '../../../lib/exchange/model/head.ts'
 import { EMPTY } from '../../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../../lib/exchange/options.ts'
+import { Site } from '../../../lib/exchange/site.ts'
+import { HiddenSpace } from '../../../lib/hidden.ts'
+import { kernelOf } from '../../../lib/kernel.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/sim/index.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
 import { crc32c } from '../../../lib/wire/crc32c.ts'
@@ -211,7 +215,7 @@ test('a running site is not left behind by writes outside its range', short, asy
   for (let i = 0; i < 40; i++) await a.db.put('x', 'x'.repeat(5000)).then(() => wait(600))
   a.machine.kill()
   await a.restart()
-  const head = await a.site.steps.read(async moment => (await a.site.steps.headAt(moment))!.head)
+  const head = await a.site.steps.read(async moment => decodeHead(await a.site.steps.heads.bytesAt(moment), FIRST_BASE))
   t.ok(head!.place.first >= a.machine.replicator.stats().logStart)
 })
 
@@ -355,11 +359,79 @@ test('a delta that builds on writes which the site lacks is refused', {}, async 
 })
 
 test('no delta has a part of a batch', { batchKeys: 2 }, async (t, { a, wait }) => {
-  const sizes = new Set<number>()
-  const writing = (async () => { for (let i = 0; i < 8; i++) await a.db.batch(puts(25, `${i}`)).then(() => wait(3)) })()
-  for (let i = 0; i < 8; i++) sizes.add((await exported(a, EMPTY))?.pieces.flatMap(piece => decodePiece(piece).items).length ?? 0)
-  await writing
-  t.ok(sizes.size > 1 && [...sizes].every(size => size % 25 === 0), `${[...sizes]}`)
+  const sizes: number[] = []
+  for (let i = 0; i < 12; i++) {
+    await a.db.batch(puts(25))
+    const writing = wait(i).then(() => a.db.batch(puts(25, `${i}`)))
+    sizes.push((await exported(a, EMPTY))!.pieces.flatMap(piece => decodePiece(piece).items).length)
+    await writing.then(() => a.db.clear()).then(() => a.site.wipe('reset'))
+  }
+  t.same(sizes.filter(size => size % 25 !== 0), [])
+})
+
+test('an import waits until a comparison has found the local writes', { exchange: { lt: 'x', merge: sorted }, replicator: short.replicator, batchKeys: 20 }, async (t, { a, b, everywhere }) => {
+  await b.db.batch(puts(200))
+  await everywhere()
+  await a.db.put('w', 'a')
+  const delta = (await exported(a, (await b.site.standing()).vector))!
+  await b.stop()
+  await b.db.put('w', 'b')
+  await fillLog(b)
+  await b.restart()
+  await deliver(b, delta)
+  t.equal(await b.db.get('w'), 'a,b')
+})
+
+test('a conflict ends when its loser expires', {}, async (t, { a, b, wait }) => {
+  await a.db.put('k', 'brief', { ttlMs: 5000 } as any)
+  await wait(100)
+  await b.db.put('k', 'lasting')
+  await carry(a, b)
+  t.equal(b.site.head!.lists.conflicts.count, 1)
+  await wait(8000)
+  t.same([b.site.head!.lists.conflicts.count, await b.all()], [0, { k: 'lasting' }])
+})
+
+test('a delta is checked, also if the first try at it meets the step of another node', { batchKeys: 2 }, async (t, { a, b }) => {
+  await a.db.put('foreign', 'v')
+  const delta = (await exported(a, EMPTY))!
+  const sibling = runSite(b.machine.replicator)
+  const receipts = new Set()
+  for (let i = 0; i < 5; i++) {
+    await b.db.batch(puts(5 * i + 5))
+    receipts.add((await Promise.all([sibling.site.settle(), codeOf(deliver(b, { ...delta, header: { ...delta.header, name: 'other' } }))]))[1])
+  }
+  t.same([[...receipts], await b.db.get('foreign')], [['LEVEL_EXCHANGE_MISMATCH'], undefined])
+})
+
+test('what a restore writes after exchange() is adopted', { exchange: { name: 'first', lt: '!' } }, async (t, { a }) => {
+  await a.db.put('!quorum-level-archive!restoring', '{}')
+  const site = runSite(a.machine.replicator, { gte: 'a' })
+  await a.db.put('k', 'restored')
+  await a.db.del('!quorum-level-archive!restoring')
+  t.same(decodePiece((await exported(site, EMPTY))!.pieces[0]!).items.map(({ write }) => write!.time), [0])
+})
+
+test('several nodes may purge at once, also a head that is damaged', { batchKeys: 4 }, async (t, { a }) => {
+  const { replicator } = a.machine
+  await a.db.batch(puts(20))
+  await a.stop()
+  await HiddenSpace.of(replicator)!.write([{ type: 'put', key: a.scope.keys.head, value: Uint8Array.of(1, 2) }])
+  const sites = [0, 1, 2].map(() => new Site(kernelOf(replicator)!, a.scope, new AbortController().signal, () => {}))
+  t.equal(await codeOf(sites[0]!.settle()), 'LEVEL_LOG_CORRUPT')
+  await Promise.all(sites.map(site => site.wipe('purge')))
+  t.same([await hiddenKeys(replicator, 'exchange'), Object.keys(await a.all()).length], [[], 20])
+})
+
+tape('without a quorum, an exchange ends at once', { timeout: 60_000 }, async t => {
+  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } }).start()
+  const site = runSite(cluster.machine('a').replicator)
+  await cluster.until(site.site.settle())
+  for (const name of ['b', 'c']) cluster.machine(name).kill()
+  await cluster.run(() => false, 7000)
+  const settling = codeOf(site.site.settle())
+  await cluster.until(site.stop(), 2100)
+  t.match(await settling, /^LEVEL_(ABORTED|REPLICATOR_CLOSED)$/)
 })
 
 test('a damaged, foreign, oversized or newer delta gets its error, and changes nothing', { replicator: { valueBytesMax: 100 } }, async (t, { a, b }) => {
@@ -396,6 +468,7 @@ for (const isTruncated of [false, true]) {
       await everywhere()
       await a.stop()
       await a.db.clear({ gte: 'k1010' })
+      await a.db.batch(puts(150, 'new'))
       if (isTruncated) await fillLog(a)
       await a.restart()
       t.equal(await codeOf(carry(a, b)), 'LEVEL_EXCHANGE_HELD')
@@ -404,18 +477,20 @@ for (const isTruncated of [false, true]) {
       t.equal(await codeOf(carry(a, b)), 'LEVEL_EXCHANGE_HELD', 'also after a restart')
       await (answer === 'accept' ? a.site.accept() : a.site.wipe('reset'))
       await everywhere()
-      for (const { db } of [a, b]) t.equal((await db.keys({ lt: 'x' }).all()).length, answer === 'accept' ? 10 : 150)
+      for (const { db } of [a, b]) t.equal((await db.keys({ lt: 'x' }).all()).length, answer === 'accept' ? 160 : 150)
     })
   }
 }
 
-test('clear() at a running site reaches the others, and keys that expire hold nothing', {}, async (t, { a, b, wait, everywhere }) => {
+test('clear() at a running site reaches the others, and keys that expire or come and go hold nothing', {}, async (t, { a, b, wait, everywhere }) => {
   await a.db.batch(puts(150))
   await everywhere()
   await a.db.clear()
   await a.db.batch(puts(150, 't'), { ttlMs: 3000 } as any)
   await everywhere()
   await a.stop()
+  await a.db.batch(puts(150, 'queue'))
+  await a.db.clear({ gte: 'queue', lt: 'r' })
   await wait(6000)
   await a.restart()
   await everywhere()
