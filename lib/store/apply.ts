@@ -40,7 +40,7 @@ const FLUSHED_BYTES = 64 * 1024
  * Callers wait for an apply, and the log, which is synced, has the entries: so an apply is not synced. A power cut may
  * then take any of the batches since the store was flushed, and leave later ones; what they changed is applied again
  * from the log at the next start. Each batch tells up to where there is nothing to apply again, and has all rows of
- * origins that changed since. See `spec/storage.md`, "What is applied again".
+ * origins that changed since. See `spec/storage.md`, "Replay".
  */
 export class Applier {
   readonly #store: Store
