@@ -4,6 +4,7 @@ import { CatchUp } from './catch-up/catch-up.ts'
 import type { CoreConfig, Recovered } from './model/config.ts'
 import { Copying } from './catch-up/copying.ts'
 import { Durability } from './members/durability.ts'
+import { Health } from './members/health.ts'
 import { Heartbeats } from './members/heartbeats.ts'
 import type { Host } from './model/host.ts'
 import { extend } from './model/lineage.ts'
@@ -27,6 +28,7 @@ export interface Parts {
   readonly pace: Pace
   readonly durability: Durability
   readonly peers: Peers
+  readonly health: Health
   readonly preference: Preference
   readonly ownViews: OwnViews
   readonly ownership: Ownership
@@ -52,7 +54,8 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
   const { failureTimeoutMs } = config
   const pace = new Pace(failureTimeoutMs)
   const durability = new Durability(effect => { host.emit(effect) })
-  const peers = new Peers(failureTimeoutMs)
+  const peers = new Peers()
+  const health = new Health(pace, failureTimeoutMs)
   const preference = new Preference(config.handsOver)
   const isEmpty = (): boolean => copying.complete && application.applied === 0 && log.base.position === 0
   const ownViews = new OwnViews(host, config, recovered, unresolved, isEmpty)
@@ -63,7 +66,9 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
   const isDecided = config.observer && recovered.accepted === null
   const log = new Log(host, { clock, submissions, pace }, recovered, config.logBytesMax, isDecided)
   const application = new Application(config, { ...recovered, position: recovered.applied })
-  const basis = { pace, durability, peers, preference, ownViews, ownership, submissions, clock, log, application }
+  const basis = {
+    pace, durability, peers, health, preference, ownViews, ownership, submissions, clock, log, application
+  }
 
   const copying = new Copying(host, basis, config, recovered.copy)
   const heartbeats = new Heartbeats(host, basis, failureTimeoutMs)

@@ -15,6 +15,7 @@ import type { LogTail } from './log/log-tail.ts'
 import type { Founding, Joining, Message, PromiseMessage } from './model/messages.ts'
 import type { OriginTable } from './model/origins.ts'
 import { owns } from './model/origins.ts'
+import { observe } from './views/observation.ts'
 import type { Ownership } from './client/ownership.ts'
 import type { PendingKeys } from './log/pending.ts'
 import type { Submissions } from './client/submissions.ts'
@@ -210,7 +211,7 @@ export class Core implements Host {
         relay.onUp(input.peer)
         break
       case 'down':
-        this.#onDown(input.peer)
+        this.#onDown(input.peer, input.byPeer === true)
         break
       case 'message':
         if (peers.isUp(input.from)) this.#delivery.take(input.from, input.message)
@@ -289,7 +290,7 @@ export class Core implements Host {
     }
   }
 
-  #onDown (peer: MemberId): void {
+  #onDown (peer: MemberId, byPeer: boolean): void {
     const { role, source, readIndexes, relay, ownViews, heartbeats, catchUp, agreement } = this.#parts
     role.onDown(peer)
     source.onDown(peer)
@@ -297,18 +298,18 @@ export class Core implements Host {
     relay.onDown(peer)
     if (ownViews.knownView?.members.includes(peer) === false) heartbeats.forget(peer)
     catchUp.onDown(peer)
-    agreement.onDown(peer)
+    agreement.onDown(peer, byPeer)
   }
 
   #onTick (receiving: readonly MemberId[] = []): void {
     const { agreement, observer, heartbeats, submissions, ownership, role, preference, ownViews } = this.#parts
-    const { peers, catchUp, copying, log, standing } = this.#parts
-    // A large message takes its time on a slow line, and all that was sent after it waits behind it.
-    for (const peer of receiving) peers.onHeard(peer, this.awake)
+    const { peers, health, catchUp, copying, log, standing } = this.#parts
+    for (const peer of receiving) health.onReceiving(peer)
     if (observer === null) heartbeats.onTick()
     submissions.onTick(this.#now)
     if (ownership.some) ownership.onTick()
-    role.onTick(receiving)
+    role.coordinator?.onTick()
+    if (ownViews.knownView !== null && observer === null) health.onTick(observe(this, this.#parts, ownViews.knownView))
     preference.onTick(this.#now)
     agreement.evaluate()
     if (ownViews.isBehind) catchUp.go()
@@ -356,7 +357,7 @@ export class Core implements Host {
   #follow (view: View): void {
     const { peers, copying, catchUp } = this.#parts
     for (const peer of peers.connected) {
-      this.#onDown(peer)
+      this.#onDown(peer, false)
       this.emit({ type: 'disconnect', peer, reason: 'knows it from the cluster before', isFault: false })
     }
     copying.follow(view, () => { catchUp.onRestored() })
@@ -365,7 +366,7 @@ export class Core implements Host {
   /** After each input: what follows from the new state, whichever part has changed it. */
   #refresh (): void {
     const { standing, ownViews, copying, agreement, role, catchUp, source, readIndexes, observer } = this.#parts
-    const { submissions, ownership, application, pace, log } = this.#parts
+    const { submissions, ownership, application, log } = this.#parts
     if (standing.stopped) return
     if (ownViews.heir !== null && copying.atRest) this.#follow(ownViews.heir)
     if (ownViews.forgetDone()) agreement.onWish()
@@ -380,7 +381,6 @@ export class Core implements Host {
     this.#applyNext()
     observer?.refresh()
     submissions.tellAssured(application.applied)
-    pace.onPending(log.end > log.committed)
     log.intact ||= role.coordinator?.allFollow ?? role.participant?.caughtUp ?? false
 
     const { fit } = standing

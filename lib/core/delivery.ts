@@ -19,6 +19,7 @@ export class Delivery {
   take (from: MemberId, message: Message): void {
     const {
       peers,
+      health,
       agreement,
       ownViews,
       role,
@@ -32,7 +33,7 @@ export class Delivery {
       observer
     } = this.#parts
     const { knownView } = ownViews
-    peers.onHeard(from, this.#host.awake)
+    health.onHeard(from)
     const isObserver = peers.isObserver(from)
     const isMember = knownView?.members.includes(from) === true
     if (isObserver ? !observersMay.has(message.type) : membersOnly.has(message.type) && !isMember) return

@@ -24,6 +24,8 @@ export class Link {
   advertised: readonly Address[] = []
   /** Those in the last one that it was sent, as text. */
   told = ''
+  /** This node has ended the session. */
+  isDropped = false
   readonly #env: Environment
   readonly #since: number
   /** When the last frame, or more of one, came, by this node's clock. */

@@ -140,7 +140,10 @@ export class Links implements NetworkHandler {
   }
 
   disconnect (peer: MemberId, isFault = true): void {
-    this.#links.get(peer)?.session.close(isFault ? codes.protocol : codes.connectionLost)
+    const link = this.#links.get(peer)
+    if (link === undefined) return
+    link.isDropped = true
+    link.session.close(isFault ? codes.protocol : codes.connectionLost)
   }
 
   /** Before start(), or with `dial`, while running. */
@@ -223,7 +226,8 @@ export class Links implements NetworkHandler {
     this.#links.delete(session.peer.id)
     debug('lost %s: %s', session.peer.id.slice(0, 8), error.message)
     this.#trace?.record('down', { peer: session.peer.id, code: error.code, message: error.message })
-    this.#events.onInput({ type: 'down', peer: session.peer.id })
+    const byPeer = error.code === codes.connectionLost && !link.isDropped
+    this.#events.onInput({ type: 'down', peer: session.peer.id, byPeer })
     if (link.address !== null) this.#events.onDisconnect(link.address)
     this.#addresses.onDisconnected(link)
   }

@@ -70,6 +70,8 @@ export class SimMachine {
   discovery: readonly PeerName[] = []
   /** Options of the next start. */
   options: MachineOptions
+  /** The class of the next start, if that is to run another version of this package. */
+  program: typeof DatabaseReplicator | null = null
   /** Called with each error that a replicator on this machine emits. */
   onError: ((error: Error) => void) | null = null
   /** Called with each view that a replicator on this machine knows of. */
@@ -132,7 +134,7 @@ export class SimMachine {
     const db = (this.#db = new SimLevel(this.disk, process, world.random.fork(), this.behaviour))
     const peers = [...this.peers.map(host => ({ host, port: 1 })), ...this.discovery]
     const all = { name: this.name, ...this.options, host: this.host ?? address, port: 1, peers }
-    this.#replicator = new (isEventual(all) ? EventualReplicator : DatabaseReplicator)(
+    this.#replicator = new (this.program ?? (isEventual(all) ? EventualReplicator : DatabaseReplicator))(
       db,
       all,
       {

@@ -26,6 +26,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'property/core-chaos': 90,
   released: 10,
   sim: 5,
+  'sim/failover': 15,
   'sim/mutants': 60,
   'sim/seeds': 100,
   transcript: 5,

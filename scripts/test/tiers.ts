@@ -26,6 +26,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/cluster',
   'sim/crowd',
   'sim/disk-use',
+  'sim/failover',
   'sim/founding',
   'sim/mutants',
   'sim/readiness',

@@ -3,6 +3,7 @@ import { doubtMutants } from './doubt-mutants.ts'
 import { exchangeMutants } from './exchange-mutants.ts'
 import { feedMutants } from './feed-mutants.ts'
 import { foundingMutants } from './founding-mutants.ts'
+import { healthMutants } from './health-mutants.ts'
 import { levelMutants } from './level-mutants.ts'
 import { archiveMutants } from './archive-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
@@ -63,6 +64,7 @@ export const mutants: readonly Mutant[] = [
   ...observerMutants,
   ...transactionMutants,
   ...wearMutants,
+  ...healthMutants,
   {
     name: 'vote before the sync',
     file: 'lib/store/log-writer.ts',

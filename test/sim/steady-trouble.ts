@@ -2,13 +2,17 @@ import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
 import { Random } from '../../lib/sim/random.ts'
 import type { Nemesis } from './nemesis.ts'
 import { leftOutMax } from './option-moves.ts'
+import { pauseBound } from './pauses.ts'
 import type { SimSettings } from './settings.ts'
 import type { ChronicSettings } from './trials.ts'
 
 /** So often in a row the others have to commit something. */
 const ROUNDS = 3
-/** How long they may take for that, beside a few failure time-outs: there are leases, and back-offs of up to 30 s. */
+/** How long they may take for that where they cannot go on without those in trouble: there are back-offs of up to 30 s. */
 const PATIENCE_MS = 60_000
+/** The bound leaves out the time that messages and syncs take: so many of them, of about this size, for each view. */
+const VIEW_CHANGE_STEPS = 15
+const MESSAGE_BYTES = 500
 /** A machine that cannot be left out needs so much time in between, to connect again. */
 const CALM_MS = 20_000
 
@@ -20,14 +24,14 @@ export interface WearParts {
 }
 
 /**
- * The same trouble again and again, which no time-out and no back-off ends: all other members get on under it. Returns
- * what is wrong.
+ * The same trouble again and again, which no time-out and no back-off ends: all other members get on under it, and
+ * within the bound on write pauses if they are enough without those in trouble. Returns what is wrong.
  */
 export async function steadyTrouble (
   members: readonly SimMachine[], settings: SimSettings, parts: WearParts
 ): Promise<string | null> {
   const { cluster, nemesis, write } = parts
-  const { chronic, failureTimeoutMs, delayMaxMs, syncMs, changes } = settings
+  const { chronic, failureTimeoutMs, delayMaxMs, syncMs, bandwidth, changes, durability } = settings
   const leads = chronic?.whom === 'coordinator'
   const troubled = members.find(machine => machine.replicator.stats().isCoordinator === leads)
   if (chronic === null || troubled === undefined || members.length < 2) return null
@@ -51,15 +55,25 @@ export async function steadyTrouble (
   const committedOn = (machine: SimMachine): number => machine.up ? machine.replicator.stats().committed : 0
   const committed = (): number => Math.max(...others.map(committedOn))
 
-  for (let round = 0; round < ROUNDS; round++) {
-    const before = committed()
-    const until = world.now + PATIENCE_MS + 10 * failureTimeoutMs + 3 * (chronic.forMs + calmMs)
+  // After a crash, a log in memory proves nothing; and where members change, `leftOutMax` does not know who is needed.
+  const isBounded = !isNeeded && durability === 'disk' && changes === null
+  const longestTimeoutMs = Math.max(...members.map(({ options }) => options.failureTimeoutMs ?? failureTimeoutMs))
+  const failing = shaky.length + dead.length
+  const limitMs = isBounded
+    ? pauseBound(failing, longestTimeoutMs) + failing * VIEW_CHANGE_STEPS * (delayMaxMs + syncMs + MESSAGE_BYTES / bandwidth)
+    : PATIENCE_MS + 10 * failureTimeoutMs + 3 * (chronic.forMs + calmMs)
+  const stepMs = isBounded ? Math.max(1000, failureTimeoutMs) / 4 : 1000 + failureTimeoutMs
+  const restMs = isBounded ? 2 * stepMs : 10 * failureTimeoutMs
+  const until = world.now + (isBounded ? ROUNDS * (1000 + 10 * failureTimeoutMs) : 0)
+
+  for (let round = 0; round < ROUNDS || world.now < until; round++) {
+    const [before, began] = [committed(), world.now]
     while (committed() <= before) {
-      if (world.now > until) return `nothing is committed while ${what}`
+      if (world.now - began > limitMs) return `nothing is committed for ${Math.round(limitMs)} ms while ${what}`
       for (const machine of others) write(machine)
-      await cluster.run(() => false, 1000 + failureTimeoutMs)
+      await cluster.run(() => false, stepMs)
     }
-    await cluster.run(() => false, 10 * failureTimeoutMs)
+    await cluster.run(() => false, restMs)
   }
 
   for (const end of ends) end()

@@ -14,17 +14,16 @@ export const wearMutants: readonly Mutant[] = [
     name: 'after a pause, a node counts everybody as heard',
     file: 'lib/core/core.ts',
     find: 'this.#parts.pace.onTime(this.#now - before)',
-    replace: 'this.#parts.pace.onTime(this.#now - before)\n    if (this.#now - before > 200) {\n      this.#parts.peers.forgive(this.awake)\n      this.#parts.role.coordinator?.forgive()\n    }',
+    replace: 'this.#parts.pace.onTime(this.#now - before)\n    if (this.#now - before > 200) this.#parts.health.forgive()',
     with: [
-      { file: 'lib/core/commit/coordinator.ts', find: '  depose (): void {', replace: '  forgive (): void { this.#heldSince &&= this.#host.awake; for (const follower of this.#followers.values()) follower.owesSince &&= this.#host.awake }\n  depose (): void {' },
-      { file: 'lib/core/members/peers.ts', find: 'onHeard (id', replace: 'forgive (awake: number): void { for (const peer of this.#peers.values()) peer.heard = awake }\n\n  onHeard (id' }
+      { file: 'lib/core/members/health.ts', find: '  // Verdicts.', replace: '  forgive (): void { for (const record of this.#records.values()) Object.assign(record, { heard: this.#clock.awake, since: this.#clock.awake, owedMs: 0, score: 0 }) }' }
     ],
     focus: { ...calm, chronic: { kind: 'stutter', whom: 'coordinator', forMs: 300, everyMs: 700, dead: true, twice: false } }
   },
   {
     name: 'a node counts as silent while it sends something large',
     file: 'lib/core/core.ts',
-    find: 'for (const peer of receiving) peers.onHeard(peer, this.awake)',
+    find: 'for (const peer of receiving) health.onReceiving(peer)',
     replace: '',
     focus: large
   },

@@ -361,7 +361,7 @@ export class CoreCluster {
     this.#say(`${a} and ${b} disconnect`)
     for (const [from, to] of [[a, b], [b, a]] as const) {
       const node = this.node(from)
-      if (node.core !== null) this.#input(node, { type: 'down', peer: this.node(to).id })
+      if (node.core !== null) this.#input(node, { type: 'down', peer: this.node(to).id, byPeer: this.node(to).core === null })
     }
   }
 

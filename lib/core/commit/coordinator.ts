@@ -2,6 +2,7 @@ import type { Application, EndOfLog } from '../log/application.ts'
 import type { IntakeLimits } from '../model/config.ts'
 import type { Group, MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { IntakeParts } from './intake.ts'
 import { Intake } from './intake.ts'
@@ -28,21 +29,11 @@ interface Follower {
   told: number
   /** The last position of a write of its own. */
   own: number
-  /** Since when, by `awake`, it owes an acknowledgement without a step forward; null if it owes none. */
-  owesSince: number | null
-  /** When a part of a message last came from it, by `awake`: its acknowledgements wait behind that. */
-  busyAt: number
   /** The end that it acknowledged last, as a vote or a receipt. */
   received: number
   /** This log does not reach back to what it needs. */
   lost: boolean
 }
-
-/**
- * A member that is sending a large message gets this many times as long: if it were excluded, it would have to send it
- * again. After twice the time, the others accuse the coordinator.
- */
-const BUSY_STALLS = 1.75
 
 /**
  * **Has to be right.** Leads one epoch: brings the others into line, sends phase one, counts votes, tells phase two.
@@ -57,6 +48,7 @@ export class Coordinator {
 
   readonly #host: Host
   readonly #log: Log
+  readonly #health: Health
   readonly #application: Application
   readonly #followers = new Map<MemberId, Follower>()
   #ownEnd: number
@@ -65,8 +57,6 @@ export class Coordinator {
   /** Nothing commits before that: an excluded member may still answer reads. */
   readonly #waitUntil: number
   #deposed = false
-  /** Since when, by `awake`, writes have waited for some followers; null if none have since all followed. */
-  #heldSince: number | null = null
   /** The next flush tells all followers what is committed. */
   #tells = false
 
@@ -76,7 +66,7 @@ export class Coordinator {
    */
   constructor (
     host: Host,
-    parts: IntakeParts,
+    parts: IntakeParts & { readonly health: Health },
     view: View,
     atEnd: EndOfLog,
     waitUntil: number,
@@ -86,6 +76,7 @@ export class Coordinator {
   ) {
     this.#host = host
     this.#log = parts.log
+    this.#health = parts.health
     this.#application = parts.application
     this.view = view
     this.intake = new Intake(host, parts, view, atEnd, waitUntil, limits, line, owners)
@@ -101,8 +92,6 @@ export class Coordinator {
         vote: 0,
         told: 0,
         own: 0,
-        owesSince: null,
-        busyAt: -Infinity,
         received: 0,
         lost: false
       }
@@ -138,19 +127,10 @@ export class Coordinator {
     return [...this.#followers].filter(([, { lost }]) => lost).map(([id]) => id)
   }
 
-  /**
-   * Members that have owed an acknowledgement for longer than this, in milliseconds, while this node has done its own
-   * part; and those that are away after writes have waited for so long, for one or another that comes and goes.
-   */
-  stalled (ms: number): MemberId[] {
-    if (this.#ownEnd < this.#log.end) return []
-    const { awake } = this.#host
-    const isHeld = this.#heldSince !== null && awake - this.#heldSince > ms
+  /** Members that do not follow, or have not acknowledged what is durable here. */
+  get awaited (): MemberId[] {
     return [...this.#followers]
-      .filter(([, { state, owesSince, busyAt }]) => {
-        if (isHeld && state === 'away') return true
-        return owesSince !== null && awake - owesSince > (awake - busyAt > ms ? ms : BUSY_STALLS * ms)
-      })
+      .filter(([, { state, installed, vote }]) => state !== 'streaming' || !installed || vote < this.#ownEnd)
       .map(([id]) => id)
   }
 
@@ -167,24 +147,16 @@ export class Coordinator {
     if (follower === undefined) return
     follower.state = 'asked'
     follower.told = 0
-    follower.owesSince ??= this.#host.awake
   }
 
   onDown (peer: MemberId): void {
     const follower = this.#followers.get(peer)
-    if (follower === undefined) return
-    follower.state = 'away'
-    // A new session does not reset this: only a new acknowledgement does.
-    follower.owesSince ??= this.#host.awake
+    if (follower !== undefined) follower.state = 'away'
   }
 
   /** The wait for leases may be over. */
-  onTick (receiving: readonly MemberId[]): void {
+  onTick (): void {
     this.#tells = true
-    for (const peer of receiving) {
-      const follower = this.#followers.get(peer)
-      if (follower !== undefined) follower.busyAt = this.#host.awake
-    }
     this.intake.onTick()
     this.#count()
   }
@@ -243,7 +215,7 @@ export class Coordinator {
       return
     }
 
-    if (end > follower.received || installed !== follower.installed) follower.owesSince = this.#host.awake
+    if (end > follower.received || installed !== follower.installed) this.#health.onProgress(peer)
     follower.received = Math.max(follower.received, end)
     if (follower.state === 'waiting' && end >= follower.next - 1) this.#feed(peer, follower)
     if (!installed) return
@@ -253,7 +225,6 @@ export class Coordinator {
       follower.vote = end
       this.#count()
     }
-    if (follower.vote === this.#log.end) follower.owesSince = null
   }
 
   /**
@@ -271,9 +242,7 @@ export class Coordinator {
    * and a group has told it.
    */
   flush (last: boolean): void {
-    if (this.#heldSince !== null && this.allFollow) this.#heldSince = null
-    if (!last && !this.intake.empty && !this.allFollow) this.#heldSince ??= this.#host.awake
-    else if (!last && !this.intake.empty) {
+    if (!last && !this.intake.empty && this.allFollow) {
       this.intake.form(
         group => {
           this.#append(group)
@@ -313,7 +282,6 @@ export class Coordinator {
   #prepare (peer: MemberId, follower: Follower, group: Group): void {
     follower.next = lastPosition(group) + 1
     follower.told = this.#committed
-    follower.owesSince ??= this.#host.awake
     this.#host.send(peer, { type: 'prepare', epoch: this.view.epoch, committed: this.#committed, group })
   }
 

@@ -99,10 +99,7 @@ export class Log {
   commit (position: number, view: View | null): void {
     assert(position <= this.end, 'what is committed is in the log')
     if (view !== null) this.holdings.onCommit(position, view)
-    if (position > this.#committed) {
-      this.#committed = position
-      this.#pace.onProgress()
-    }
+    if (position > this.#committed) this.#committed = position
     this.#submissions.onCommitted(position, view)
   }
 

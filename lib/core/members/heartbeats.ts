@@ -1,5 +1,6 @@
 import type { Durability } from './durability.ts'
 import type { MemberId } from '../model/entry.ts'
+import type { Health } from './health.ts'
 import type { Host } from '../model/host.ts'
 import { Leases } from './leases.ts'
 import type { LogClock } from './log-clock.ts'
@@ -16,7 +17,13 @@ export const HEARTBEAT_MS = 150
 /** Ticks are not exact: one that comes this much too soon still counts. */
 const SLACK_MS = 25
 
-type HeartbeatParts = Readonly<{ ownViews: OwnViews, peers: Peers, durability: Durability, clock: LogClock }>
+type HeartbeatParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  health: Health
+  durability: Durability
+  clock: LogClock
+}>
 
 export type LeaseState = 'free' | 'valid' | 'expired' | 'none'
 
@@ -28,6 +35,7 @@ export class Heartbeats {
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
+  readonly #health: Health
   readonly #durability: Durability
   readonly #clock: LogClock
   readonly #intervalMs: number
@@ -39,10 +47,11 @@ export class Heartbeats {
   readonly #owed = new Map<MemberId, Message & { type: 'grant' }>()
   #sentAt = -Infinity
 
-  constructor (host: Host, { ownViews, peers, durability, clock }: HeartbeatParts, failureTimeoutMs: number) {
+  constructor (host: Host, { ownViews, peers, health, durability, clock }: HeartbeatParts, failureTimeoutMs: number) {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
+    this.#health = health
     this.#durability = durability
     this.#clock = clock
     this.leases = new Leases(host.now)
@@ -94,6 +103,7 @@ export class Heartbeats {
     const { installedView: view } = this.#ownViews
     if (view !== null && view.epoch === epoch && view.members.includes(from)) {
       this.leases.hold(from, sent, majority(view.members) - 1)
+      this.#health.onRoundTrip(from, this.#host.now - sent)
     }
   }
 

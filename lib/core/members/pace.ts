@@ -8,7 +8,7 @@ const PAUSE_MIN_MS = 100
 /** A store that needs longer than this, and than the failure time-out, for one step has stalled. */
 const STALL_MS = 1000
 
-/** Detects stalls: of this process, its store, and the coordinator that it follows. */
+/** Detects stalls: of this process and of its store. `Health` judges the other members. */
 export class Pace {
   /** What takes longer, in milliseconds, has stalled. */
   readonly stallMs: number
@@ -16,8 +16,6 @@ export class Pace {
   #awake = 0
   /** When an apply, or a piece of a copy, will have been under way for too long; null if none is. */
   #busyUntil: number | null = null
-  /** Since when entries are pending and the committed point stands still; null if it does not. */
-  #stuckSince: number | null = null
 
   constructor (failureTimeoutMs: number) {
     this.stallMs = Math.max(STALL_MS, failureTimeoutMs)
@@ -54,21 +52,5 @@ export class Pace {
       (this.#busyUntil !== null && this.#awake >= this.#busyUntil) ||
       (persisting !== null && this.#awake - persisting >= this.stallMs)
     )
-  }
-
-  /** The committed point has moved; or the coordinator gets new time to move it. */
-  onProgress (): void {
-    this.#stuckSince = null
-  }
-
-  /** Whether anything is pending. */
-  onPending (isPending: boolean): void {
-    if (!isPending) this.#stuckSince = null
-    else this.#stuckSince ??= this.#awake
-  }
-
-  /** Entries have been pending for so long that the coordinator is to blame. */
-  get isStuck (): boolean {
-    return this.#stuckSince !== null && this.#awake - this.#stuckSince > 2 * this.stallMs
   }
 }

@@ -14,24 +14,11 @@ interface Peer {
   wanted: number
   schema: Schema
   status: StatusMessage | null
-  /** When something was last heard of it. */
-  heard: number
-  /** When its session began. */
-  readonly since: number
 }
 
-/**
- * What this node knows of the others: who is connected, what they said last, and since when they are silent, by the
- * clock of `Pace`.
- */
+/** What this node knows of the others: who is connected, and what they said last. */
 export class Peers {
   readonly #peers = new Map<MemberId, Peer>()
-  readonly #silenceMax: number
-
-  /** A peer that is silent for `silenceMax` milliseconds is gone. */
-  constructor (silenceMax: number) {
-    this.#silenceMax = silenceMax
-  }
 
   /** Without observers: there may be many, and nothing depends on them. */
   get connected (): MemberId[] {
@@ -47,42 +34,18 @@ export class Peers {
   }
 
   /** `level`: the newest that both sides know. */
-  onUp (id: MemberId, start: number, awake: number, observer = false, level = 1): void {
-    this.#peers.set(id, {
-      start,
-      up: true,
-      observer,
-      level,
-      wanted: 0,
-      schema: firstSchema,
-      status: null,
-      heard: awake,
-      since: awake
-    })
+  onUp (id: MemberId, start: number, observer = false, level = 1): void {
+    this.#peers.set(id, { start, up: true, observer, level, wanted: 0, schema: firstSchema, status: null })
   }
 
   onDown (id: MemberId): void {
     const peer = this.#peers.get(id)
-    if (peer === undefined) return
-    peer.up = false
-    // Keep its last status if that says that it stops.
-    if (peer.status?.fit !== false) peer.status = null
-  }
-
-  /** An earlier start of it than this one has said that it stops, and has gone. */
-  hasStopped (id: MemberId, start: number): boolean {
-    const peer = this.#peers.get(id)
-    return peer !== undefined && !peer.up && peer.start < start && peer.status?.fit === false
+    if (peer !== undefined) peer.up = false
   }
 
   /** Nothing is expected of this peer any more. */
   forget (id: MemberId): void {
     this.#peers.delete(id)
-  }
-
-  onHeard (id: MemberId, awake: number): void {
-    const peer = this.#peers.get(id)
-    if (peer !== undefined) peer.heard = awake
   }
 
   onStatus (id: MemberId, status: StatusMessage): void {
@@ -155,23 +118,10 @@ export class Peers {
     return peer?.up === true ? peer.status : null
   }
 
-  /** For how long there has been a session with it. */
-  upFor (id: MemberId, awake: number): number { return awake - (this.#peers.get(id)?.since ?? awake) }
-
   /** The start of its session; null without one. */
   start (id: MemberId): number | null {
     const peer = this.#peers.get(id)
     return peer?.up === true ? peer.start : null
-  }
-
-  /** It can take part in a view, for all that is known. */
-  isReachable (id: MemberId, awake: number): boolean {
-    return this.status(id)?.fit === true && !this.#isSilent(id, awake)
-  }
-
-  /** It is to be excluded: silent for too long, or it said that it stops. */
-  isGone (id: MemberId, awake: number): boolean {
-    return this.#peers.get(id)?.status?.fit === false || this.#isSilent(id, awake)
   }
 
   /** Both say that they are connected. */
@@ -187,9 +137,5 @@ export class Peers {
   #reaches (a: MemberId, b: MemberId, self: MemberId): boolean {
     if (a === self) return this.isUp(b)
     return this.status(a)?.connected.includes(b) === true
-  }
-
-  #isSilent (id: MemberId, awake: number): boolean {
-    return awake - (this.#peers.get(id)?.heard ?? 0) >= this.#silenceMax
   }
 }

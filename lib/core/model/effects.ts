@@ -118,7 +118,8 @@ export type Input =
     readonly level: number
     readonly observer?: boolean
   }
-  | { readonly type: 'down', readonly peer: MemberId }
+  /** `byPeer`: the other side has closed or reset the connection, as it does when its process ends. */
+  | { readonly type: 'down', readonly peer: MemberId, readonly byPeer?: boolean }
   | { readonly type: 'message', readonly from: MemberId, readonly message: Message }
   /**
    * All persists up to this id are durable. `applied`: what had been applied when the last synced write began is on

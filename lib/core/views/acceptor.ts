@@ -1,6 +1,7 @@
 import type { MemberId } from '../model/entry.ts'
 import type { EpochBound } from './epochs.ts'
 import { mayFound } from './founding.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
@@ -10,7 +11,7 @@ import type { Standing } from '../catch-up/standing.ts'
 import type { View } from '../model/view.ts'
 import { sameMembers } from '../model/view.ts'
 
-type AcceptorParts = Readonly<{ ownViews: OwnViews, peers: Peers, role: Role, standing: Standing }>
+type AcceptorParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, role: Role, standing: Standing }>
 
 interface Speaker {
   readonly status: StatusMessage
@@ -26,17 +27,19 @@ export class Acceptor {
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
+  readonly #health: Health
   readonly #role: Role
   readonly #standing: Standing
   readonly #epochs: EpochBound
   readonly #speaker: Speaker
 
   constructor (
-    host: Host, { ownViews, peers, role, standing }: AcceptorParts, epochs: EpochBound, speaker: Speaker
+    host: Host, { ownViews, peers, health, role, standing }: AcceptorParts, epochs: EpochBound, speaker: Speaker
   ) {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
+    this.#health = health
     this.#role = role
     this.#standing = standing
     this.#epochs = epochs
@@ -119,11 +122,10 @@ export class Acceptor {
 
   /** Whether this member, too, would exclude the accused one. */
   #agrees (knownView: View, from: MemberId, accused: MemberId): boolean {
-    const { self, awake } = this.#host
+    const { self } = this.#host
     // The coordinator knows who keeps up.
     if (accused === self || from === self || from === knownView.coordinator) return true
-    if (!this.#peers.isReachable(accused, awake)) return true
-    if (accused === knownView.coordinator && this.#role.accused) return true
+    if (!this.#health.isReachable(accused) || this.#health.verdict(accused) === 'stalled') return true
     const live = knownView.live.map(({ id }) => id)
     const difference = this.#peers.reach(from, live, self) - this.#peers.reach(accused, live, self)
     return difference > 0 || (difference === 0 && accused !== knownView.coordinator && from < accused)

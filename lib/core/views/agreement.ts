@@ -4,6 +4,7 @@ import type { MemberId } from '../model/entry.ts'
 import { EpochBound } from './epochs.ts'
 import type { FoundersConfig } from './founders.ts'
 import { Founders } from './founders.ts'
+import type { Health } from '../members/health.ts'
 import type { Heartbeats } from '../members/heartbeats.ts'
 import type { Host } from '../model/host.ts'
 import type { InitiativeConfig } from './initiative.ts'
@@ -25,6 +26,7 @@ import { isLive, isQuorum } from '../model/view.ts'
 type AgreementParts = Readonly<{
   ownViews: OwnViews
   peers: Peers
+  health: Health
   role: Role
   standing: Standing
   catchUp: CatchUp
@@ -95,7 +97,7 @@ export class Agreement {
     const status = this.#peers.status(id)
     if (status === null) return 'not connected'
     if (!status.fit) return 'its store is stuck, or it is closing'
-    if (!this.#peers.isReachable(id, this.#host.awake)) return 'silent'
+    if (!this.#parts.health.isReachable(id)) return 'silent'
     return status.caughtUp ? 'about to be admitted' : 'catching up'
   }
 
@@ -128,25 +130,32 @@ export class Agreement {
 
   /** `level`: the newest that both sides know. */
   onUp (peer: MemberId, start: number, observer = false, level = 1): void {
-    if (this.#peers.hasStopped(peer, start)) this.#initiative.forgive(peer)
-    this.#peers.onUp(peer, start, this.#host.awake, observer, level)
+    this.#peers.onUp(peer, start, observer, level)
     // Goes before the status, on which the peer acts.
     if (level > 1 && !sameSchema(this.#schema, firstSchema)) {
       this.#host.send(peer, { type: 'schema', ...this.#schema })
     }
     // Do not announce observers to the other nodes.
     if (observer) return this.#host.send(peer, this.status)
+    this.#parts.health.onUp(peer, start)
     this.#tellWanted(peer)
     this.#membership.onUp(peer)
     this.announce()
   }
 
-  onDown (peer: MemberId): void {
+  /** `byPeer`: the other side has closed the connection. */
+  onDown (peer: MemberId, byPeer = false): void {
     if (this.#peers.isObserver(peer)) return this.#peers.forget(peer)
+    const { health } = this.#parts
+    const { knownView } = this.#ownViews
     this.#peers.onDown(peer)
+    health.onDown(peer, byPeer)
     this.#membership.forget(peer)
-    if (this.#ownViews.knownView?.members.includes(peer) === false) this.#peers.forget(peer)
-    if (this.proposer.onDown(peer)) this.#initiative.onLeft(peer)
+    if (this.proposer.onDown(peer) && knownView !== null && !isLive(knownView, peer)) health.onExcluded(peer)
+    if (knownView?.members.includes(peer) === false) {
+      this.#peers.forget(peer)
+      health.forget(peer)
+    }
     this.announce()
   }
 
@@ -173,6 +182,7 @@ export class Agreement {
   onStatus (from: MemberId, status: StatusMessage): void {
     if (!this.isPossible(from, Math.max(status.promised, status.view?.epoch ?? 0), status.founding !== null)) return
     this.#peers.onStatus(from, status)
+    this.#parts.health.onStatus(from, status.fit)
     this.#membership.onStatus(from)
     this.founders.onStatus(from, status)
     if (status.view !== null) this.#parts.role.learn(status.view)
@@ -185,6 +195,8 @@ export class Agreement {
     const { vow, knownView } = this.#ownViews
     const others = this.#peers.statuses.map(([id]) => id)
     if (this.#epochs.allows(epoch, { self, awake, vow, knownView }, others, isFounder)) return true
+    // The others promise before the proposer does.
+    if (epoch <= this.proposer.lastEpoch) return true
     const reason = 'tells of an epoch that nobody can have reached'
     this.#host.emit({ type: 'disconnect', peer: from, reason, isFault: !this.#epochs.isInDoubt })
     return false
@@ -198,6 +210,9 @@ export class Agreement {
 
   /** This node has learned of a newer view. */
   onLearned (before: View | null, view: View): void {
+    const { health } = this.#parts
+    health.onView()
+    for (const { id } of before?.live ?? []) if (!isLive(view, id)) health.onExcluded(id)
     this.proposer.onLearned(view)
     this.#initiative.onLearned(before, view)
   }

@@ -1,13 +1,14 @@
 import type { CoreConfig } from '../model/config.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Founders } from './founders.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import { LEASE_LEFT_MAX_MS, longer } from '../members/leases.ts'
 import type { Membership } from './membership.ts'
+import { isStranded } from './observation.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
-import { Probation } from '../members/probation.ts'
 import type { Proposer } from './proposer.ts'
 import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
@@ -21,11 +22,12 @@ const STAGGER_MS = 150
 /** Doubles with each promised epoch that led to nothing, at most this many times. */
 const DOUBLINGS_MAX = 6
 
-export type InitiativeConfig = Pick<CoreConfig, 'freshCluster' | 'failureTimeoutMs'>
+export type InitiativeConfig = Pick<CoreConfig, 'freshCluster'>
 
 type InitiativeParts = Readonly<{
   ownViews: OwnViews
   peers: Peers
+  health: Health
   role: Role
   standing: Standing
   preference: Preference
@@ -40,6 +42,7 @@ export class Initiative {
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
+  readonly #health: Health
   readonly #role: Role
   readonly #standing: Standing
   readonly #preference: Preference
@@ -49,7 +52,6 @@ export class Initiative {
   readonly #announce: () => void
   /** The id that a cluster founded by this node gets. */
   readonly #freshCluster: string
-  readonly #failureTimeoutMs: number
   /** Since when a view is needed that this node may propose when its turn comes; for this promised epoch. */
   #patience: { readonly epoch: number, readonly from: number } | null = null
   #notBefore = 0
@@ -58,29 +60,27 @@ export class Initiative {
   #idle = 0
   /** No other view is proposed before that, unless it is sure to change something. */
   #idleUntil = 0
-  /** Since when the coordinator of a lease-free view lacks a session with a live member; null if it does not. */
-  #strandedSince: number | null = null
-  /** Since when the coordinator's process is not there; null if it is. */
-  #vacantSince: number | null = null
-  /** Since when a view is needed that has not come about; null if none is. */
-  #neededSince: number | null = null
-  readonly #probation = new Probation()
+  /** The promises of the last proposal were not enough: the next one asks every member that it reaches. */
+  #asksAll = false
+  /** Epochs up to `epoch` were lost to a failing member, and not in a duel; `spent`: how many had failed by then. */
+  #excused = { epoch: 0, spent: 0 }
   /** Why no view is proposed, for people. */
   waitingFor = ''
 
   /** `announce`: tells the others that the status of this node has changed. */
   constructor (
     host: Host,
-    { ownViews, peers, role, standing, preference }: InitiativeParts,
+    { ownViews, peers, health, role, standing, preference }: InitiativeParts,
     membership: Membership,
     founders: Founders,
     proposer: Proposer,
-    { freshCluster, failureTimeoutMs }: InitiativeConfig,
+    { freshCluster }: InitiativeConfig,
     announce: () => void
   ) {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
+    this.#health = health
     this.#role = role
     this.#standing = standing
     this.#preference = preference
@@ -88,27 +88,15 @@ export class Initiative {
     this.#founders = founders
     this.#proposer = proposer
     this.#freshCluster = freshCluster
-    this.#failureTimeoutMs = failureTimeoutMs
     this.#announce = announce
   }
 
   /** A proposal has led to nothing. Trying again at once would be a busy loop. */
   onFailed (why: string | null): void {
     if (why !== null) this.waitingFor = why
-    this.#probation.onFailed(why !== null)
+    this.#asksAll ||= why !== null
     this.#failures++
     this.#notBefore = this.#host.awake + this.#backOff(this.#failures)
-  }
-
-  /** A member that stops in order makes no other wait: it may come back at once, any number of times. */
-  forgive (peer: MemberId): void {
-    this.#probation.forgive(peer)
-  }
-
-  /** A proposal has waited for this node in vain. */
-  onLeft (peer: MemberId): void {
-    const { knownView } = this.#ownViews
-    if (knownView !== null && !isLive(knownView, peer)) this.#probation.onLeft(peer, this.#host.awake)
   }
 
   /** This node has learned of a newer view. */
@@ -119,8 +107,8 @@ export class Initiative {
     this.#patience = null
     this.#idle = before !== null && sameRoles(before, view) ? this.#idle + 1 : 0
     this.#idleUntil = this.#idle > 0 ? awake + this.#backOff(this.#idle) : 0
-    this.#strandedSince = this.#vacantSince = this.#neededSince = null
-    this.#probation.onLearned(before, view, awake)
+    this.#asksAll = false
+    this.#excused = { epoch: 0, spent: 0 }
   }
 
   /**
@@ -184,7 +172,7 @@ export class Initiative {
   }
 
   #evaluateView (knownView: View): void {
-    const { self, awake } = this.#host
+    const { self } = this.#host
     // Count the view that this node has accepted itself.
     const own = this.#ownViews.newestAccepted
     if (own !== null && own.epoch > Math.max(knownView.epoch, this.#proposer.accepted?.epoch ?? 0)) {
@@ -193,26 +181,21 @@ export class Initiative {
     // A node that joins may have promised an epoch that led to nothing: then it needs a view beyond that.
     const promised = this.#proposer.promisedBy([...knownView.members, ...this.#peers.newHolders(knownView)])
     if (!this.#isNeeded(knownView, promised)) {
-      this.#patience = this.#neededSince = null
+      this.#patience = null
       if (knownView.live.some(({ id }) => id !== self && !this.#peers.isUp(id))) {
         this.waitingFor = 'waiting for members to connect'
-      } else if (this.#role.stalled.length > 0) this.waitingFor = 'waiting for members that keep up'
+      } else if (this.#stalled(knownView).length > 0) this.waitingFor = 'waiting for members that keep up'
       return
     }
 
-    const { stalled, lost } = this.#role
+    const { lost } = this.#role
     const change = this.#change(knownView, promised)
     const forced = change?.forced ?? []
     const reachable = this.#voters(knownView).filter(id => this.#isReachable(id) && !forced.includes(id))
-    const isGone = (id: MemberId): boolean =>
-      id !== self && (this.#peers.isGone(id, awake) ||
-        stalled.includes(id) ||
-        forced.includes(id) ||
-        (id === knownView.coordinator && (this.#role.accused || this.#isVacant(knownView))))
-    this.#neededSince ??= awake
-    // A missing member gets its time to come back: once, however often it comes and goes.
-    const missing = (this.#role.leads || awake - this.#neededSince < this.#failureTimeoutMs) &&
-      knownView.live.some(({ id }) => !reachable.includes(id) && !isGone(id))
+    // A suspect gets its time to come back.
+    const missing = knownView.live.some(
+      ({ id }) => !reachable.includes(id) && !forced.includes(id) && this.#health.verdict(id) === 'suspect'
+    )
     const all = isEverybody(knownView, reachable, forced)
     if (missing || !this.#isEnough(knownView, promised, reachable, forced)) {
       this.waitingFor = 'waiting for members to connect'
@@ -231,12 +214,14 @@ export class Initiative {
     }
     if (!all && !isLive(knownView, self)) return
 
-    if (!this.#isPatient(promised, knownView, reachable, change)) return
+    const barred = this.#barred(knownView, promised)
+    this.#excuse(knownView, promised)
+    if (!this.#isPatient(promised, knownView, reachable.filter(id => !barred.includes(id)), change)) return
     const slow = change === null ? this.#slow(knownView) : []
     const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
     const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
     // A member that is not to be live can still promise; ask it only where its promise is needed.
-    const others = reachable.filter(id => !without.includes(id) && !this.#probation.isUnsteady(id))
+    const others = reachable.filter(id => !without.includes(id) && !barred.includes(id))
     const asked = knownView.leaseFree || !this.#isQuorum(knownView, others) ? reachable : others
     const added = change?.add.map(({ id }) => id) ?? []
     const members = (this.#proposer.accepted ?? knownView).members.filter(id => change?.remove.includes(id) !== true)
@@ -305,12 +290,48 @@ export class Initiative {
   }
 
   #isReachable (id: MemberId): boolean {
-    const { self, awake } = this.#host
     const { knownView } = this.#ownViews
-    if (id === self) return true
+    if (id === this.#host.self) return true
     // A lease-free view excludes no member: ask silent ones, too.
     if (knownView?.leaseFree === true) return this.#peers.status(id)?.fit === true
-    return this.#peers.isReachable(id, awake) && !(id === knownView?.coordinator && this.#role.accused)
+    return this.#health.isReachable(id) && !(id === knownView?.coordinator && this.#isAccused(knownView))
+  }
+
+  #hasFailed (id: MemberId): boolean { return id !== this.#host.self && this.#health.verdict(id) === 'failed' }
+
+  #isStalled (id: MemberId): boolean { return id !== this.#host.self && this.#health.verdict(id) === 'stalled' }
+
+  /** Live members that do not keep up, other than the coordinator. */
+  #stalled ({ live, coordinator }: View): MemberId[] {
+    return live.map(({ id }) => id).filter(id => id !== coordinator && this.#isStalled(id))
+  }
+
+  /** The coordinator has stalled, and a majority can go on without it. */
+  #isAccused ({ coordinator, members }: View): boolean {
+    const mayVote = (id: MemberId): boolean =>
+      id !== coordinator && (id === this.#host.self || this.#health.isReachable(id))
+    return this.#isStalled(coordinator) && members.filter(mayVote).length >= majority(members)
+  }
+
+  /**
+   * Members that a proposal does without although they are back: they would hold it up again. None, unless the others
+   * are a majority that keeps up, with enough holders for every `minConsensus`.
+   */
+  #barred (knownView: View, promised: number): MemberId[] {
+    if (knownView.leaseFree || this.#asksAll) return []
+    const { self } = this.#host
+    const reachable = knownView.members.filter(id => this.#isReachable(id))
+    const barred = reachable.filter(id => id !== self && (isLive(knownView, id)
+      ? promised > knownView.epoch && this.#health.isSpent(id)
+      : this.#health.isSpent(id) || this.#health.isOnProbation(id)))
+    if (barred.length === 0) return barred
+    const rest = reachable.filter(id => !barred.includes(id) && !this.#isStalled(id))
+    const live = rest.filter(id => isLive(knownView, id) || this.#peers.status(id)?.caughtUp === true)
+    return this.#isQuorum(knownView, rest) && rest.every(id => this.#minConsensusOf(id) < live.length) ? barred : []
+  }
+
+  #minConsensusOf (id: MemberId): number {
+    return id === this.#host.self ? this.#ownViews.statedMinConsensus : this.#peers.status(id)?.minConsensus ?? 0
   }
 
   /** The epoch of the newest view that a member has installed, as it says. */
@@ -319,7 +340,7 @@ export class Initiative {
   }
 
   #isNeeded (knownView: View, promised: number): boolean {
-    const { self, start, awake } = this.#host
+    const { self, start } = this.#host
     const { leads } = this.#role
     const { epoch, coordinator, coordinatorStart } = knownView
     if (promised > epoch) return true
@@ -332,43 +353,26 @@ export class Initiative {
     if (knownView.leaseFree) {
       return this.#change(knownView, promised)?.forced.includes(coordinator) === true || this.#isStranded(knownView)
     }
-    return this.#peers.isGone(knownView.coordinator, awake) || this.#role.accused || this.#isVacant(knownView)
+    return this.#hasFailed(coordinator) || this.#isAccused(knownView)
   }
 
-  /** Nobody has led for so long that a silent member would be excluded, whoever of that node has come and gone. */
-  #isVacant ({ coordinator, coordinatorStart }: View): boolean {
-    const { self, start, awake } = this.#host
-    const isThere = coordinator === self ? coordinatorStart === start : this.#peers.isUp(coordinator, coordinatorStart)
-    if (isThere) this.#vacantSince = null
-    else this.#vacantSince ??= awake
-    return this.#vacantSince !== null && awake - this.#vacantSince >= this.#failureTimeoutMs
-  }
-
-  /**
-   * Whether the coordinator has lacked a session with a live member for so long that another one would be excluded for
-   * it, and this node reaches all.
-   */
-  #isStranded ({ coordinator, live, members }: View): boolean {
+  /** The coordinator has lacked a session with a live member for too long, and this node reaches all. */
+  #isStranded (knownView: View): boolean {
     const { self, awake } = this.#host
-    const isStranded = members.every(id => this.#isReachable(id)) &&
-      live.some(({ id }) => id !== coordinator && !this.#peers.areConnected(coordinator, id, self))
-    if (!isStranded) this.#strandedSince = null
-    else this.#strandedSince ??= awake
-    return (
-      this.#strandedSince !== null && awake - this.#strandedSince >= this.#failureTimeoutMs && awake >= this.#idleUntil
-    )
+    return this.#isStalled(knownView.coordinator) && isStranded(self, this.#peers, knownView) &&
+      awake >= this.#idleUntil
   }
 
   /** Whether this node, which coordinates the view, wants another one. */
   #wantsChange (knownView: View): boolean {
     const { members, leaseFree, live } = knownView
-    const { self, awake } = this.#host
+    const { self } = this.#host
     const { member: preferred } = this.#preference
-    if (this.#change(knownView, knownView.epoch) !== null || this.#canRise(knownView)) return true
+    const barred = this.#barred(knownView, knownView.epoch)
+    if (this.#change(knownView, knownView.epoch) !== null) return true
+    if (barred.length === 0 && this.#canRise(knownView)) return true
     const data = holders(knownView)
-    const wishOf = (id: MemberId): number =>
-      id === self ? this.#ownViews.statedMinConsensus : this.#peers.status(id)?.minConsensus ?? 0
-    const strict = knownView.witnesses.length === 0 && data.every(id => wishOf(id) >= data.length - 1)
+    const strict = knownView.witnesses.length === 0 && data.every(id => this.#minConsensusOf(id) >= data.length - 1)
     const wantsMove =
       preferred !== null &&
       preferred !== self &&
@@ -381,8 +385,10 @@ export class Initiative {
       return (!strict || wantsMove || this.#role.lost.length > 0) && members.every(id => this.#isReachable(id))
     }
     const unfit = [...this.#slow(knownView), ...this.#role.lost]
-    if (live.some(({ id }) => id !== self && (this.#peers.isGone(id, awake) || unfit.includes(id)))) return true
-    if (live.length < data.length) return wantsMove || members.some(id => this.#isAdmissible(knownView, id))
+    if (live.some(({ id }) => this.#hasFailed(id) || unfit.includes(id))) return true
+    if (live.length < data.length) {
+      return wantsMove || members.some(id => !barred.includes(id) && this.#isAdmissible(knownView, id))
+    }
     return wantsMove || (strict && members.every(id => this.#isReachable(id)))
   }
 
@@ -412,7 +418,7 @@ export class Initiative {
    * that is about to be live does not count yet: two that take turns would each begin anew with a large write.
    */
   #slow (knownView: View): readonly MemberId[] {
-    const { stalled } = this.#role
+    const stalled = this.#stalled(knownView)
     const quick = knownView.members.filter(id => this.#isReachable(id) && !stalled.includes(id) &&
       (isLive(knownView, id) || this.#peers.status(id)?.caughtUp !== true))
     return quick.length >= majority(knownView.members) ? stalled : []
@@ -421,11 +427,23 @@ export class Initiative {
   #isAdmissible (knownView: View, id: MemberId): boolean {
     const status = this.#peers.status(id)
     return !isLive(knownView, id) && status?.caughtUp === true && this.#isReachable(id) &&
-      (this.#role.stalled.length > 0 || this.#probation.isOver(id, this.#host.awake)) &&
       // Before it was started, it may have granted leases to one that is away: all writes would wait for their end.
-      (this.#peers.upFor(id, this.#host.awake) > longer(LEASE_LEFT_MAX_MS) ||
+      (this.#health.upFor(id) > longer(LEASE_LEFT_MAX_MS) ||
         knownView.members.every(id => this.#isReachable(id))) &&
       knownView.live.every(member => member.id === this.#host.self || status.connected.includes(member.id))
+  }
+
+  /** The back-off ends duels. It starts over when one more member has failed, or the proposer is one that has. */
+  #excuse ({ members }: View, promised: number): void {
+    const { vow } = this.#ownViews
+    const spent = members.filter(id => id !== this.#host.self && this.#health.isSpent(id))
+    if (spent.length > this.#excused.spent) {
+      this.#excused = { epoch: promised - 1, spent: spent.length }
+      this.#patience = null
+      this.#failures = this.#notBefore = 0
+    } else if (vow.epoch === promised && spent.includes(vow.to) && !this.#health.isReachable(vow.to)) {
+      this.#excused.epoch = promised - 1
+    }
   }
 
   /** Gives the members before this one time to propose, and more with each failed attempt. */
@@ -442,10 +460,10 @@ export class Initiative {
     if (this.#role.leads && promised === knownView.epoch) {
       return awake >= this.#idleUntil ||
         (change !== null && change.add.length + change.remove.length > 0) ||
-        knownView.live.some(({ id }) => id !== self && this.#peers.isGone(id, awake))
+        knownView.live.some(({ id }) => this.#hasFailed(id))
     }
     if (this.#patience?.epoch !== promised) this.#patience = { epoch: promised, from: awake }
-    const attempts = promised - knownView.epoch
+    const attempts = promised - Math.max(knownView.epoch, this.#excused.epoch)
     const turns = reachable.indexOf(self) + (attempts > 0 && !(vow.epoch === promised && vow.to === self) ? 1 : 0)
     // Nodes that reach other members may count as many turns.
     const own = knownView.members.indexOf(self) / knownView.members.length

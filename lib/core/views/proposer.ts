@@ -87,6 +87,9 @@ export class Proposer {
   /** What is proposed at the moment. */
   get proposal (): Pick<Proposal, 'epoch' | 'change' | 'view'> | null { return this.#proposal }
 
+  /** The highest epoch that this process has proposed. */
+  get lastEpoch (): number { return this.#lastEpoch }
+
   /** The highest epoch promised by this node, or any of these. */
   promisedBy (members: readonly MemberId[]): number {
     return Math.max(this.#ownViews.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
@@ -105,7 +108,8 @@ export class Proposer {
     const { self, start, awake } = this.#host
     const starts = new Map(asked.map(id => [id, id === self ? start : this.#peers.start(id) as number]))
     // An epoch is proposed once: a promise of it may have been given that this node never heard of.
-    const promised = Math.max(this.promisedBy(asked), this.#lastEpoch)
+    // Members that are not asked count, too: a higher promise of theirs would end the new view at once.
+    const promised = Math.max(this.promisedBy([...asked, ...plan.members]), this.#lastEpoch)
     const proposal = this.#proposal
     const underWay = proposal !== null && proposal.epoch >= promised && awake - proposal.at < this.#patienceMs &&
       sameMembers(proposal.members, plan.members) && sameMembers([...proposal.starts.keys()], asked) &&

@@ -3,6 +3,7 @@ import type { CoreConfig } from '../model/config.ts'
 import { Coordinator } from '../commit/coordinator.ts'
 import type { Copying } from '../catch-up/copying.ts'
 import type { MemberId } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
 import type { Heartbeats } from '../members/heartbeats.ts'
 import type { Host } from '../model/host.ts'
 import type { IntakeParts } from '../commit/intake.ts'
@@ -10,7 +11,6 @@ import { longer } from '../members/leases.ts'
 import { lineName } from '../model/lineage.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Owners } from '../commit/owners.ts'
-import type { Pace } from '../members/pace.ts'
 import { Participant } from '../commit/participant.ts'
 import type { Preference } from '../members/preference.ts'
 import type { Submissions } from '../client/submissions.ts'
@@ -23,7 +23,7 @@ type RoleParts = IntakeParts & Readonly<{
   submissions: Submissions
   heartbeats: Heartbeats
   preference: Preference
-  pace: Pace
+  health: Health
 }>
 
 /** Tells other nodes and parts of changes. */
@@ -48,8 +48,6 @@ export class Role {
   #participant: Participant | null = null
   /** The last view that this node was told to open. */
   #opening = 0
-  /** The epoch whose coordinator has stalled; 0 if none. */
-  #accusedIn = 0
 
   constructor (host: Host, parts: RoleParts, config: CoreConfig, speaker: Speaker) {
     this.#host = host
@@ -69,9 +67,6 @@ export class Role {
   /** Live members that can never follow this node, which leads. */
   get lost (): readonly MemberId[] { return this.#coordinator?.lost ?? [] }
 
-  /** Live members that do not keep up; of the coordinator's knowledge. */
-  get stalled (): readonly MemberId[] { return this.#coordinator?.stalled(this.#parts.pace.stallMs) ?? [] }
-
   /** In a view with its coordinator, and with enough live members connected. */
   get isInView (): boolean {
     const { ownViews, peers } = this.#parts
@@ -85,8 +80,6 @@ export class Role {
     const { knownView, vow } = this.#parts.ownViews
     return this.#opening > (knownView?.epoch ?? 0) && this.#opening === vow.epoch
   }
-
-  get accused (): boolean { return this.#accusedIn > 0 && this.#parts.ownViews.knownView?.epoch === this.#accusedIn }
 
   /**
    * This node leads, all live members follow as far as they can be expected to, and no lease of an earlier view can be
@@ -184,7 +177,7 @@ export class Role {
   /** The coordinator of a view that this node has learned says that it has opened it. */
   follow (view: View): void {
     const { self } = this.#host
-    const { ownViews, copying, pace } = this.#parts
+    const { ownViews, copying, health } = this.#parts
     const { knownView, vow } = ownViews
     // Without a promise of this very epoch, this node is not live in it.
     if (knownView?.epoch !== view.epoch || vow.epoch !== view.epoch || !isLive(view, self) || !copying.complete) return
@@ -193,7 +186,7 @@ export class Role {
     const { tailBytesMax } = this.#config
     this.#participant = new Participant(this.#host, this.#parts, view, isInstalled, tailBytesMax, onInstalled)
     // The coordinator's time to make progress begins here.
-    pace.onProgress()
+    health.onProgress(view.coordinator)
   }
 
   /** A later epoch is promised, or this node stops. */
@@ -211,14 +204,6 @@ export class Role {
     this.#parts.submissions.disconnect()
   }
 
-  /** `receiving`: peers from which a part of a message has come. */
-  onTick (receiving: readonly MemberId[]): void {
-    this.#coordinator?.onTick(receiving)
-    const view = this.#participant?.view
-    if (view !== undefined && receiving.includes(view.coordinator)) this.#parts.pace.onProgress()
-    if (view?.leaseFree === false && this.#parts.pace.isStuck) this.#accusedIn = view.epoch
-  }
-
   #onInstalled (participant: Participant): void {
     const { view } = participant
     const { ownViews, submissions } = this.#parts
@@ -231,9 +216,9 @@ export class Role {
   }
 
   #enter (view: View): void {
-    const { ownViews, pace, heartbeats } = this.#parts
+    const { ownViews, health, heartbeats } = this.#parts
     ownViews.installedView = view
-    pace.onProgress()
+    if (view.coordinator !== this.#host.self) health.onProgress(view.coordinator)
     heartbeats.onEntered()
   }
 }

@@ -2,6 +2,8 @@ import { firstSchema } from '../../../lib/core/model/level.ts'
 import { Agreement } from '../../../lib/core/views/agreement.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Founding, Joining, Message, PromiseMessage, Removal, StatusMessage } from '../../../lib/core/model/messages.ts'
+import type { Debt } from '../../../lib/core/members/health.ts'
+import { Health } from '../../../lib/core/members/health.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
 import type { View, Vow } from '../../../lib/core/model/view.ts'
 import { liveOf, promiseOf, statusOf, viewOf } from '../../support/core-parts.ts'
@@ -28,9 +30,7 @@ export class FakeHost extends PartHost {
   mustCopy = false
   fit = true
   leads = false
-  stalled: string[] = []
   lost: string[] = []
-  accused = false
   opening = false
   stable = false
   preferred: string | null = null
@@ -40,13 +40,15 @@ export class FakeHost extends PartHost {
   readonly disk: Array<() => void> = []
   readonly opened: View[] = []
   readonly conflicts: string[] = []
-  readonly peers = new Peers(1000)
+  readonly stallMs = 1000
+  readonly peers = new Peers()
+  readonly health = new Health(this, 1000)
   readonly agreement: Agreement
   #sent: Array<readonly [string, Message]> = []
 
   constructor (beginsWithout = false) {
     super()
-    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers }), { freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, level: 1, schema: firstSchema })
+    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health }), { freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, level: 1, schema: firstSchema })
   }
 
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> {
@@ -80,7 +82,16 @@ export class FakeHost extends PartHost {
   open (opened: View): void { this.opened.push(opened) }
   learn (learned: View): void { if (learned.epoch > (this.knownView?.epoch ?? 0)) this.knownView = learned }
 
-  hear (ids: string): void { for (const id of ids) this.peers.onHeard(id, this.awake) }
+  hear (ids: string): void { for (const id of ids) this.health.onHeard(id) }
+
+  /** These are heard, and owe something for so long. */
+  owe (ids: string, debt: Debt, ms: number): void {
+    for (const passed of [0, ms]) {
+      this.awake += passed
+      this.hear('bc')
+      this.health.onTick({ members: ['b', 'c'], view: 'open', committed: 0, isPending: true, debt, debtors: [...ids] })
+    }
+  }
 
   connect (...ids: string[]): this {
     for (const id of ids) this.agreement.onUp(id, 1)

@@ -189,16 +189,16 @@ tape('a coordinator goes on without a member that is connected and does not keep
   host.sent()
   host.agreement.evaluate()
   t.same(host.sent(), [], 'all is well')
-  host.stalled = ['c']
+  host.owe('c', 'ack', 1000)
   host.agreement.evaluate()
   t.same(host.sent(), ['b propose 5'])
   host.agreement.proposer.onPromise('b', host.promiseOf(5, { accepted: host.knownView }))
   host.agreement.proposer.onPromise('a', host.promiseOf(5, { accepted: host.knownView }))
   t.same(host.views()[0]?.live.map(({ id }) => id), ['a', 'b'])
 
-  host.stalled = ['b', 'c']
+  host.owe('bc', 'ack', 1000)
   host.agreement.proposer.onRefuse('b', 5)
-  host.awake = 500
+  host.awake += 500
   host.hear('bc')
   host.sent()
   host.agreement.evaluate()
@@ -240,13 +240,13 @@ tape('a coordinator goes on without a member that it cannot serve', { timeout },
 
 tape('a coordinator that does not get on is replaced by those who miss the commits', { timeout }, async (t) => {
   const host = new FakeHost().connect('b', 'c')
-  host.accused = true
+  host.owe('b', 'commit', 2000)
   host.agreement.evaluate()
   t.same(host.sent(), ['c propose 5'], 'a, whose own part is done, proposes a view without b')
   const other = new FakeHost().connect('b', 'c')
   other.propose('c', 5, { without: ['b'] })
   t.same(other.sent(), ['c refuse 5'], 'who misses nothing does not agree')
-  other.accused = true
+  other.owe('b', 'commit', 2000)
   other.propose('c', 6, { without: ['b'] })
   other.disk.shift()?.()
   t.same(other.sent(), ['c promise 6'], 'else it does')

@@ -33,6 +33,9 @@ class FakeHost extends PartHost {
   override emit (effect: Effect): void { this.effects.push(effect) }
   commit (position: number): void { this.committed = position }
   readonly isCurrent = true
+  /** Members whose progress was reported to the failure detector. */
+  readonly progress: string[] = []
+  onProgress (member: string): void { this.progress.push(member) }
   next (): Stamp { return { time: this.now, age: this.now } }
   /** The starts of those that are connected. */
   readonly starts = new Map([['b', 1], ['c', 1]])
@@ -95,10 +98,10 @@ tape('nothing commits before the wait for leases is over', { timeout }, async (t
   host.disk.shift()?.()
   for (const id of ['b', 'c']) coordinator.onAck(id, 1, true)
   host.now = 599
-  coordinator.onTick([])
+  coordinator.onTick()
   t.equal(host.committed, 0)
   host.now = 600
-  coordinator.onTick([])
+  coordinator.onTick()
   t.equal(host.committed, 1)
 })
 
@@ -146,31 +149,29 @@ tape('who has forgotten what it has acknowledged is lost, and told why', { timeo
   t.same(comeBack(1, false, 2).includes('c deny c stale'), false, 'who says that a crash may have taken it has not lied')
 })
 
-tape('who owes an acknowledgement for too long is stalled', { timeout }, async (t) => {
+tape('whom the coordinator waits for, and what counts as progress', { timeout }, async (t) => {
   const host = new FakeHost()
   const coordinator = host.lead()
-  host.awake = 5000
-  t.same(coordinator.stalled(1000), [], 'nobody owes anything')
+  t.same(coordinator.awaited, [], 'nobody owes anything')
 
   make(coordinator, 'a')
-  host.awake = 6001
-  t.same(coordinator.stalled(1000), [], 'nobody is blamed while this node\'s own disk is behind')
+  t.same(coordinator.awaited, [], 'nobody is blamed while this node\'s own disk is behind')
   host.disk.shift()?.()
-  t.same(coordinator.stalled(1000), ['b', 'c'])
+  t.same(coordinator.awaited, ['b', 'c'])
+  host.progress.length = 0
   coordinator.onAck('b', 1, true)
-  t.same(coordinator.stalled(1000), ['c'])
+  t.same([coordinator.awaited, host.progress], [['c'], ['b']])
 
   coordinator.onDown('c')
   coordinator.onUp('c')
   coordinator.onFollow('c', { base: 0, runs: [] }, true, 0)
-  t.same(coordinator.stalled(1000), ['c'], 'coming and going is no way to keep up')
+  coordinator.onAck('c', 0, true)
+  t.same([coordinator.awaited, host.progress], [['c'], ['b']], 'coming and going is no way to keep up')
 
   make(coordinator, 'b')
   host.disk.shift()?.()
   coordinator.onAck('c', 1, true)
-  t.same(coordinator.stalled(1000), [], 'a step forward counts')
-  host.awake = 8003
-  t.same(coordinator.stalled(1000), ['b', 'c'], 'and so does what is still owed')
+  t.same([coordinator.awaited, host.progress], [['b', 'c'], ['b', 'c']], 'a step forward counts, and so does what is still owed')
 })
 
 /** What is in the log after the first `from` entries. */
@@ -285,7 +286,7 @@ tape('a participant is told at once of its own writes, of others when all is app
   t.same(told(1), ['commit c'])
   make(coordinator, 'a')
   t.same(commit(1), [])
-  coordinator.onTick([])
+  coordinator.onTick()
   t.same(told(1), ['commit b', 'commit c'], 'it takes long to apply')
   make(coordinator, 'c')
   commit(2)

@@ -14,6 +14,7 @@ const view = viewOf({ epoch: 3, live: liveOf('ab') })
 
 /** Node a, connected with b and c, at a time that the test sets. */
 class FakeHost extends PartHost {
+  onRoundTrip (): void {}
   override now = 1000
   vow: Vow = { ...noVow, epoch: 3 }
   installedView: View | null = view

@@ -17,7 +17,7 @@ class FakeHost extends PartHost {
   stable = true
   removing: Removal[] = []
   minConsensus = ALL_OTHERS
-  readonly peers = new Peers(failureTimeoutMs)
+  readonly peers = new Peers()
   readonly membership = new Membership(this, playedBy(this, { peers: this.peers }), failureTimeoutMs)
   /** Who cannot be reached, although there is a session. */
   readonly silent = new Set<string>()
@@ -33,7 +33,7 @@ class FakeHost extends PartHost {
   /** A peer that is connected says so, and more. */
   says (peer: string, more: Partial<StatusMessage> = {}): this {
     if (!this.peers.isUp(peer)) {
-      this.peers.onUp(peer, 1, this.awake)
+      this.peers.onUp(peer, 1)
       this.membership.onUp(peer)
     }
     this.peers.onStatus(peer, statusOf({ installed: 4, minConsensus: ALL_OTHERS, connected: ['a', 'b', 'c'], ...more }))

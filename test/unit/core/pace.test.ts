@@ -24,14 +24,12 @@ tape('of a pause, no more counts than a part of the failure time-out', { timeout
   }
 })
 
-tape('a store that hangs, and a coordinator that does not get on, have as long as this process is awake', { timeout }, async (t) => {
+tape('a store that hangs has as long as this process is awake', { timeout }, async (t) => {
   const pace = new Pace(1000)
   pace.onBusy(true)
-  pace.onPending(true)
   pace.onTime(60_000)
   t.notOk(pace.hangs(null), 'what is done may be unread')
   t.notOk(pace.hangs(0))
-  t.notOk(pace.isStuck)
   pass(pace, 900, 50)
   t.ok(pace.hangs(null))
   t.ok(pace.hangs(0))
@@ -39,10 +37,6 @@ tape('a store that hangs, and a coordinator that does not get on, have as long a
   t.notOk(pace.hangs(null))
   t.ok(pace.hangs(0), 'another step is still under way')
   t.notOk(pace.hangs(500), 'a later one has its own time')
-  pass(pace, 1000, 50)
-  t.ok(pace.isStuck)
-  pace.onProgress()
-  t.notOk(pace.isStuck)
 })
 
 tape('a store has more time for an apply that is larger than most', { timeout }, async (t) => {

@@ -13,13 +13,13 @@ const timeout = 30_000
 class FakeHost extends PartHost {
   override readonly self = 'b'
   knownView = viewOf({ epoch: 2 })
-  readonly peers = new Peers(1000)
+  readonly peers = new Peers()
   readonly relay = new Relay(this, { ownViews: this as unknown as OwnViews, peers: this.peers })
   readonly #done: string[] = []
 
   constructor () {
     super()
-    for (const id of ['o', 'p', 'q']) this.peers.onUp(id, 5, 0, true)
+    for (const id of ['o', 'p', 'q']) this.peers.onUp(id, 5, true)
   }
 
   override send (to: string, message: Message): void { this.#done.push(`${to}: ${message.type} ${message.type === 'relay' ? `${message.message.type} of ${message.node} ${message.start}` : ''}`) }

@@ -1,0 +1,39 @@
+import type { Observation } from '../members/health.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Host } from '../model/host.ts'
+import type { Log } from '../log/log.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Role } from './role.ts'
+import type { View } from '../model/view.ts'
+import { isLive } from '../model/view.ts'
+
+type ObservedParts = Readonly<{ ownViews: OwnViews, peers: Peers, role: Role, log: Log }>
+
+/** What the failure detector needs to know of the newest view: whether it can commit, and whom it waits for. */
+export function observe (host: Host, parts: ObservedParts, knownView: View): Observation {
+  const { peers, role, log } = parts
+  const members = knownView.members.filter(id => id !== host.self)
+  const isPending = log.end > log.committed
+  const seen = { members, view: stateOf(host, parts, knownView), committed: log.committed, isPending }
+  if (role.coordinator !== null) return { ...seen, debt: 'ack', debtors: role.coordinator.awaited }
+  const { coordinator, leaseFree } = knownView
+  const owes = leaseFree ? isStranded(host.self, peers, knownView) : role.participant !== null && isPending
+  return { ...seen, debt: leaseFree ? 'sessions' : 'commit', debtors: owes ? [coordinator] : [] }
+}
+
+/** The coordinator lacks a session with a live member, and this node has one with every member. */
+export function isStranded (self: MemberId, peers: Peers, { coordinator, live, members }: View): boolean {
+  return members.every(id => id === self || peers.status(id)?.fit === true) &&
+    live.some(({ id }) => id !== coordinator && !peers.areConnected(coordinator, id, self))
+}
+
+function stateOf ({ self }: Host, { ownViews, peers, role }: ObservedParts, knownView: View): Observation['view'] {
+  const { epoch, members, coordinator, coordinatorStart } = knownView
+  if (ownViews.vow.epoch > epoch || members.some(id => (peers.status(id)?.promised ?? 0) > epoch)) return 'changing'
+  if (role.coordinator !== null) return role.coordinator.allFollow && role.coordinator.waited ? 'open' : 'blocked'
+  const isOpen = isLive(knownView, self)
+    ? role.participant?.installed === true
+    : peers.isUp(coordinator, coordinatorStart)
+  return isOpen ? 'open' : 'blocked'
+}

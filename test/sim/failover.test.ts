@@ -1,0 +1,63 @@
+import tape from 'tape'
+import type { SimMachine } from '../../lib/sim/index.ts'
+import { Random } from '../../lib/sim/random.ts'
+import { scaled } from '../support/tier.ts'
+import { pauseAfter, readyCluster, underFailingMinority, victimFirst } from './failover.ts'
+import { keepWriting } from './pauses.ts'
+
+// How long writes pause, in virtual time. `FAILOVER_SEEDS` and `FAILOVER_FROM` make a soak of the last test.
+
+const timeout = 3_600_000
+const SEEDS = Number(process.env.FAILOVER_SEEDS ?? scaled(4))
+const FROM = Number(process.env.FAILOVER_FROM ?? 1)
+
+const kill = (machine: SimMachine): void => { machine.kill() }
+const toLevel = (level: 1 | 2) => (machine: SimMachine): void => { machine.options = { ...machine.options, level } }
+
+tape('a killed process pauses writes for at most 0.8 s', { timeout }, async (t) => {
+  for (const nodes of [3, 5]) {
+    for (const leads of [true, false]) {
+      for (let seed = 1; seed <= scaled(2); seed++) {
+        const ms = await pauseAfter({ seed, nodes, downgrade: seed % 2 === 0 ? toLevel(1) : undefined }, leads, kill)
+        t.ok(ms <= 800, `${leads ? 'the coordinator' : 'a participant'} of ${nodes}: ${Math.round(ms)} ms`)
+        // Its last heartbeat is at most 150 ms old.
+        t.ok(ms >= 450, 'but not for less than its lease lasts')
+      }
+    }
+  }
+})
+
+tape('a silent machine costs the failure time-out, and a graceful shutdown no wait at all', { timeout }, async (t) => {
+  for (const leads of [true, false]) {
+    const setup = { seed: 1, nodes: 3, failureTimeoutMs: 2000 }
+    const silent = await pauseAfter(setup, leads, machine => { machine.cutPower() })
+    t.ok(silent > 1800 && silent < 2500, `${Math.round(silent)} ms`)
+    const graceful = await pauseAfter(setup, leads, machine => { machine.db.close().catch(t.error) })
+    t.ok(graceful < 300, `${Math.round(graceful)} ms`)
+  }
+})
+
+tape('connections that are reset and redialled at once exclude no one', { timeout }, async (t) => {
+  for (const delayMs of [1, 80]) {
+    for (const leads of [true, false]) {
+      const cluster = await readyCluster({ seed: 1, nodes: 3, delayMs })
+      const [victim, ...others] = victimFirst(cluster, leads, new Random(1)) as [SimMachine, ...SimMachine[]]
+      const { epoch } = victim.replicator.stats()
+      const stop = keepWriting(cluster, others, 200)
+      for (let i = 0; i < 4; i++) {
+        for (const other of others) cluster.reset(victim, other)
+        await cluster.run(() => false, 400 + 15 * delayMs)
+      }
+      stop()
+      t.same(cluster.machines.map(({ replicator }) => replicator.stats().epoch), [epoch, epoch, epoch], `${delayMs} ms one way`)
+    }
+  }
+})
+
+tape('under a minority that flaps, stutters or crashes again and again, write pauses are bounded', { timeout }, async (t) => {
+  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+    const downgrade = [undefined, toLevel(1), toLevel(2)][seed % 3]
+    const setup = { seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs: seed % 16 > 13 ? 5000 : 1000, downgrade }
+    t.equal(await underFailingMinority(setup), null, `seed ${seed}`)
+  }
+})
