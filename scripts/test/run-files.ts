@@ -1,6 +1,7 @@
 /**
  * The program of a job: runs the test files in its arguments, one after the other, and prints TAP. A file is imported
- * when its turn has come, between two comments that `read-tap.ts` knows.
+ * when its turn has come, between two comments that `read-tap.ts` knows. An argument `file=module` names its
+ * compiled form, too.
  */
 import { pathToFileURL } from 'node:url'
 import tape from 'tape'
@@ -15,12 +16,13 @@ Test.prototype.teardown = function (this: tape.Test, callback) {
   })
 }
 
-function enqueue ([file, ...others]: readonly string[]): void {
-  if (file === undefined) return
+function enqueue ([first, ...others]: readonly string[]): void {
+  if (first === undefined) return
+  const [file = '', module = file] = first.split('=')
   tape(`file ${file}`, async () => {
     const started = performance.now()
     try {
-      await import(pathToFileURL(file).href)
+      await import(pathToFileURL(module).href)
     } finally {
       // Tape runs tests in the order in which they were declared, so these follow the tests of the file.
       tape('end of file', async (t) => { t.comment(`file took ${Math.round(performance.now() - started)} ms`) })

@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process'
+import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
 import { readTap } from './read-tap.ts'
@@ -50,7 +51,7 @@ interface Run {
 }
 
 async function runTape ({ files, tier }: Job): Promise<Run> {
-  const args = ['--import', 'tsx', 'scripts/test/run-files.ts', ...files]
+  const { args, remove } = await compileJob(files)
   const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier }
   // In a process group of its own, so that a time-out ends what the tests have started, too.
   const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
@@ -81,6 +82,7 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   } finally {
     clearTimeout(timer)
     running.delete(child.pid)
+    remove()
   }
 }
 
