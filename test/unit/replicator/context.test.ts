@@ -48,6 +48,8 @@ const cases: Case[] = [
   {
     name: 'a prewrite hook, for locks that enter their line together',
     expected: writers,
+    // From level 3 on, their places are hidden from hooks.
+    options: () => ({ level: 2 }),
     run: (scene) => {
       scene.db.hooks.prewrite.add(({ type }) => { if (type === 'put') scene.see() })
       return lockAll(scene)
