@@ -315,7 +315,7 @@ export class Initiative {
 
   /**
    * Members that a proposal does without although they are back: they would hold it up again. None, unless the others
-   * are a majority that keeps up, with enough holders for every `minConsensus`.
+   * are a majority that keeps up, with enough holders for a write.
    */
   #barred (knownView: View, promised: number): MemberId[] {
     if (knownView.leaseFree || this.#asksAll) return []
@@ -327,7 +327,7 @@ export class Initiative {
     if (barred.length === 0) return barred
     const rest = reachable.filter(id => !barred.includes(id) && !this.#isStalled(id))
     const live = rest.filter(id => isLive(knownView, id) || this.#peers.status(id)?.caughtUp === true)
-    return this.#isQuorum(knownView, rest) && rest.every(id => this.#minConsensusOf(id) < live.length) ? barred : []
+    return this.#isQuorum(knownView, rest) && live.some(id => this.#minConsensusOf(id) < live.length) ? barred : []
   }
 
   #minConsensusOf (id: MemberId): number {

@@ -81,7 +81,8 @@ test('that a witness or an observer is ready does not mean that writes go on', {
   t.ok(await cluster.run(() => cluster.ready, 60_000))
   cluster.machine('b').kill()
   const statuses = (): string => ['a', 'w', 'o'].map(name => cluster.machine(name).replicator.status).join()
-  t.ok(await cluster.run(() => cluster.machine('a').replicator.stats().live.length === 1 && statuses() === 'notready,ready,ready', 60_000))
+  const isKnown = (): boolean => ['a', 'w', 'o'].every(name => cluster.machine(name).replicator.stats().live.length === 1)
+  t.ok(await cluster.run(() => isKnown() && statuses() === 'notready,ready,ready', 60_000))
   const told: string[][] = []
   for (const [name, others] of [['a', ['w', 'o']], ['w', ['a']], ['o', ['a']], ['w', []], ['o', []]] as const) {
     const { health, summary } = await lookAt(cluster, name, others)

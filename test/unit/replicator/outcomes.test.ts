@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import type { ReplicatorError } from '../../../index.ts'
 import type { Member } from './trio.ts'
@@ -70,7 +71,8 @@ test('a write of a node that is gone is settled by the question', { timeout }, a
 
 test('a write that may yet come is pending, for those who have no connection to its node, too', { timeout }, async (t) => {
   const board = new Switchboard()
-  const trio = createTrio(t, { minConsensus: 1, writeTimeoutMs: 500, readTimeoutMs: 1000, failureTimeoutMs: 60_000 }, board)
+  // Every write needs all three, so b is not excluded.
+  const trio = createTrio(t, { writeTimeoutMs: 500, readTimeoutMs: 1000, failureTimeoutMs: 60_000 }, board)
   await allReady(trio)
   const [a, b, c] = inOrder(trio)
   await written(a.db, 'before', '1')
@@ -84,7 +86,7 @@ test('a write that may yet come is pending, for those who have no connection to 
   const told = new Set<string>()
   for (const { replicator, db } of [a, b, c]) {
     let outcome: string
-    do outcome = await replicator.outcome(error?.transaction as string).catch(() => 'pending'); while (outcome === 'pending')
+    do outcome = await sleep(10).then(() => replicator.outcome(error?.transaction as string)).catch(() => 'pending'); while (outcome === 'pending')
     told.add(outcome)
     t.equal(await db.get('x'), outcome === 'committed' ? '1' : undefined)
   }
