@@ -6,7 +6,8 @@ import {
   ORIGINS_MAX,
   REJECTED_RUNS_MAX
 } from './core/model/constants.ts'
-import { FETCH_BYTES, FETCH_GROUPS } from './core/catch-up/source.ts'
+import { PORTION_BYTES_MAX, PORTIONS_EXTRA_BYTES } from './core/catch-up/portions.ts'
+import { FETCH_GROUPS } from './core/catch-up/source.ts'
 import { ITEMS_MAX, WRITE_ITEMS_MAX } from './wire/bytes.ts'
 import { KEY_BYTES_MAX } from './wire/group.ts'
 import { handshakeBytesMax } from './wire/handshake.ts'
@@ -186,14 +187,14 @@ export const fixedLimits = {
   unreadReplies: { value: 1000 },
   /** messages that wait for a peer, beside those that have a window | LEVEL_QUEUE_FULL, the peer is disconnected */
   unreadMessages: { value: 10_000 },
-  /** what a member gets of the log at once, and one group more | the next message */
-  fetchBytes: { value: FETCH_BYTES },
+  /** data that are sent on a connection and not confirmed yet; less on a slow line | the sender waits */
+  sendWindowBytes: { value: 16 * MIB },
+  /** what a node that is behind gets of the log or of a copy at once, or one larger write | the next round trip */
+  portionBytes: { value: PORTION_BYTES_MAX },
+  /** what such nodes together get at once beyond 1 MiB each, once for the log and once for copies | smaller portions */
+  portionsExtraBytes: { value: PORTIONS_EXTRA_BYTES },
   /** groups of the log that a member gets at once | the next message */
   fetchGroups: { value: FETCH_GROUPS },
-  /** a piece of a copy, or one larger entry | the next piece */
-  chunkBytes: { value: MIB },
-  /** what is read of the log at once for a member that is behind | the next read */
-  loadBytes: { value: MIB },
   /** connections of an exchange on one node, beside those to its `peers` | LEVEL_QUEUE_FULL, the other tries again */
   exchangeSessions: { value: 4096 },
   /** pieces of a delta that are sent on a connection and not stored yet, and one piece more | the sender waits */

@@ -312,6 +312,7 @@ export class Core implements Host {
     if (ownViews.knownView !== null && observer === null) health.onTick(observe(this, this.#parts, ownViews.knownView))
     preference.onTick(this.#now)
     agreement.evaluate()
+    catchUp.onReceiving(receiving)
     if (ownViews.isBehind) catchUp.go()
     const { knownView } = ownViews
     // A promise states where the log begins: keep it.

@@ -118,6 +118,14 @@ export class Delivery {
       case 'renewed':
         ownership.onRenewed(message)
         break
+      case 'silent':
+        if (epoch === ownViews.vow.epoch && epoch === knownView?.epoch && from === knownView.coordinator) {
+          role.silences.take(from, message)
+        }
+        break
+      case 'noted':
+        coordinator?.intake.reports.onNoted(from, message.number)
+        break
       case 'heartbeat':
         heartbeats.onHeartbeat(from, message)
         break

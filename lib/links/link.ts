@@ -1,5 +1,6 @@
 import type { Environment } from '../base/env.ts'
 import type { Address, Session } from '../net/network.ts'
+import { Inbox } from './inbox.ts'
 import { Outbox } from './outbox.ts'
 
 /** A connection, and what went over it. */
@@ -18,6 +19,7 @@ export interface Traffic {
 export class Link {
   readonly session: Session
   readonly outbox: Outbox
+  readonly inbox: Inbox
   /** Where the peer is, once that is known: then, and only then, its coming and going are events. */
   address: Address | null = null
   /** The addresses in the peer's last ADDRESSES message. */
@@ -30,12 +32,14 @@ export class Link {
   readonly #since: number
   /** When the last frame, or more of one, came, by this node's clock. */
   #heard: number
-  /** How much of the next frame had come at the last `receives()`. */
+  /** How much of the next frame, and how many pieces, had come at the last `receives()`. */
   #partial = 0
+  #pieces = 0
   #bytesIn = 0
   #bytesOut = 0
 
-  constructor (session: Session, env: Environment) {
+  /** `frameBytesMax`: how large a frame of this peer may be that begins now. */
+  constructor (session: Session, env: Environment, frameBytesMax: () => number) {
     const { peer, address, outbound, version } = session
     this.session = session
     this.outbox = new Outbox({
@@ -50,7 +54,8 @@ export class Link {
       close: reason => {
         session.close(reason)
       }
-    })
+    }, () => env.now())
+    this.inbox = new Inbox(version, this.outbox, frameBytesMax)
     this.#env = env
     this.#since = env.wall()
     this.#heard = env.now()
@@ -62,12 +67,14 @@ export class Link {
     this.#heard = this.#env.now()
   }
 
-  /** Whether more of a frame has come since the last call, but not yet all of it. */
+  /** Whether more of a message has come since the last call, but not yet all of it. */
   receives (): boolean {
     const { partial } = this.session
-    const isReceiving = partial > 0 && partial !== this.#partial
+    const { pieces } = this.inbox
+    const isReceiving = (partial > 0 && partial !== this.#partial) || pieces !== this.#pieces
     if (isReceiving) this.#heard = this.#env.now()
     this.#partial = partial
+    this.#pieces = pieces
     return isReceiving
   }
 

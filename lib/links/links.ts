@@ -12,10 +12,9 @@ import type { Settings } from '../options/options.ts'
 import type { Trace } from '../trace.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { VersionRange } from '../wire/handshake.ts'
-import type { WireMessage } from '../wire/messages.ts'
 import { Addresses } from './addresses.ts'
 import { Admission } from './admission.ts'
-import { readFrame } from './inbox.ts'
+import type { Received } from './inbox.ts'
 import type { Traffic } from './link.ts'
 import { Link } from './link.ts'
 import { chunkBytes, CHUNK_BYTES_MAX } from './outbox.ts'
@@ -76,7 +75,7 @@ export class Links implements NetworkHandler {
     return [...this.#links.values()].map(link => link.trafficAt(now))
   }
 
-  /** Peers from which more of a frame has come since the last call, but not yet all of it. */
+  /** Peers from which more of a message has come since the last call, but not yet all of it. */
   receiving (): MemberId[] {
     return [...this.#links].filter(([, link]) => link.receives()).map(([id]) => id)
   }
@@ -179,7 +178,7 @@ export class Links implements NetworkHandler {
 
   onSession (session: Session): void {
     const { peer, address, outbound, version } = session
-    const link = new Link(session, this.#env)
+    const link = new Link(session, this.#env, () => this.frameBytesMaxOf(peer))
     this.#links.set(peer.id, link)
     this.#trace?.record('up', {
       peer: peer.id,
@@ -197,9 +196,9 @@ export class Links implements NetworkHandler {
     const link = this.#links.get(session.peer.id)
     if (link?.session !== session) return
     link.onFrame(body)
-    let messages: WireMessage[]
+    let messages: Received[]
     try {
-      messages = readFrame(body)
+      messages = link.inbox.take(body)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       debug('an invalid frame from %s: %s', session.peer.id.slice(0, 8), error.message)

@@ -4,9 +4,16 @@ import { MESSAGES_MAX, writeMessage } from '../wire/messages.ts'
 import { codes } from '../base/errors.ts'
 import { fixedLimits } from '../limits.ts'
 import type { Session } from '../net/network.ts'
+import { FLOW_VERSION } from '../wire/flow-messages.ts'
+import { SendWindow } from './send-window.ts'
 
 /** Frames end here, so that a vote never waits behind more than this in the same frame. */
 const FRAME_BYTES = 256 * 1024
+
+/** What a PIECE and a MARK add to the data. */
+const PIECE_HEADER_BYTES = 16
+/** A full group of the log goes whole, and a piece fits into the frame of a peer that is no member. */
+const PIECE_BYTES_MAX = fixedLimits.strangerFrameBytes.value - 2 * FRAME_BYTES
 
 /** A peer that makes us answer and does not read the answers is disconnected at so many. */
 const URGENT_MAX = fixedLimits.unreadMessages.value
@@ -27,6 +34,8 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'addresses',
   'heartbeat',
   'grant',
+  'silent',
+  'noted',
   'fetched',
   'chunk',
   'snapshot',
@@ -34,21 +43,37 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'digest'
 ])
 /** These carry data. */
-const bulky: ReadonlySet<WireMessage['type']> = new Set(['prepare', 'submit', 'withdraw', 'fetched', 'chunk', 'relay'])
+const bulky: ReadonlySet<WireMessage['type']> = new Set([
+  'prepare',
+  'submit',
+  'withdraw',
+  'fetched',
+  'snapshot',
+  'chunk',
+  'relay'
+])
 
 /**
  * What is to be sent to one peer. All messages of a turn share a frame. Those that carry data go behind all others:
- * votes and view messages never wait for them. Bounded by the windows of the core.
+ * votes and view messages never wait for them. Where the peer knows flow control, they go in pieces, and no faster than
+ * the line carries them. Bounded by the windows of the core.
  */
 export class Outbox {
   readonly #session: Omit<Session, 'partial'>
+  readonly #now: () => number
+  /** Null if the peer knows no flow control. */
+  readonly #window: SendWindow | null
   #urgent: WireMessage[] = []
   #bulk: WireMessage[] = []
+  /** What is left of encoded data that go in pieces. */
+  #rest: Uint8Array | null = null
   #relayedBytes = 0
   #paused = false
 
-  constructor (session: Omit<Session, 'partial'>) {
+  constructor (session: Omit<Session, 'partial'>, now: () => number) {
     this.#session = session
+    this.#now = now
+    this.#window = session.version >= FLOW_VERSION ? new SendWindow() : null
   }
 
   /** Returns false for a message that is not taken. */
@@ -75,14 +100,53 @@ export class Outbox {
     this.flush()
   }
 
+  /** Returns false if none was asked for. */
+  onReceipt (): boolean {
+    return this.#window?.onReceipt(this.#now()) === true
+  }
+
   /** The end of a turn. */
   flush (): void {
-    while (!this.#paused && this.#urgent.length + this.#bulk.length > 0) {
+    const window = this.#window
+    while (!this.#paused) {
+      const sendsData = (this.#rest !== null || this.#bulk.length > 0) && window?.isOpen !== false
+      if (!sendsData && this.#urgent.length === 0) return
+      if (sendsData && window?.probe(this.#now()) === true) this.#send(frameOf({ type: 'mark' }))
       const writer = new ByteWriter(1024)
       this.#fill(writer, this.#urgent)
-      this.#fill(writer, this.#bulk)
-      this.#paused = !this.#session.send(writer.finish())
+      if (sendsData && window !== null) this.#sendData(writer, window)
+      else {
+        if (sendsData) this.#fill(writer, this.#bulk)
+        this.#send(writer.finish())
+      }
     }
+  }
+
+  /** `writer` holds the urgent messages that go ahead. */
+  #sendData (writer: ByteWriter, window: SendWindow): void {
+    const pieceBytes = Math.min(window.stepBytes, PIECE_BYTES_MAX)
+    const start = writer.length
+    if (this.#rest === null) {
+      this.#fill(writer, this.#bulk)
+      if (writer.length - start > pieceBytes) {
+        const all = writer.finish()
+        this.#rest = all.subarray(start)
+        writer = new ByteWriter(start + pieceBytes + PIECE_HEADER_BYTES)
+        writer.raw(all.subarray(0, start))
+      }
+    }
+    if (this.#rest !== null) {
+      const bytes = this.#rest.subarray(0, pieceBytes)
+      const last = bytes.length === this.#rest.length
+      writeMessage(writer, { type: 'piece', last, bytes })
+      this.#rest = last ? null : this.#rest.subarray(bytes.length)
+    }
+    if (window.onSent(writer.length - start, this.#now())) writeMessage(writer, { type: 'mark' })
+    this.#send(writer.finish())
+  }
+
+  #send (frame: Uint8Array): void {
+    this.#paused = !this.#session.send(frame)
   }
 
   #forget (type: WireMessage['type']): void {
@@ -93,13 +157,19 @@ export class Outbox {
 
   #fill (writer: ByteWriter, messages: WireMessage[]): void {
     let used = 0
-    while (used < messages.length && used < MESSAGES_MAX / 2 && writer.length < FRAME_BYTES) {
+    while (used < messages.length && used < MESSAGES_MAX / 2 - 1 && writer.length < FRAME_BYTES) {
       const message = messages[used++] as WireMessage
       if (message.type === 'relay') this.#relayedBytes -= relayBytes(message)
       writeMessage(writer, message)
     }
     messages.splice(0, used)
   }
+}
+
+function frameOf (message: WireMessage): Uint8Array {
+  const writer = new ByteWriter()
+  writeMessage(writer, message)
+  return writer.finish()
 }
 
 function relayBytes ({ message }: WireMessage & { type: 'relay' }): number {

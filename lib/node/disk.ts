@@ -26,8 +26,6 @@ import type { Lasting } from '../wire/operations.ts'
 import { checkDisk } from './check-disk.ts'
 import { Expiry } from './expiry.ts'
 
-const LOAD_BYTES = fixedLimits.loadBytes.value
-const CHUNK_BYTES = fixedLimits.chunkBytes.value
 const UNSYNCED_BYTES = fixedLimits.unsyncedBytes.value
 
 export interface DiskHost {
@@ -184,14 +182,14 @@ export class Disk {
         this.#change('A copy of the data could not be written', restore(this.#store, effect), { type: 'restored' })
         break
       case 'load':
-        this.#read('The log could not be read for another node', this.readLog(effect.from, LOAD_BYTES), groups => {
+        this.#read('The log could not be read for another node', this.readLog(effect.from, effect.bytes), groups => {
           this.#host.input({ type: 'loaded', to: effect.to, from: effect.from, groups })
         })
         break
       case 'chunk':
         this.#read(
           'The data could not be read for a copy',
-          readChunk(this.#store, effect.after, CHUNK_BYTES),
+          readChunk(this.#store, effect.after, effect.bytes),
           chunk => { this.#host.input({ type: 'chunk', to: effect.to, after: effect.after, ...chunk }) }
         )
         break

@@ -16,6 +16,8 @@ export interface Channel {
 
 /** How many bytes may be sent that the reader of the other side has not taken. */
 const windowBytes = 1024 * 1024
+/** The same after `widen()`. Every reader of this version takes so many. */
+const wideWindowBytes = 8 * windowBytes
 
 /**
  * A stream of bytes over a channel of messages. Such channels tell neither the sender to wait nor the receiver's side
@@ -27,7 +29,9 @@ export class MessageStream extends Duplex {
   readonly #channel: Channel
   #unsent: Uint8Array[] = []
   #onSent: Callback | null = null
-  #window = windowBytes
+  #windowBytes = windowBytes
+  /** Bytes that were sent and are not taken yet. */
+  #untaken = 0
   /** Bytes that came in and that the other side has not been told of. */
   #untold = 0
   #hasSentEnd = false
@@ -51,6 +55,11 @@ export class MessageStream extends Duplex {
     this.connecting = false
     this.emit('connect')
     this.#send()
+  }
+
+  /** The other side has shown that it takes the wide window, which a long line needs. Those of 0.1.0 do not. */
+  widen (): void {
+    this.#windowBytes = wideWindowBytes
   }
 
   /** Takes what came out of the channel, whatever it is. */
@@ -117,10 +126,10 @@ export class MessageStream extends Duplex {
     if (this.connecting || this.#onSent === null) return
     const { messageBytesMax = 64 * 1024 } = this.#channel
     let waiting = this.#unsent.reduce((sum, { length }) => sum + length, 0)
-    while (waiting > 0 && this.#window > 0 && this.#lost === null) {
-      const bytes = this.#shift(Math.min(waiting, this.#window, messageBytesMax))
+    while (waiting > 0 && this.#untaken < this.#windowBytes && this.#lost === null) {
+      const bytes = this.#shift(Math.min(waiting, this.#windowBytes - this.#untaken, messageBytesMax))
       waiting -= bytes.length
-      this.#window -= bytes.length
+      this.#untaken += bytes.length
       this.#channel.send(bytes)
     }
     if (waiting > 0 && this.#lost === null) return
@@ -148,14 +157,14 @@ export class MessageStream extends Duplex {
   #onBytes (bytes: Uint8Array): void {
     this.#untold += bytes.length
     if (this.#hasReceivedEnd) this.#fail('bytes after the end')
-    else if (this.#untold > windowBytes) this.#fail('more bytes than the window')
+    else if (this.#untold > wideWindowBytes) this.#fail('more bytes than the window')
     else this.push(bytes)
   }
 
   #onTaken (count: number): void {
-    const isPossible = Number.isInteger(count) && count > 0 && this.#window + count <= windowBytes
+    const isPossible = Number.isInteger(count) && count > 0 && count <= this.#untaken
     if (!isPossible) return this.#fail('it has taken what was not sent')
-    this.#window += count
+    this.#untaken -= count
     this.#send()
   }
 

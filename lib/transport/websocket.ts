@@ -23,6 +23,8 @@ export interface WebSocketTransportOptions {
 
 const CONNECTING = 0
 const OPEN = 1
+/** Before the number of bytes taken: this side takes a wide window. To older versions, it is the sign of the number. */
+const WIDE = '+'
 
 /**
  * For the option `transport`: dials over WebSockets. The other side is `webSocketStream()`.
@@ -58,7 +60,7 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
     // A message is no sign of life until it is whole. At 64 kbit/s this takes 2 s, well within `failureTimeoutMs`.
     messageBytesMax: 16 * 1024,
     send (message) {
-      socket.send(typeof message === 'number' ? String(message) : message ?? new Uint8Array(0))
+      socket.send(typeof message === 'number' ? `${WIDE}${message}` : message ?? new Uint8Array(0))
     },
     close (isClean) {
       if (isClean || socket.terminate === undefined) socket.close()
@@ -68,7 +70,10 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
 
   socket.binaryType = 'arraybuffer'
   socket.addEventListener('open', () => { stream.open() })
-  socket.addEventListener('message', ({ data }) => { stream.receive(decode(data)) })
+  socket.addEventListener('message', ({ data }) => {
+    if (typeof data === 'string' && data.startsWith(WIDE)) stream.widen()
+    stream.receive(decode(data))
+  })
   // Stays for ever: a socket may fail while it is closed.
   socket.addEventListener('error', ({ error, message }) => {
     stream.lose(error instanceof Error ? error : new Error(message || 'The WebSocket failed'))

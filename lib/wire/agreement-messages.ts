@@ -1,5 +1,6 @@
+import type { Message } from '../core/model/messages.ts'
 import { denials } from '../core/model/messages.ts'
-import type { Formats } from './message-format.ts'
+import type { Format, Formats } from './message-format.ts'
 import {
   readDenial,
   readFounding,
@@ -172,4 +173,14 @@ export const agreement: Formats<
     write (writer, { level }) { writer.varint(level) },
     read: reader => ({ type: 'rise', level: reader.varint() })
   }
+}
+
+/** From version 3 on, LEAD names the predecessor where epochs were skipped. */
+export const skippingLead: Format<Extract<Message, { readonly type: 'lead' }>> = {
+  code: 0x0c,
+  write (writer, message) {
+    agreement.lead.write(writer, message)
+    writer.varint(message.predecessor as number)
+  },
+  read: reader => ({ ...agreement.lead.read(reader), predecessor: reader.varint() })
 }

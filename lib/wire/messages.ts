@@ -1,8 +1,10 @@
 import type { Message } from '../core/model/messages.ts'
-import { agreement } from './agreement-messages.ts'
+import { agreement, skippingLead } from './agreement-messages.ts'
 import { ByteReader } from './bytes.ts'
 import type { ByteWriter } from './bytes.ts'
 import { catchingUp, stampedSnapshot } from './catch-up-messages.ts'
+import type { FlowMessage } from './flow-messages.ts'
+import { flow } from './flow-messages.ts'
 import { following, stampedHeartbeat } from './following-messages.ts'
 import type { Format, Formats } from './message-format.ts'
 import { readAddresses, writeAddresses } from './message-parts.ts'
@@ -15,7 +17,7 @@ export interface AddressesMessage {
   readonly addresses: ReadonlyArray<{ readonly host: string, readonly port: number }>
 }
 
-export type WireMessage = Message | AddressesMessage
+export type WireMessage = Message | AddressesMessage | FlowMessage
 
 /** In one frame. */
 export const MESSAGES_MAX = 10_000
@@ -26,17 +28,18 @@ const addresses: Format<AddressesMessage> = {
   read: reader => ({ type: 'addresses', addresses: readAddresses(reader) })
 }
 
-const formats: Formats<Message['type']> & { readonly addresses: Format<AddressesMessage> } = {
+const formats: Formats<Message['type']> & typeof flow & { readonly addresses: Format<AddressesMessage> } = {
   ...agreement,
   ...following,
   ...writing,
   ...catchingUp,
   ...observing,
+  ...flow,
   addresses
 }
 
 const byCode: ReadonlyMap<number, Format<WireMessage>> = new Map(
-  [...Object.values(formats), stampedHeartbeat, stampedSnapshot].map(format => [format.code, format])
+  [...Object.values(formats), stampedHeartbeat, stampedSnapshot, skippingLead].map(format => [format.code, format])
 )
 
 /** Appends one message to a frame. */
@@ -61,5 +64,6 @@ export function readMessages (frame: Uint8Array): WireMessage[] {
 function formatOf (message: WireMessage): Format<WireMessage> {
   if (message.type === 'heartbeat' && message.clock !== undefined) return stampedHeartbeat
   if (message.type === 'snapshot' && message.lineage.lines.length > 0) return stampedSnapshot
+  if (message.type === 'lead' && message.predecessor !== undefined) return skippingLead
   return formats[message.type]
 }

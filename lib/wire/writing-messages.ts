@@ -1,9 +1,13 @@
+import { readList } from './bytes.ts'
 import type { Formats } from './message-format.ts'
 import { readWrites, writeWrites } from './message-parts.ts'
 import { readId, writeId } from './view.ts'
 
-/** Messages by which writes get to the coordinator. */
-export const writing: Formats<'register' | 'submit' | 'withdraw' | 'renew' | 'renewed'> = {
+/** More than the table of origins has rows. */
+const OWNERS_MAX = 1024
+
+/** Messages by which writes get to the coordinator, and owners keep their keys. */
+export const writing: Formats<'register' | 'submit' | 'withdraw' | 'renew' | 'renewed' | 'silent' | 'noted'> = {
   register: {
     code: 0x21,
     write (writer, { epoch, start }) {
@@ -65,5 +69,33 @@ export const writing: Formats<'register' | 'submit' | 'withdraw' | 'renew' | 're
       writer.varint(sent)
     },
     read: reader => ({ type: 'renewed', node: readId(reader), origin: reader.varint(), sent: reader.varint() })
+  },
+
+  silent: {
+    code: 0x26,
+    write (writer, { epoch, number, owners }) {
+      writer.varint(epoch)
+      writer.varint(number)
+      writer.varint(owners.length)
+      for (const { origin, ms } of owners) {
+        writer.varint(origin)
+        writer.varint(ms)
+      }
+    },
+    read: reader => ({
+      type: 'silent',
+      epoch: reader.varint(),
+      number: reader.varint(),
+      owners: readList(reader, 2, OWNERS_MAX, 'owners', () => ({ origin: reader.varint(), ms: reader.varint() }))
+    })
+  },
+
+  noted: {
+    code: 0x27,
+    write (writer, { epoch, number }) {
+      writer.varint(epoch)
+      writer.varint(number)
+    },
+    read: reader => ({ type: 'noted', epoch: reader.varint(), number: reader.varint() })
   }
 }

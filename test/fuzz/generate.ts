@@ -427,6 +427,11 @@ export class Generator {
         const message = this.random.pick([register, submit, withdraw, renew])
         return { type: 'relay', node: this.id(), start: this.start(), message: message() }
       },
+      silent: () => ({ type: 'silent', epoch: this.epoch(), number: this.random.below(5), owners: [{ origin: this.position(), ms: this.random.below(100_000) }] }),
+      noted: () => ({ type: 'noted', epoch: this.epoch(), number: this.random.below(5) }),
+      piece: () => ({ type: 'piece', last: this.random.chance(0.5), bytes: Uint8Array.of(0x0b, this.random.below(5)) }),
+      mark: () => ({ type: 'mark' }),
+      receipt: () => ({ type: 'receipt' }),
       unrelayed: () => ({ type: 'unrelayed', node: this.id() })
     }
   }

@@ -170,7 +170,7 @@ class LiarRun {
     const random = this.#random
     if (random.chance(0.3)) {
       const other = this.#lies.message()
-      return other.type === 'addresses' ? message : other
+      return other.type === 'addresses' || other.type === 'piece' || other.type === 'mark' || other.type === 'receipt' ? message : other
     }
     const other = this.#lies.messages[message.type]() as unknown as Record<string, unknown>
     const entries = Object.entries(message).map(([name, value]): [string, unknown] => [name, name !== 'type' && random.chance(0.4) ? other[name] : value])

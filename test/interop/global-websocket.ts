@@ -19,5 +19,5 @@ suite({
   },
   transport: webSocketTransport(),
   database: () => new MemoryLevel(),
-  bufferBytesMax: 4 * 1024 * 1024
+  bufferBytesMax: 12 * 1024 * 1024
 })

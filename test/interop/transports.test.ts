@@ -66,7 +66,7 @@ const kinds: Kind[] = [{
     return server
   },
   transport: webSocketTransport({ WebSocket }),
-  bufferBytesMax: 4 * 1024 * 1024
+  bufferBytesMax: 12 * 1024 * 1024
 }]
 
 for (const { serve, ...kind } of kinds) {

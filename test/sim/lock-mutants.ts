@@ -86,6 +86,30 @@ export const lockMutants: readonly Mutant[] = [
     focus: { ...competing, faults: { killCoordinator: 0.05 } }
   },
   {
+    name: 'a coordinator that answers a silent owner before the members know that it is back',
+    file: 'lib/core/commit/silence-reports.ts',
+    find: 'if (returned === undefined) answer()\n    else returned.answer = answer',
+    replace: 'answer()',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
+    name: 'a member that still counts an owner as silent after it has come back',
+    file: 'lib/core/commit/silence-reports.ts',
+    find: 'this.#last = { report, at: this.#host.awake }',
+    replace: 'if (report.owners.length > 0) this.#last = { report, at: this.#host.awake }',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
+    name: 'a new coordinator that counts anew for an owner that was reported as silent',
+    file: 'lib/core/views/role.ts',
+    find: 'this.silences.of(predecessor)',
+    replace: '[]',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
     name: 'a place in the line that nobody takes back',
     file: 'lib/lock/place.ts',
     find: 'if (isThere) takeBack(',

@@ -6,6 +6,7 @@ import { foundingMutants } from './founding-mutants.ts'
 import { healthMutants } from './health-mutants.ts'
 import { levelMutants } from './level-mutants.ts'
 import { archiveMutants } from './archive-mutants.ts'
+import { lineMutants } from './line-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import { logMutants } from './log-mutants.ts'
 import { observerMutants } from './observer-mutants.ts'
@@ -59,6 +60,7 @@ export const mutants: readonly Mutant[] = [
   ...foundingMutants,
   ...levelMutants,
   ...archiveMutants,
+  ...lineMutants,
   ...lockMutants, ...exchangeMutants,
   ...logMutants,
   ...observerMutants,

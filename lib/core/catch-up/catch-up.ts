@@ -66,6 +66,8 @@ export class CatchUp {
   #source: MemberId | null = null
   #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
   #askedAt = 0
+  /** When the source was asked, or more of its answer came. */
+  #heardAt = 0
   /** After a chunk, a piece of the log. */
   #fetchNext = true
   #caughtUp = false
@@ -153,11 +155,16 @@ export class CatchUp {
     if (this.#source === peer) this.#giveUp()
   }
 
+  /** More of a message has come from these peers: an answer that is arriving is not late, however slow the line is. */
+  onReceiving (peers: readonly MemberId[]): void {
+    if (this.#source !== null && peers.includes(this.#source)) this.#heardAt = this.#host.now
+  }
+
   /** Called with each tick, and after everything that may be waited for. */
   go (): void {
     const { now } = this.#host
     const sources = this.#sources
-    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#askedAt > this.#patienceMs) {
+    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#heardAt > this.#patienceMs) {
       // The others may be as slow: without more patience, no answer would ever come in time.
       this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_TIMES_MAX * this.#patienceMinMs)
       this.#giveUp()
@@ -377,7 +384,7 @@ export class CatchUp {
 
   #ask (source: MemberId, waiting: 'fetch' | 'copy' | 'verify', message: Message): void {
     this.#waiting = waiting
-    this.#askedAt = this.#host.now
+    this.#askedAt = this.#heardAt = this.#host.now
     this.#host.send(source, message)
   }
 

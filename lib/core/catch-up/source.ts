@@ -6,11 +6,14 @@ import { groupBytes, lastPosition } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
+import { Operations } from '../model/operations.ts'
 import type { Peers } from '../members/peers.ts'
+import { PORTION_BYTES, Portions } from './portions.ts'
 import type { Standing } from './standing.ts'
 
-export const FETCH_BYTES = 1024 * 1024
-export const FETCH_GROUPS = 4096
+export const FETCH_GROUPS = 10_000
+/** An answer grows beyond `PORTION_BYTES` only up to so many entries and operations: a frame may hold twice that. */
+const FETCH_ITEMS = 1_000_000
 /** An observer that has all of the log waits so long for more. An empty answer tells it that this node is there. */
 const PARK_MS = 1000
 
@@ -30,7 +33,9 @@ export class Source {
   readonly #application: Application
   readonly #copying: Copying
   readonly #standing: Standing
-  readonly #fetching = new Map<MemberId, { readonly from: number, readonly common: number }>()
+  readonly #fetching = new Map<MemberId, { readonly from: number, readonly common: number, readonly bytes: number }>()
+  readonly #logPortions = new Portions()
+  readonly #copyPortions = new Portions()
   readonly #waiting = new Map<MemberId, Request>()
   /** Observers that have all that was committed then, since when. */
   readonly #parked = new Map<
@@ -58,6 +63,8 @@ export class Source {
 
   onDown (peer: MemberId): void {
     this.#fetching.delete(peer)
+    this.#logPortions.end(peer)
+    this.#copyPortions.end(peer)
     this.#waiting.delete(peer)
     this.#parked.delete(peer)
     this.#following.delete(peer)
@@ -78,11 +85,14 @@ export class Source {
     if (mayPark && common >= committed && this.#following.has(peer)) {
       this.#parked.delete(peer)
       this.#parked.set(peer, { request, committed, since: this.#host.now })
-    } else if (common < base.position || common >= tail.base || common >= committed) {
-      this.#fetched(peer, common, tail.after(common))
+      return
+    }
+    const bytes = this.#logPortions.next(peer, this.#host.now)
+    if (common < base.position || common >= tail.base || common >= committed) {
+      this.#fetched(peer, common, tail.after(common), bytes)
     } else {
-      this.#fetching.set(peer, { from: common + 1, common })
-      this.#host.emit({ type: 'load', to: peer, from: common + 1 })
+      this.#fetching.set(peer, { from: common + 1, common, bytes })
+      this.#host.emit({ type: 'load', to: peer, from: common + 1, bytes })
     }
   }
 
@@ -91,7 +101,7 @@ export class Source {
     if (fetching?.from !== from) return
     this.#fetching.delete(peer)
     // What follows may have been cut meanwhile.
-    this.#fetched(peer, fetching.common, groups[0]?.first === from ? groups : [])
+    this.#fetched(peer, fetching.common, groups[0]?.first === from ? groups : [], fetching.bytes)
   }
 
   onRequest (peer: MemberId, request: Request): void {
@@ -116,7 +126,8 @@ export class Source {
         })
       } else {
         this.#reading.set(peer, { applied: request.applied, isWanted: true })
-        this.#host.emit({ type: 'chunk', to: peer, after: request.after })
+        const bytes = this.#copyPortions.next(peer, this.#host.now)
+        this.#host.emit({ type: 'chunk', to: peer, after: request.after, bytes })
       }
     }
   }
@@ -124,6 +135,7 @@ export class Source {
   onChunk ({ to: peer, ...chunk }: Input & { type: 'chunk' }): void {
     const reading = this.#reading.get(peer)
     this.#reading.delete(peer)
+    if (chunk.through === null) this.#copyPortions.end(peer)
     if (reading?.isWanted === true) {
       this.#host.send(peer, { ...chunk, applied: reading.applied, high: this.#application.at })
     }
@@ -167,22 +179,29 @@ export class Source {
     this.#host.send(peer, { type: 'verifying', position })
   }
 
-  #fetched (peer: MemberId, common: number, log: readonly Group[]): void {
+  #fetched (peer: MemberId, common: number, log: readonly Group[], bytesMax: number): void {
     const { base, committed, tail } = this.#log
     // Maybe only since it was read.
     if (common < base.position) {
+      this.#logPortions.end(peer)
       this.#host.send(peer, { type: 'fetched', common, commonEpoch: 0, committed, truncated: true, groups: [] })
       return
     }
     const groups: Group[] = []
     let bytes = 0
+    let items = 0
     for (const group of log) {
       // The groups that were read may have been cut since.
       if (!tail.holds(group)) break
-      if (lastPosition(group) > committed || bytes >= FETCH_BYTES || groups.length === FETCH_GROUPS) break
+      if (lastPosition(group) > committed || groups.length === FETCH_GROUPS) break
+      const size = groupBytes(group)
+      if (bytesMax > PORTION_BYTES) items += itemsOf(group)
+      if (bytes >= PORTION_BYTES && (bytes + size > bytesMax || items > FETCH_ITEMS)) break
       groups.push(group)
-      bytes += groupBytes(group)
+      bytes += size
     }
+    const last = groups[groups.length - 1]
+    if (last === undefined || lastPosition(last) === committed) this.#logPortions.end(peer)
     this.#host.send(peer, {
       type: 'fetched',
       common,
@@ -192,4 +211,10 @@ export class Source {
       groups
     })
   }
+}
+
+function itemsOf ({ entries }: Group): number {
+  let items = entries.length
+  for (const entry of entries) if (entry.kind === 'write') items += new Operations(entry.body).count
+  return items
 }

@@ -9,6 +9,7 @@ import { Intake } from './intake.ts'
 import type { Log } from '../log/log.ts'
 import type { LogOutline, Message } from '../model/messages.ts'
 import type { Owners } from './owners.ts'
+import { Portions } from '../catch-up/portions.ts'
 import type { View } from '../model/view.ts'
 import { commitPoint } from '../model/view.ts'
 
@@ -51,6 +52,7 @@ export class Coordinator {
   readonly #health: Health
   readonly #application: Application
   readonly #followers = new Map<MemberId, Follower>()
+  readonly #portions = new Portions()
   #ownEnd: number
   /** Reached in this epoch. */
   #committed = 0
@@ -61,8 +63,8 @@ export class Coordinator {
   #tells = false
 
   /**
-   * `atEnd`: of this node's log. `line`: the random name of the log from here on. `owners`: as this process has heard
-   * of them, if it has led the view before.
+   * `atEnd`: of this node's log. `line`: the random name of the log from here on. `owners`: what is known of them
+   * from the view before.
    */
   constructor (
     host: Host,
@@ -72,14 +74,14 @@ export class Coordinator {
     waitUntil: number,
     limits: IntakeLimits,
     line: string,
-    owners: Owners | null = null
+    owners: Owners
   ) {
     this.#host = host
     this.#log = parts.log
     this.#health = parts.health
     this.#application = parts.application
     this.view = view
-    this.intake = new Intake(host, parts, view, atEnd, waitUntil, limits, line, owners)
+    this.intake = new Intake(host, parts, view, atEnd, limits, line, owners)
     this.#waitUntil = waitUntil
     this.openEnd = parts.log.end
     this.#ownEnd = this.openEnd
@@ -143,6 +145,7 @@ export class Coordinator {
   onUp (peer: MemberId): void {
     // A peer that is not live learns that from the view.
     this.#host.send(peer, { type: 'view', view: this.view })
+    this.intake.reports.onUp(peer)
     const follower = this.#followers.get(peer)
     if (follower === undefined) return
     follower.state = 'asked'
@@ -290,9 +293,11 @@ export class Coordinator {
     const { tail } = this.#log
     if (follower.next <= tail.base) {
       follower.state = 'loading'
-      this.#host.emit({ type: 'load', to: peer, from: follower.next })
+      const bytes = this.#portions.next(peer, this.#host.now)
+      this.#host.emit({ type: 'load', to: peer, from: follower.next, bytes })
       return
     }
+    this.#portions.end(peer)
     tail.visit(follower.next - 1, group => {
       this.#prepare(peer, follower, group)
       return true

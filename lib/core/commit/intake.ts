@@ -16,11 +16,12 @@ import type { Message } from '../model/messages.ts'
 import { deletionOf, withTtls } from '../model/operations.ts'
 import type { OriginRow, OriginTable } from '../model/origins.ts'
 import { owns } from '../model/origins.ts'
-import { Owners } from './owners.ts'
+import type { Owners } from './owners.ts'
 import type { Peers } from '../members/peers.ts'
 import type { ReadSet } from '../model/read-set.ts'
 import { readBytes, readHash } from '../model/read-set.ts'
 import { RecentWrites } from './recent-writes.ts'
+import { SilenceReports } from './silence-reports.ts'
 import type { Standing } from '../catch-up/standing.ts'
 import { Turns } from './turns.ts'
 import type { View } from '../model/view.ts'
@@ -79,21 +80,18 @@ export class Intake {
   /** The last entry, if it is a write that is a link of a chain; with the place of that chain among the claims. */
   #link: { readonly origin: number, readonly number: number, readonly rank: number } | null = null
   readonly owners: Owners
+  readonly reports: SilenceReports
   readonly #turns: Turns
 
-  /**
-   * `waitUntil`: until then, an earlier coordinator may still have answered. `line`: the random name of the log from
-   * here on.
-   */
+  /** `line`: the random name of the log from here on. */
   constructor (
     host: Host,
     parts: IntakeParts,
     view: View,
     { table, keys, lineage, seeded }: EndOfLog,
-    waitUntil: number,
     limits: IntakeLimits,
     line: string,
-    owners: Owners | null = null
+    owners: Owners
   ) {
     this.#host = host
     this.#parts = parts
@@ -103,7 +101,8 @@ export class Intake {
     this.#seeded = seeded
     this.#limits = limits
     this.#turns = new Turns(host.awake)
-    this.owners = owners?.goOn(host.awake) ?? new Owners(host.awake + Math.max(0, waitUntil - host.now))
+    this.owners = owners
+    this.reports = new SilenceReports(host, parts.peers, view, () => owners.silent(table, host.awake))
     const first = parts.log.end + 1
     this.#lineage = view.level > 1 ? { ...lineage, lines: [...lineage.lines, [first, line]] } : noLineage
     // At once, so that each position has a name.
@@ -119,6 +118,7 @@ export class Intake {
     const { awake } = this.#host
     if (awake > this.#recentUntil) this.#recent = null
     for (const origin of this.owners.lost(this.#table, awake)) this.#end(origin)
+    this.reports.update()
   }
 
   /** `start` is that of the session. */
@@ -260,7 +260,10 @@ export class Intake {
     if (row === undefined || row.node !== node || row.ended === true || this.owners.isEnding(origin)) return
     if (ends) return this.#end(origin)
     this.owners.onHeard(origin, this.#host.awake)
-    if (this.#parts.standing.isCurrent) this.#host.send(via, { type: 'renewed', node, origin, sent })
+    this.reports.whenRetracted(origin, () => {
+      const isOver = this.owners.isEnding(origin) || this.#table.get(origin)?.ended === true
+      if (!isOver && this.#parts.standing.isCurrent) this.#host.send(via, { type: 'renewed', node, origin, sent })
+    })
   }
 
   #end (origin: number): void {

@@ -88,10 +88,10 @@ export type Effect =
   }
   /** Settle the caller of the write that was submitted with this ticket. */
   | { readonly type: 'settle', readonly ticket: number, readonly settlement: Settlement }
-  /** Read groups from the log, beginning with the one that holds `from`, for the `loaded` input. */
-  | { readonly type: 'load', readonly to: MemberId, readonly from: number }
-  /** Read the user's entries after a key, up to some bytes, for the `chunk` input. */
-  | { readonly type: 'chunk', readonly to: MemberId, readonly after: Uint8Array }
+  /** Read about `bytes` of groups from the log, beginning with the one that holds `from`, for the `loaded` input. */
+  | { readonly type: 'load', readonly to: MemberId, readonly from: number, readonly bytes: number }
+  /** Read the user's entries after a key, up to `bytes`, for the `chunk` input. */
+  | { readonly type: 'chunk', readonly to: MemberId, readonly after: Uint8Array, readonly bytes: number }
   /** Digest the user's data as they are in this very turn, for the `digested` input. */
   | { readonly type: 'digest', readonly position: number }
   /** The data differ from those of other members at the same position: the node stops. */

@@ -125,6 +125,15 @@ export interface LogOutline {
   readonly runs: readonly LogName[]
 }
 
+/** An owner of keys that the coordinator has not answered for so long. */
+export interface Silence {
+  readonly origin: number
+  readonly ms: number
+}
+
+/** From this version of a session on, there are SILENT, NOTED, and the predecessor in LEAD. */
+export const SILENT_VERSION = 3
+
 export type Message =
   | StatusMessage
   /**
@@ -157,9 +166,10 @@ export type Message =
   | { readonly type: 'accepted', readonly epoch: number }
   /**
    * The view is chosen: from the proposer to the member whose log it goes on with. Nothing commits in it before
-   * `waitMs` have passed: so long a lease of an excluded member may last.
+   * `waitMs` have passed: so long a lease of an excluded member may last. `predecessor`: the epoch of the view
+   * that it goes on from, if that is not the epoch right before.
    */
-  | { readonly type: 'lead', readonly view: View, readonly waitMs: number }
+  | { readonly type: 'lead', readonly view: View, readonly waitMs: number, readonly predecessor?: number }
   /**
    * The joining of the node that this goes to (`id` is its own), or a removal that it asked for, is not possible; or it
    * may not take part.
@@ -274,6 +284,10 @@ export type Message =
   }
   /** The answer, to that start of this node: at that time, it owned its keys. */
   | { readonly type: 'renewed', readonly node: MemberId, readonly origin: number, readonly sent: number }
+  /** From the coordinator to the live members: all owners that are silent. Reports are numbered in each epoch. */
+  | { readonly type: 'silent', readonly epoch: number, readonly number: number, readonly owners: readonly Silence[] }
+  /** The answer: this report has replaced those before. */
+  | { readonly type: 'noted', readonly epoch: number, readonly number: number }
   /**
    * From a member to the coordinator: what an observer has sent that reaches only the member, with the start of its
    * session there.
@@ -298,6 +312,7 @@ export function levelOf (message: Message): number {
     return message.writes.some(({ reads, sessionMs }) => reads !== undefined || sessionMs !== undefined) ? 2 : 1
   }
   if (message.type === 'rise') return 3
+  if (message.type === 'silent' || message.type === 'noted') return SILENT_VERSION
   if (message.type === 'renew' || message.type === 'renewed') return 2
   const view = message.type === 'promise' ? message.accepted : 'view' in message ? message.view : null
   return view?.level ?? 1

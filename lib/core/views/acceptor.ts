@@ -86,14 +86,14 @@ export class Acceptor {
     })
   }
 
-  onLead (from: MemberId, { view, waitMs }: Message & { type: 'lead' }): void {
+  onLead (from: MemberId, { view, waitMs, predecessor = view.epoch - 1 }: Message & { type: 'lead' }): void {
     const { self, start } = this.#host
     const { vow, knownView } = this.#ownViews
     // Only the process that promised, and only once.
     if (vow.epoch !== view.epoch || vow.to !== from) return
     if (view.coordinator !== self || view.coordinatorStart !== start) return
     if (knownView !== null && knownView.epoch >= view.epoch) return
-    this.#role.open(view, waitMs)
+    this.#role.open(view, waitMs, predecessor)
   }
 
   #mayPromise (

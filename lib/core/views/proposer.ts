@@ -3,6 +3,7 @@ import type { MemberId } from '../model/entry.ts'
 import type { Heartbeats } from '../members/heartbeats.ts'
 import type { Host } from '../model/host.ts'
 import type { PromiseMessage } from '../model/messages.ts'
+import { SILENT_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
@@ -217,7 +218,11 @@ export class Proposer {
     }
     if (!isQuorum([...proposal.accepted], view, false)) return
     proposal.chosen = true
-    this.#host.send(view.coordinator, { type: 'lead', view, waitMs })
+    // No view between that one and this was chosen: so nobody has led in between.
+    const predecessor = Math.max(...[...proposal.promises.values()].map(({ accepted }) => accepted?.epoch ?? 0))
+    const knows = view.coordinator === this.#host.self || this.#peers.level(view.coordinator) >= SILENT_VERSION
+    const skipped = knows && predecessor < epoch - 1 ? { predecessor } : {}
+    this.#host.send(view.coordinator, { type: 'lead', view, waitMs, ...skipped })
   }
 
   /** The proposal of this epoch, if it waits for the promise of this node. */

@@ -10,9 +10,10 @@ import type { IntakeParts } from '../commit/intake.ts'
 import { longer } from '../members/leases.ts'
 import { lineName } from '../model/lineage.ts'
 import type { OwnViews } from '../members/own-views.ts'
-import type { Owners } from '../commit/owners.ts'
+import { Owners } from '../commit/owners.ts'
 import { Participant } from '../commit/participant.ts'
 import type { Preference } from '../members/preference.ts'
+import { SilenceNotes } from '../commit/silence-reports.ts'
 import type { Submissions } from '../client/submissions.ts'
 import type { View, Vow } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
@@ -38,6 +39,7 @@ interface Speaker {
  * promised a later one. See `spec/protocol.md`, "Views".
  */
 export class Role {
+  readonly silences: SilenceNotes
   readonly #host: Host
   readonly #parts: RoleParts
   readonly #config: CoreConfig
@@ -54,6 +56,7 @@ export class Role {
     this.#parts = parts
     this.#config = config
     this.#speaker = speaker
+    this.silences = new SilenceNotes(host)
   }
 
   get coordinator (): Coordinator | null { return this.#coordinator }
@@ -139,15 +142,17 @@ export class Role {
     this.#speaker.announce()
   }
 
-  /** This process is to coordinate, and commits nothing before `waitMs` have passed. */
-  open (view: View, waitMs: number): void {
+  /**
+   * This process is to coordinate, and commits nothing before `waitMs` have passed. `predecessor`: nobody has led
+   * between that epoch and this view.
+   */
+  open (view: View, waitMs: number, predecessor: number): void {
     // A node with half a copy cannot lead: the others will propose again.
     if (!this.#parts.copying.complete || this.#opening >= view.epoch) return
     const waitUntil = this.#host.now + longer(waitMs)
     this.#opening = view.epoch
-    // Nobody else can have led since: so it goes on counting for how long owners have been silent. Else no dead one
-    // would ever be missed while the live members keep changing.
-    const owners = this.#heard?.epoch === view.epoch - 1 ? this.#heard.owners : null
+    // After `recover()`, the lost members may have led in between.
+    const ledLast = view.cluster === this.#parts.ownViews.knownView?.cluster ? predecessor : 0
     // Tell no node of it before: if all that knew of a first view forgot it, the cluster could not go on from there.
     this.#host.persist({ view }, () => {
       this.learn(view)
@@ -164,7 +169,7 @@ export class Role {
         waitUntil,
         this.#config,
         line,
-        owners
+        this.#ownersAfter(ledLast, waitUntil)
       )
       this.#coordinator = coordinator
       this.#heard = { epoch: view.epoch, owners: coordinator.intake.owners }
@@ -202,6 +207,16 @@ export class Role {
     if (this.#participant?.view.coordinator !== peer) return
     this.#participant = null
     this.#parts.submissions.disconnect()
+  }
+
+  /**
+   * Goes on counting for how long owners have been silent, as far as that is known here: else no dead one would ever be
+   * missed while views keep changing. Until `waitUntil`, an earlier coordinator may still answer the others.
+   */
+  #ownersAfter (predecessor: number, waitUntil: number): Owners {
+    const { now, awake } = this.#host
+    if (this.#heard?.epoch === predecessor) return this.#heard.owners.goOn(awake)
+    return new Owners(awake + Math.max(0, waitUntil - now), this.silences.of(predecessor))
   }
 
   #onInstalled (participant: Participant): void {

@@ -1,6 +1,7 @@
 import type { IntakeLimits } from '../../../lib/core/model/config.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
+import { Owners } from '../../../lib/core/commit/owners.ts'
 import { Coordinator } from '../../../lib/core/commit/coordinator.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Group, Stamp } from '../../../lib/core/model/entry.ts'
@@ -20,7 +21,7 @@ const view = viewOf({ epoch: 2 })
 
 class FakeHost extends PartHost {
   base = emptyLog
-  readonly tail = new LogTail(0, [])
+  tail = new LogTail(0, [])
   get end (): number { return this.tail.end.position }
   committed = 0
   applied = 0
@@ -48,7 +49,7 @@ class FakeHost extends PartHost {
 
   /** A coordinator that b and c follow. */
   lead (waitUntil = 0): Coordinator {
-    const coordinator = new Coordinator(this, playedBy(this), view, { table: new OriginTable(10, []), keys: new KeyTable(10), lineage: noLineage, seeded: true }, waitUntil, limits, 'ab'.repeat(8))
+    const coordinator = new Coordinator(this, playedBy(this), view, { table: new OriginTable(10, []), keys: new KeyTable(10), lineage: noLineage, seeded: true }, waitUntil, limits, 'ab'.repeat(8), new Owners(0))
     for (const id of ['b', 'c']) {
       coordinator.onUp(id)
       coordinator.onFollow(id, { base: 0, runs: [] }, true, 0)
@@ -329,4 +330,17 @@ tape('a start of a node that comes late does not end the later one', { timeout }
     coordinator.flush(false)
   }
   t.deepEqual(host.tail.after(0).flatMap(({ entries }) => entries.map(entry => entry.kind === 'register' ? entry.start : 0)), [2])
+})
+
+tape('a member far away that lacks what is on disk gets more of it with each round trip', { timeout }, async (t) => {
+  const host = new FakeHost()
+  host.tail = new LogTail(9, [{ epoch: 1, position: 9 }])
+  const coordinator = host.lead()
+  for (let first = 1; first <= 4; first++) {
+    coordinator.onLoaded('b', first, [{ epoch: 1, first, entries: [{ kind: 'register', node: 'b', start: first }] }])
+    host.now += 200
+    coordinator.onAck('b', first, false)
+  }
+  const mebibytes = host.effects.flatMap(effect => effect.type === 'load' && effect.to === 'b' ? [effect.bytes / 2 ** 20] : [])
+  t.deepEqual(mebibytes, [1, 2, 4, 8, 8])
 })

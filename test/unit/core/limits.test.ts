@@ -3,6 +3,7 @@ import tape from 'tape'
 import { NUMBERS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import { KeyTable } from '../../../lib/core/model/idempotency.ts'
+import { Owners } from '../../../lib/core/commit/owners.ts'
 import { Intake } from '../../../lib/core/commit/intake.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import { LogTail } from '../../../lib/core/log/log-tail.ts'
@@ -23,7 +24,7 @@ class Inbox {
     const host = Object.assign(new PartHost(), { tail: new LogTail(0, []), end: 0, emit: (effect: Effect) => { this.#effects.push(effect) }, isUp: () => true, isObserver: () => false })
     const table = new OriginTable(10, [[1, { node: 'b', start: 1, highest: 0, last: 1 }]])
     const basis = { table, keys: new KeyTable(10), lineage: noLineage, seeded: true }
-    this.#intake = new Intake(host, playedBy(host), viewOf({ epoch: 2 }), basis, 0, { ...limits, ...more }, '')
+    this.#intake = new Intake(host, playedBy(host), viewOf({ epoch: 2 }), basis, { ...limits, ...more }, '', new Owners(0))
   }
 
   /** Returns whether the peer stays. */

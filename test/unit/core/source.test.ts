@@ -6,7 +6,9 @@ import type { LogName } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { LogTail } from '../../../lib/core/log/log-tail.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
+import { PORTION_BYTES } from '../../../lib/core/catch-up/portions.ts'
 import { Source } from '../../../lib/core/catch-up/source.ts'
+import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-cluster.ts'
 import { group, tailOf } from './groups.ts'
 import { PartHost, playedBy } from './part-host.ts'
@@ -94,7 +96,7 @@ tape('what is not in memory is read, by one load for each peer', { timeout }, as
   source.onFetch('b', fetch(2))
   source.onFetch('b', fetch(2))
   source.onFetch('c', fetch(0))
-  t.deepEqual(host.effects, [{ type: 'load', to: 'b', from: 3 }, { type: 'load', to: 'c', from: 1 }])
+  t.deepEqual(host.effects, [{ type: 'load', to: 'b', from: 3, bytes: PORTION_BYTES }, { type: 'load', to: 'c', from: 1, bytes: PORTION_BYTES }])
   source.onLoaded('b', 1, [group(1, 1, 2)])
   t.deepEqual(host.take(), [], 'what somebody else asked for, as a coordinator does')
   source.onLoaded('b', 3, [group(1, 3), group(2, 4, 5)])
@@ -112,7 +114,7 @@ tape('what was truncated cannot be given', { timeout }, async (t) => {
   source.onFetch('b', fetch(2))
   t.deepEqual(host.take(), ['b: truncated after 2'])
   source.onFetch('b', fetch(3))
-  t.deepEqual(host.effects.splice(0), [{ type: 'load', to: 'b', from: 4 }])
+  t.deepEqual(host.effects.splice(0), [{ type: 'load', to: 'b', from: 4, bytes: PORTION_BYTES }])
   host.base = { position: 5, epoch: 2 }
   source.onLoaded('b', 4, [group(2, 6)])
   t.deepEqual(host.take(), ['b: truncated after 3'], 'while it was read')
@@ -148,7 +150,7 @@ tape('a copy is given at rest, and of a state that is not older than the asker\'
   t.deepEqual(host.effects, [])
   host.applied = 6
   source.serve()
-  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k') }])
+  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: PORTION_BYTES }])
   host.at = 8
   source.onChunk({ type: 'chunk', to: 'b', after: bytes('k'), through: null, left: 0, entries: [] })
   t.deepEqual(host.take(), ['b: chunk up to 8'], 'an apply was under way while it was read')
@@ -168,7 +170,7 @@ tape('a chunk that was read for a session that is lost is given to nobody', { ti
   source.onRequest('b', { type: 'copy', after: bytes('k'), applied: 6 })
   source.onDown('b')
   source.onRequest('b', { type: 'copy', after: bytes('l'), applied: 6 })
-  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k') }], 'one read at a time')
+  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: PORTION_BYTES }], 'one read at a time')
   source.onChunk({ type: 'chunk', to: 'b', after: bytes('k'), through: null, left: 0, entries: [] })
   t.deepEqual(host.take(), [])
   source.serve()
@@ -238,4 +240,24 @@ tape('a fetch waits for more to be committed only if its observer has nothing el
   source.onStatus('o', false)
   source.onFetch('o', fetch(0, [1, 3], [2, 5]))
   t.same(host.take(), ['o:  after 5@2, committed 5'])
+})
+
+tape('a portion that has grown still fits into a frame', { timeout }, async (t) => {
+  const put = (length: number): Uint8Array => encodeOperations([{ type: 'put', key: bytes('k'), value: new Uint8Array(length) }])
+  const [small, huge] = [put(PORTION_BYTES - 100), put(24 * PORTION_BYTES)]
+  const crowded = encodeOperations(new Array(400_000).fill({ type: 'del', key: bytes('k') }))
+  const answers = (...bodies: Uint8Array[]): number[] => {
+    const groups = bodies.map((body, i) => ({ epoch: 1, first: i + 1, entries: [{ kind: 'write', origin: 1, number: i + 1, body } as const] }))
+    const { host, source } = setUp({ tail: tailOf(...groups), committed: groups.length })
+    const counts: number[] = []
+    for (let position = 0; position < groups.length; position += counts.at(-1) as number) {
+      host.now += 100
+      source.onFetch('b', fetch(position))
+      counts.push((host.sent.pop()?.[1] as Message & { type: 'fetched' }).groups.length)
+    }
+    return counts
+  }
+  t.deepEqual(answers(...new Array(16).fill(small)), [2, 2, 4, 8], 'it doubles')
+  t.deepEqual(answers(...new Array(11).fill(small), huge), [2, 2, 4, 3, 1], 'a huge write is not added')
+  t.deepEqual(answers(...new Array(8).fill(crowded)), [1, 1, 2, 2, 2], 'nor are too many operations')
 })

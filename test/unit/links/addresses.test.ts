@@ -40,7 +40,7 @@ function start ({ configured = [] as number[], stored = [] as number[], members 
           links.onFrame(from, frame)
           return true
         }
-      })
+      }, () => 0)
       outbox.push({ type: 'addresses', addresses: all.map(at) })
       outbox.flush()
     }

@@ -16,7 +16,7 @@ function submitOf (first: number, operations: number, looked = 0): Submit {
 
 tape('a write with all items that it may have is taken, whatever shares its frame', { timeout: 60_000 }, async (t) => {
   const frames: Uint8Array[] = []
-  const outbox = new Outbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof Outbox>[0])
+  const outbox = new Outbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof Outbox>[0], () => 0)
   // Just not enough for a frame.
   outbox.push(submitOf(1, 131_000))
   outbox.push(submitOf(2, 1, WRITE_ITEMS_MAX - 1))

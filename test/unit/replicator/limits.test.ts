@@ -215,7 +215,7 @@ test('so many messages wait for a peer', { timeout }, async (t) => {
   const closed: string[] = []
   // It takes one frame, and no more.
   const session = { send: () => false, close: (code: string) => { closed.push(code) } } as unknown as Session
-  const outbox = new Outbox(session)
+  const outbox = new Outbox(session, () => 0)
   const most = fixedLimits.unreadMessages.value
   outbox.push({ type: 'commit', epoch: 1, committed: 1 })
   outbox.flush()

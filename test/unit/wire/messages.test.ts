@@ -241,6 +241,11 @@ const arbitraries: Arbitraries = {
   readIndex: fc.record({ type: fc.constant('readIndex'), number: integer }),
   index: fc.record({ type: fc.constant('index'), number: integer, position: integer }),
   relay: fc.record({ type: fc.constant('relay'), node: id, start: integer, message: fc.oneof(register, submit, withdraw) }),
+  silent: fc.record({ type: fc.constant('silent'), epoch: integer, number: integer, owners: fc.array(fc.record({ origin: integer, ms: integer }), { maxLength: 5 }) }),
+  noted: fc.record({ type: fc.constant('noted'), epoch: integer, number: integer }),
+  piece: fc.record({ type: fc.constant('piece'), last: fc.boolean(), bytes: fc.uint8Array() }),
+  mark: fc.record({ type: fc.constant('mark') }),
+  receipt: fc.record({ type: fc.constant('receipt') }),
   unrelayed: fc.record({ type: fc.constant('unrelayed'), node: id })
 }
 

@@ -1,0 +1,25 @@
+import type { Format } from './message-format.ts'
+
+/** From this version of a session on, data are sent in a window. */
+export const FLOW_VERSION = 3
+
+/** Messages of one connection; the core never sees them. See `spec/wire.md`, "Flow control". */
+export type FlowMessage =
+  /** Consecutive pieces, up to one that is the last, make the payload of a frame. */
+  | { readonly type: 'piece', readonly last: boolean, readonly bytes: Uint8Array }
+  /** Asks for a receipt. */
+  | { readonly type: 'mark' }
+  | { readonly type: 'receipt' }
+
+export const flow: { readonly [T in FlowMessage['type']]: Format<Extract<FlowMessage, { readonly type: T }>> } = {
+  piece: {
+    code: 0x52,
+    write (writer, { last, bytes }) {
+      writer.flag(last)
+      writer.bytes(bytes)
+    },
+    read: reader => ({ type: 'piece', last: reader.flag(), bytes: reader.bytes() })
+  },
+  mark: { code: 0x53, write () {}, read: () => ({ type: 'mark' }) },
+  receipt: { code: 0x54, write () {}, read: () => ({ type: 'receipt' }) }
+}
