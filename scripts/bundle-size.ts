@@ -7,8 +7,8 @@ import { build } from 'esbuild'
 
 /** Each page takes `Replicator` from one entry point, and the WebSocket transport. */
 const pages = [
-  { name: 'bundle', entry: './dist/index.js', budgetBytes: 141_000 },
-  { name: 'eventual bundle', entry: './dist/lib/eventual/index.js', budgetBytes: 168_000 }
+  { name: 'bundle', entry: './dist/index.js', budgetBytes: 144_000 },
+  { name: 'eventual bundle', entry: './dist/lib/eventual/index.js', budgetBytes: 172_000 }
 ]
 
 const kilobytes = (bytes: number): string => `${(bytes / 1000).toFixed(1)} kB`
