@@ -14,9 +14,9 @@ import { handshakeBytesMax } from './wire/handshake.ts'
 import { MESSAGES_MAX } from './wire/messages.ts'
 import { OPERATIONS_MAX } from './wire/operations.ts'
 
-// Every bound of this package. What belongs to the protocol or to the wire format is defined there; the table in
-// docs/limits.md follows from this file, and a test holds the two together. The comment of each says what is bounded |
-// what happens beyond. These words are comments so that browsers need not load them.
+// Every bound of this package. What belongs to the protocol or to the wire format is defined there; a test holds
+// docs/limits.md and spec/limits.md to this file. The comment of each says what is bounded | what happens beyond. These
+// words are comments so that browsers need not load them.
 
 const KIB = 2 ** 10
 const MIB = 2 ** 20

@@ -27,23 +27,19 @@ function amount (value: number, unit: Unit): string {
   return `${(value / size).toLocaleString('en')} ${value === 1 ? 'byte' : name}`
 }
 
-function row (name: string, { value }: Limit, option: string): string {
-  const unit = unitOf(name)
-  const { what, beyond } = words.get(name) ?? { what: '', beyond: '' }
-  const linked = beyond.replace(/LEVEL_\w+/g, (code) => `[\`${code}\`](errors.md#${code.toLowerCase()})`).replace(/\w+Error\b/g, '`$&`')
-  return `| ${what} | ${amount(value, unit)} | ${option} | ${linked} |`.replace(/ {2,}/g, ' ')
+/** The cells of each row in the tables of a page. */
+function rowsOf (path: string): string[][] {
+  return readFileSync(path, 'utf8').split('\n').filter((line) => line.startsWith('| '))
+    .map((line) => line.split('|').slice(1, -1).map((cell) => cell.trim()))
 }
 
-/** The table of limits, as docs/limits.md has it. */
-function table (): string {
-  const rows = [
-    ...Object.entries<OptionLimit>(optionLimits).map(([name, limit]) => {
-      const [min, max] = [limit.min, limit.max].map((edge) => amount(edge, unitOf(name)))
-      return row(name, limit, `\`${name}\`: ${min} to ${max}`)
-    }),
-    ...Object.entries<Limit>(fixedLimits).map(([name, limit]) => row(name, limit, ''))
-  ]
-  return ['| what is limited | to | option | beyond it |', '|---|---|---|---|', ...rows].join('\n')
+function codesIn (text = ''): string[] {
+  return text.match(/LEVEL_\w+/g) ?? []
+}
+
+/** What a page has to say of a limit, in whatever words: its value, and the codes beyond it. */
+function factsOf (name: string, { value }: Limit): unknown[] {
+  return [amount(value, unitOf(name)), codesIn(words.get(name)?.beyond)]
 }
 
 test('each limit says what it bounds, and what happens beyond', { timeout }, async (t) => {
@@ -52,9 +48,25 @@ test('each limit says what it bounds, and what happens beyond', { timeout }, asy
   for (const [name, { beyond }] of words) for (const [code] of beyond.matchAll(/LEVEL_\w+/g)) t.ok(known.has(code), `${name}: ${code}`)
 })
 
-test('docs/limits.md has the table of limits', { timeout }, async (t) => {
-  const found = readFileSync('docs/limits.md', 'utf8').split('\n').filter((line) => line.startsWith('|')).join('\n')
-  t.equal(found, table())
+test('docs/limits.md has the default, range and codes of each option', { timeout }, async (t) => {
+  const found = rowsOf('docs/limits.md').filter(([, , option]) => option?.startsWith('`'))
+    .map(([, value, option, beyond]) => [option, [value, codesIn(beyond)]])
+  const wanted = Object.entries<OptionLimit>(optionLimits).map(([name, limit]) => {
+    const [min, max] = [limit.min, limit.max].map((edge) => amount(edge, unitOf(name)))
+    return [`\`${name}\`: ${min} to ${max}`, factsOf(name, limit)]
+  })
+  t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
+})
+
+test('docs/limits.md has the fixed limits that applications meet', { timeout }, async (t) => {
+  const found = rowsOf('docs/limits.md').filter(([, , option]) => option === '').map(([, value, , beyond]) => [value, codesIn(beyond)])
+  t.deepEqual(found, (['operations', 'observerWriteBytes', 'members'] as const).map((name) => factsOf(name, fixedLimits[name])))
+})
+
+test('spec/limits.md has the value and codes of each fixed limit', { timeout }, async (t) => {
+  const found = rowsOf('spec/limits.md').slice(1).map(([name, , value, beyond]) => [name, [value, codesIn(beyond)]])
+  const wanted = Object.entries<Limit>(fixedLimits).map(([name, limit]) => [`\`${name}\``, factsOf(name, limit)])
+  t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
 })
 
 test('each option that is a limit has its default', { timeout }, async (t) => {
