@@ -38,7 +38,7 @@ tape('a silent machine costs the failure time-out, and a graceful shutdown no wa
 })
 
 tape('connections that are reset and redialled at once exclude no one', { timeout }, async (t) => {
-  for (const delayMs of [1, 80]) {
+  for (const delayMs of [1, 150]) {
     for (const leads of [true, false]) {
       const cluster = await readyCluster({ seed: 1, nodes: 3, delayMs })
       const [victim, ...others] = victimFirst(cluster, leads, new Random(1)) as [SimMachine, ...SimMachine[]]
