@@ -127,6 +127,12 @@ export class Cluster {
     return node
   }
 
+  /** Kills a node for good: it is not verified. */
+  async drop (node: ClusterNode): Promise<void> {
+    await node.kill()
+    this.#nodes = this.#nodes.filter((other) => other !== node)
+  }
+
   async fill (node: ClusterNode, spec: Fill): Promise<void> {
     await node.call('fill', spec)
     this.#entries += spec.entries

@@ -15,6 +15,12 @@ interface Status {
   leader: string
 }
 
+export interface EtcdMember {
+  /** For clients. */
+  url: string
+  signal (signal: 'SIGKILL' | 'SIGSTOP'): void
+}
+
 /** Null if it is not installed. */
 export async function etcdVersion (): Promise<string | null> {
   try {
@@ -26,8 +32,8 @@ export async function etcdVersion (): Promise<string | null> {
   }
 }
 
-/** Resolves with what `use` makes of the address of the leader. */
-export async function withEtcd<T> (folder: string, use: (leader: string) => Promise<T>): Promise<T> {
+/** Resolves with what `use` makes of the members. The leader is the first. */
+export async function withEtcd<T> (folder: string, use: (members: EtcdMember[]) => Promise<T>): Promise<T> {
   const ports = await freePorts(2 * members.length)
   const clientUrls = members.map((_, i) => `${host}:${ports[2 * i]}`)
   const peerUrls = members.map((_, i) => `${host}:${ports[2 * i + 1]}`)
@@ -46,10 +52,12 @@ export async function withEtcd<T> (folder: string, use: (leader: string) => Prom
   process.on('exit', kill)
   try {
     await Promise.all(processes.map(whenServing))
-    return await use(await findLeader(clientUrls))
+    const leader = await findLeader(clientUrls)
+    const all = processes.map((child, i): EtcdMember => ({ url: clientUrls[i]!, signal: (signal) => { child.kill(signal) } }))
+    return await use([...all.filter(({ url }) => url === leader), ...all.filter(({ url }) => url !== leader)])
   } finally {
     process.off('exit', kill)
-    const exited = Promise.all(processes.map(async (child) => { if (child.exitCode === null) await once(child, 'exit') }))
+    const exited = Promise.all(processes.map(async (child) => { if (child.exitCode === null && child.signalCode === null) await once(child, 'exit') }))
     kill()
     await exited
   }

@@ -3,5 +3,5 @@
 /** How many writes a writing node has under way, the `c` of the tables. */
 export const concurrencies: readonly number[] = [1, 16, 64, 256]
 
-/** Of the clusters in which nodes die. */
+/** Of the clusters in which nodes die and return. */
 export const failureTimeoutMs = 1000

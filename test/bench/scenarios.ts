@@ -6,6 +6,7 @@ import { changes } from './scenarios/changes.ts'
 import { etcd } from './scenarios/etcd.ts'
 import { exchange, exchangeMemory } from './scenarios/exchange.ts'
 import { expiry } from './scenarios/expiry.ts'
+import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
 import { limits } from './scenarios/limits.ts'
 import { machine } from './scenarios/machine.ts'
@@ -13,7 +14,8 @@ import { memory } from './scenarios/memory.ts'
 import { puts } from './scenarios/puts.ts'
 import { reads } from './scenarios/reads.ts'
 import { scaling } from './scenarios/scaling.ts'
+import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, puts, etcd, reads, views, catchUp, memory, fairness, transactions, changes, expiry, archive, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, puts, etcd, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, expiry, archive, scaling, exchange, exchangeMemory]

@@ -10,9 +10,15 @@ import { serve } from './serve.ts'
 export interface EtcdClientConfig {
   /** Of one member, http:// included. */
   url: string
+  /**
+   * A put that is not acknowledged is sent again at this interval. A member forwards a put to the leader once, so without retries the
+   * pause after the loss of a leader would be etcd's request timeout, not its election. Default: no retries.
+   */
+  retryMs?: number
 }
 
-const { url } = JSON.parse(process.argv[2] as string) as EtcdClientConfig
+const { url, retryMs } = JSON.parse(process.argv[2] as string) as EtcdClientConfig
+const giveUpMs = 30_000
 const session = connect(url)
 const headers = { ':method': 'POST', ':path': '/etcdserverpb.KV/Put', 'content-type': 'application/grpc', te: 'trailers' }
 
@@ -45,8 +51,21 @@ function put (key: string, value: string): Promise<void> {
   })
 }
 
+/** The first attempt that succeeds counts. */
+function putWithRetries (key: string, value: string): Promise<void> {
+  let timer: NodeJS.Timeout
+  const begun = performance.now()
+  return new Promise<void>((resolve, reject) => {
+    const attempt = (): void => {
+      put(key, value).then(resolve, (error: Error) => { if (performance.now() - begun > giveUpMs) reject(error) })
+    }
+    timer = setInterval(attempt, retryMs)
+    attempt()
+  }).finally(() => { clearInterval(timer) })
+}
+
 async function batch (entries: Entry[]): Promise<never> {
   throw new Error(`${entries.length} puts: this client makes no batches`)
 }
 
-serve({ ...new Load({ put, batch }).methods })
+serve({ ...new Load({ put: retryMs === undefined ? put : putWithRetries, batch }).methods })

@@ -1,4 +1,5 @@
 /** The load generator. It runs in the process that writes, next to the database, as an application would. */
+import { setTimeout as delay } from 'node:timers/promises'
 import { freshKey, numberedKey, valueOf } from './entries.ts'
 import type { Entry } from './entries.ts'
 
@@ -16,6 +17,8 @@ export interface LoadSpec {
   perWrite?: number
   /** All loops together begin no more writes than that. Default: as many as they can. */
   perSecond?: number
+  /** Each loop sleeps this long before a write, and does not make up for a pause. Default: not at all. */
+  restMs?: number
   /** The same keys again and again, instead of fresh ones: for batches that shall not fill the disk. */
   sameKeys?: boolean
   /**
@@ -39,6 +42,8 @@ export interface LoadMethods {
   /** Begins to measure: what was before was for warming up. */
   markLoad (): void
   takeLoad (): LoadWindow
+  /** Resolves when this many more writes are acknowledged, or the load has failed. */
+  awaitWrites (count: number): Promise<void>
   /** Resolves with the number of new entries since the start, once all that was called is acknowledged. */
   stopLoad (): Promise<number>
 }
@@ -63,6 +68,7 @@ export class Load {
       startLoad: (spec) => { this.start(spec) },
       markLoad: () => { this.mark() },
       takeLoad: () => this.take(),
+      awaitWrites: (count) => this.awaitWrites(count),
       stopLoad: () => this.stop()
     }
   }
@@ -77,7 +83,7 @@ export class Load {
     const pace = spec.perSecond === undefined ? null : new Pace(spec.perSecond)
     this.#loops = Array.from({ length: spec.concurrency }, async () => {
       while (this.#running) {
-        await pace?.turn()
+        await (spec.restMs === undefined ? pace?.turn() : delay(spec.restMs))
         const begun = performance.now()
         await write(writer, perWrite, spec.valueBytes, sameKeys)
         this.#latenciesMs.push(performance.now() - begun)
@@ -101,6 +107,11 @@ export class Load {
       latenciesMs: Float64Array.from(this.#latenciesMs),
       cpuMicros: user + system
     }
+  }
+
+  async awaitWrites (count: number): Promise<void> {
+    const total = this.#latenciesMs.length + count
+    while (this.#running && this.#latenciesMs.length < total) await delay(50)
   }
 
   async stop (): Promise<number> {

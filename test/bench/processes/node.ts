@@ -19,6 +19,8 @@ import type { ReadSpec } from './reads.ts'
 import { scalingMethods } from './scaling.ts'
 import type { ScalingMethods } from './scaling.ts'
 import { Scans } from './scans.ts'
+import { troubleMethods } from './troubles.ts'
+import type { TroubleMethods } from './troubles.ts'
 import { serve } from './serve.ts'
 import { counterKey, transactionWriters } from './transactions.ts'
 
@@ -40,7 +42,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -104,6 +106,7 @@ const methods: NodeMethods = {
   ...feedMethods(db, replicator),
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
+  ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {
     const { isCoordinator, end, committed, pendingWrites } = replicator.stats()

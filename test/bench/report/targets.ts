@@ -2,7 +2,6 @@
  * What quorum-level is meant to reach, with three nodes on one small machine. Machines differ, so ratios to what was measured in the same run
  * count most.
  */
-import { failureTimeoutMs } from '../parameters.ts'
 import type { Compute, Find } from './figures.ts'
 
 export interface Target {
@@ -24,6 +23,8 @@ export function judge ({ atLeast = -Infinity, atMost = Infinity }: Pick<Target, 
 
 /** The longest that a node that is silent may go on answering reads. */
 const leaseMs = 600
+/** The default. */
+const failureTimeoutMs = 5000
 const kilobyte = 1024
 
 /** Writes/s of level-2pc, which syncs nothing, on the machine of the design (two cores). It was not measured in this run. */
@@ -97,9 +98,13 @@ const changing: Target[] = [
   ...['return of a participant', 'return of the coordinator', 'a fourth joins'].map((row): Target => ({
     name: `writes pause: ${row}`, unit: 'ms', digits: 0, atMost: 100, compute: (find) => find('views', row, 'pauseMs')
   })),
-  ...['death of a participant', 'death of the coordinator'].map((row): Target => ({
-    name: `writes pause: ${row}`, unit: 'ms', digits: 0, atMost: failureTimeoutMs + leaseMs + 200, compute: (find) => find('views', row, 'pauseMs')
-  }))
+  ...['follower', 'coordinator'].flatMap((role) => ([
+    ['killed', 'median', 'medianMs', 800],
+    ['killed', '19 of 20', 'p95Ms', 1000],
+    ['frozen', 'median', 'medianMs', failureTimeoutMs + leaseMs + 200]
+  ] as const).map(([fault, figure, key, atMost]): Target => ({
+    name: `writes pause: ${role} ${fault}, ${figure}`, unit: 'ms', digits: 0, atMost, compute: (find) => find('failover', `${role} ${fault}`, key)
+  })))
 ]
 
 const exchanging: Target[] = [

@@ -12,8 +12,8 @@ export const etcd: Scenario = {
   columns: [...loadColumns, { key: 'cpu0Micros', title: 'client µs', digits: 0 }],
   async measure ({ folder, settings, note }) {
     if (await etcdVersion() === null) return [{ name: 'not installed: no etcd on the PATH', values: {} }]
-    return await withEtcd(folder, async (url) => {
-      const client = await Child.start<LoadMethods>('etcd-client', { url })
+    return await withEtcd(folder, async ([leader]) => {
+      const client = await Child.start<LoadMethods>('etcd-client', { url: leader!.url })
       try {
         const rows: Row[] = []
         const measure = async (concurrency: number): Promise<Record<string, number>> =>

@@ -8,8 +8,8 @@ const pulse = { concurrency: 1, valueBytes: 100 }
 /** Acknowledged on each of the others before an event and after it. */
 const beats = 50
 
-/** Resolves with how long it has taken; null if that says nothing. */
-type Change = () => Promise<number | null>
+/** Resolves with how long it has taken. */
+type Change = () => Promise<number>
 
 /** One write after the other on each of these nodes. The pause is the longest that any of them took. */
 async function pauseDuring (cluster: Cluster, name: string, writers: readonly ClusterNode[], change: Change): Promise<Row> {
@@ -25,12 +25,7 @@ async function pauseDuring (cluster: Cluster, name: string, writers: readonly Cl
   const windows = await Promise.all(writers.map((node) => node.call('takeLoad')))
   await cluster.stopLoad(writers)
   const { p50Ms, maxMs } = latencies(windows.map(({ latenciesMs }) => latenciesMs))
-  return { name, values: { pauseMs: maxMs!, p50Ms: p50Ms!, ...(tookMs === null ? {} : { tookMs }) } }
-}
-
-async function die (node: ClusterNode): Promise<null> {
-  await node.kill()
-  return null
+  return { name, values: { pauseMs: maxMs!, p50Ms: p50Ms!, tookMs } }
 }
 
 async function takePart (start: () => Promise<ClusterNode>): Promise<number> {
@@ -49,7 +44,7 @@ export const views: Scenario = {
   name: 'views',
   title: 'Changes of the view',
   about: `Three nodes, minConsensus 1, failureTimeoutMs ${failureTimeoutMs}, one write after the other on each node that is up all the time: the longest that one took. ` +
-    'A death is a SIGKILL; a return takes from the start of the process until it is ready.',
+    'A return, after a SIGKILL, takes from the start of the process until it is ready.',
   columns: [
     { key: 'pauseMs', title: 'writes pause ms', digits: 0, range: true },
     { key: 'tookMs', title: 'takes ms', digits: 0 },
@@ -64,10 +59,16 @@ export const views: Scenario = {
         bench.note(name)
         rows.push(await pauseDuring(cluster, name, writers, change))
       }
+      /** Resolves when the others go on without it. */
+      const die = async (node: ClusterNode, others: readonly ClusterNode[]): Promise<void> => {
+        await node.kill()
+        await Promise.all(others.map((other) => other.call('put', 1, pulse.valueBytes)))
+        cluster.wrote(others.length)
+      }
 
-      await measure('death of a participant', [coordinator, b], () => die(c))
+      await die(c, [coordinator, b])
       await measure('return of a participant', [coordinator, b], () => takePart(() => revive(c)))
-      await measure('death of the coordinator', [b, c], () => die(coordinator))
+      await die(coordinator, [b, c])
       await measure('return of the coordinator', [b, c], () => takePart(() => revive(coordinator)))
       await measure('a fourth joins', [coordinator, b, c], () => takePart(() => cluster.join()))
       await cluster.verify()
