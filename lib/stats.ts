@@ -4,6 +4,7 @@ import type { Address } from './net/network.ts'
 import { bestOf } from './net/whereabouts.ts'
 import type { ExchangeStats } from './exchange-stats.ts'
 import type { Node } from './node/node.ts'
+import type { WritePause } from './node/readiness.ts'
 import type { Settings } from './options/options.ts'
 import type { DiskPace } from './node/tracer.ts'
 import type { Latency } from './base/latency.ts'
@@ -59,6 +60,8 @@ export interface ReplicatorStats {
   status: ReplicatorStatus
   /** Since when, by the wall clock, in milliseconds. */
   statusSince: number
+  /** Null unless the status is `'ready'` and writes wait, as during a failover. */
+  pause: WritePause | null
   /**
    * How often this node was started, this time included; 0 until the store has been read. All counters begin at the
    * last start.
@@ -213,6 +216,7 @@ export function statsOf (
     protocol: ownVersions.max,
     status,
     statusSince,
+    pause: status === 'ready' ? node.pause : null,
     start: standing.start,
     cluster: knownView?.cluster ?? '',
     level: knownView?.level ?? 0,

@@ -71,7 +71,7 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
   if (registry !== null) registerMetrics(replicator, archive, registry)
   let ownRegistry: Promise<Registry> | null = null
   let digest: Promise<ReplicaDigest> | null = null
-  const replies = new Map<string, () => Reply | Promise<Reply>>(Object.entries({
+  const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
     '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status()) }),
     '/status.json': async () => json(await status()),
     // What other monitors ask for.
@@ -81,7 +81,7 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
       return { type: all.contentType, body: await all.metrics() }
     },
     '/livez': () => live(replicator.stats()),
-    '/readyz': () => ready(replicator.stats()),
+    '/readyz': (query: URLSearchParams) => ready(replicator.stats(), query.has('reads')),
     // It reads all data: once at a time is enough.
     '/digest.json': async () => {
       digest ??= replicator.digest().finally(() => { digest = null })
@@ -90,12 +90,13 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
   }))
 
   return (request, response, next) => {
-    const [place = ''] = (request.url ?? '').split('?')
+    const [place = '', query = ''] = (request.url ?? '').split('?')
     const reply = place.startsWith(prefix) ? replies.get(place.slice(prefix.length) || '/') : undefined
     if (reply === undefined && next !== undefined) return next()
     const answer = async (): Promise<Reply> => {
       if (reply === undefined) return plain(404, 'Not found')
-      return request.method === 'GET' || request.method === 'HEAD' ? await reply() : plain(405, 'Only GET')
+      if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'Only GET')
+      return await reply(new URLSearchParams(query))
     }
     void answer().catch((error: Error) => plain(503, error.message)).then(({ status = 200, type, body }) => {
       // The server may have given up waiting, and answered by itself.
@@ -169,8 +170,11 @@ function live ({ status, failure }: ReplicatorStats): Reply {
   return plain(200, 'ok')
 }
 
-function ready ({ status, waitingFor }: ReplicatorStats): Reply {
-  return status === 'ready' ? plain(200, 'ok') : plain(503, waitingFor === '' ? status : `${status}: ${waitingFor}`)
+/** `forReads`: it is enough that the node answers consistent reads. */
+function ready ({ status, pause, readable, waitingFor }: ReplicatorStats, forReads: boolean): Reply {
+  if (status === 'ready') return plain(200, pause === null ? 'ok' : `ok, writes pause: ${pause.waitingFor}`)
+  if (forReads && status === 'notready' && readable) return plain(200, `ok for reads, writes wait: ${waitingFor}`)
+  return plain(503, waitingFor === '' ? status : `${status}: ${waitingFor}`)
 }
 
 function json (value: unknown): Reply {

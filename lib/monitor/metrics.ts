@@ -73,6 +73,11 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
     ({ peers }) => peers.filter(({ observer }) => observer).length
   )
   gauge('epoch', 'The number of the view that is installed here.', ({ epoch }) => epoch)
+  gauge(
+    'write_pause_seconds',
+    'For how long writes have waited on a node that is still ready, as during a failover.',
+    ({ pause }) => (pause?.ms ?? 0) / 1000
+  )
   gauge('catching_up', 'Whether the node is getting what it lacks.', ({ sync }) => Number(sync !== null))
   gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, committed, applied }) => {
     // Until the log has been read. A 0 would look as if everything was written anew afterwards.

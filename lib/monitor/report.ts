@@ -58,6 +58,8 @@ export interface Status {
 const FREE_MIN = 0.1
 /** A step of the store takes some milliseconds. */
 const BUSY_MAX_MS = 5000
+/** Members send several heartbeats a second. */
+const SILENCE_MAX_MS = 1000
 const ARCHIVE_BEHIND_MAX_MS = 300_000
 const AHEAD_MAX_MS = 60_000
 
@@ -86,7 +88,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
       name: nameOf(member),
       coordinator: stats.coordinator?.id === member,
       ...node,
-      ...stateOf(node, peer),
+      ...stateOf(node, peer, stats.role !== 'observer'),
       // A live one has all that is acknowledged; how much of it is in its data, only the coordinator hears in time.
       behind:
         node.live || node.role === 'witness'
@@ -130,8 +132,11 @@ export function report (replicator: Watched, own: Self, history: History, answer
   }
 }
 
+/** `isHeard`: it sends heartbeats to this node, which an observer does not get. */
 function stateOf (
-  { role, live, connected, self }: Pick<NodeReport, 'role' | 'live' | 'connected' | 'self'>, peer: PeerStats | undefined
+  { role, live, connected, self }: Pick<NodeReport, 'role' | 'live' | 'connected' | 'self'>,
+  peer: PeerStats | undefined,
+  isHeard: boolean
 ): Pick<NodeReport, 'health' | 'state'> {
   if (self?.status === 'failed') return { health: 'bad', state: `stopped: ${self.why}` }
   if (self?.status === 'closed') return { health: 'bad', state: 'closed' }
@@ -142,6 +147,11 @@ function stateOf (
   }
   if (live && role === 'member' && self?.status === 'notready') {
     return { health: 'fair', state: `live, but writes there wait: ${self.why}` }
+  }
+  if (live && self !== null && self.pause !== '') return { health: 'fair', state: 'live, but writes there pause' }
+  const silentMs = peer?.heardMs ?? 0
+  if (isHeard && silentMs > SILENCE_MAX_MS && (live || role === 'witness')) {
+    return { health: 'fair', state: `${live ? 'live, but ' : ''}silent for ${duration(silentMs)}` }
   }
   if (live) return { health: 'good', state: 'live' }
   if (role === 'witness') return { health: 'good', state: 'votes' }
@@ -154,7 +164,7 @@ function stateOf (
 function summarize (
   name: string,
   { status, role, cluster }: ReplicatorStats,
-  { why }: Self,
+  { why, pause }: Self,
   nodes: readonly NodeReport[]
 ): Remark {
   const because = why === '' ? '' : `: ${why}`
@@ -173,6 +183,9 @@ function summarize (
   if (first?.self != null && reached.every(({ self }) => self !== null && self.status !== 'ready')) {
     return { health: goesOn ? 'fair' : 'bad', text: `Writes on ${first.name} wait: ${first.self.why}` }
   }
+  if (pause !== '') return { health: 'fair', text: `Writes on ${name} pause: ${pause}` }
+  const paused = holding.find(({ self }) => self !== null && self.pause !== '')
+  if (paused?.self != null) return { health: 'fair', text: `Writes on ${paused.name} pause: ${paused.self.pause}` }
   const live = holding.filter(({ live }) => live).length
   if (live < holding.length) {
     return {

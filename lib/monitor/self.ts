@@ -39,6 +39,8 @@ export interface Self {
   status: string
   /** Why it is not ready, or has stopped; empty if it is ready. */
   why: string
+  /** Why writes pause although it is ready; empty if they do not. */
+  pause: string
   version: string
   /** Of the log. */
   applied: number
@@ -66,6 +68,7 @@ const nobody: Self = {
   id: '',
   status: '',
   why: '',
+  pause: '',
   version: '',
   applied: 0,
   sync: '',
@@ -92,6 +95,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
     id: stats.id,
     status: stats.status,
     why: failure === null ? stats.waitingFor : `${failure.message} (${failure.code})`,
+    pause: stats.pause?.waitingFor ?? '',
     version: stats.version,
     applied: stats.applied,
     sync: sync?.phase ?? '',

@@ -57,9 +57,9 @@ function inWords (event: TraceEvent, names: (ids: readonly string[]) => string):
     case 'deny':
       return `${names([event.id])} was refused by ${names([event.by])}: ${event.why}`
     case 'ready':
-      return 'Ready: writes commit'
+      return 'Writes commit'
     case 'notready':
-      return `Not ready: writes wait${event.waitingFor === '' ? '' : ` (${event.waitingFor})`}`
+      return `Writes wait${event.waitingFor === '' ? '' : ` (${event.waitingFor})`}`
     case 'waiting':
       return event.reason.charAt(0).toUpperCase() + event.reason.slice(1)
     case 'lease':

@@ -51,6 +51,16 @@ export function describeDelay (core: Core | null, waitingFor: string, others: Ot
   return late.length === 0 ? '' : `no acknowledgement from ${late.join(', ')}`
 }
 
+/** Why writes pause, for people. Never empty. */
+export function describePause (core: Core | null, waitingFor: string, others: Others): string {
+  if (core?.observes === true && core.ready) return 'no decision from the coordinator'
+  const absent = (core?.knownView?.live ?? [])
+    .filter(({ id }) => core?.observes === false && id !== core.self && !core.connected.includes(id))
+    .map(({ id }) => others.labelOf(id))
+  if (absent.length > 0) return `no connection with ${absent.join(', ')}`
+  return describeDelay(core, waitingFor, others) || 'the log is being written'
+}
+
 function adviceToFounders (founding: Founding | null, minConsensus: number | null): string {
   if (founding === null || founding.vowed.length > 0 || founding.required.length + founding.unresolved === 0) return ''
   const option = founding.founders === 0 ? 'founders' : minConsensus === null ? 'minConsensus' : ''

@@ -22,12 +22,13 @@ import type { Trace } from '../trace.ts'
 import { toHex } from '../wire/hex.ts'
 import { Changes } from './changes.ts'
 import { beginsWithout, coreConfig } from './core-config.ts'
-import { describeWaiting } from './describe.ts'
+import { describePause, describeWaiting } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { NodeEvents, NodeLife } from './node-events.ts'
 import { OwnerSession } from './owner-session.ts'
+import type { WritePause } from './readiness.ts'
 import { areEnough, Readiness } from './readiness.ts'
 import { Requests } from './requests.ts'
 import { Seeding } from './seeding.ts'
@@ -107,11 +108,6 @@ export class Node {
     this.#ticker = new Ticker(env, settings.failureTimeoutMs / 5, (now, lateMs) => {
       this.#onTick(now, lateMs)
     })
-    this.#readiness = new Readiness(env, settings.failureTimeoutMs, ready => {
-      debug('%s is %s', this.standing.label, ready ? 'ready' : 'not ready')
-      if (ready) events.onReady()
-      else events.onNotReady()
-    })
     this.requests = new Requests(this, env, settings, error => {
       this.#tracer.onRejected(error)
     })
@@ -148,6 +144,11 @@ export class Node {
       },
       trace
     )
+    this.#readiness = new Readiness(this.#links, settings.failureTimeoutMs, ready => {
+      debug('%s is %s', this.standing.label, ready ? 'ready' : 'not ready')
+      if (ready) events.onReady()
+      else events.onNotReady()
+    })
     this.changes = new Changes(this, env, 3 * settings.writeTimeoutMs, input => {
       this.input(input)
     })
@@ -309,7 +310,13 @@ export class Node {
   get ready (): boolean { return this.core?.ready === true && !this.stopping }
 
   /** What the last of the events `ready` and `notready` said. */
-  get isAnnouncedReady (): boolean { return this.#readiness.told }
+  get isAnnouncedReady (): boolean { return this.#readiness.isReady }
+
+  /** Null unless this node is announced as ready, and writes wait. */
+  get pause (): WritePause | null {
+    const ms = this.core === null ? null : this.#readiness.pausedMs(this.core)
+    return ms === null ? null : { ms, waitingFor: describePause(this.core, this.waitingFor, this.#links) }
+  }
 
   get traffic (): Links['traffic'] { return this.#links.traffic }
 
@@ -319,7 +326,9 @@ export class Node {
 
   /** What keeps this node from being ready, for people. */
   get waitingFor (): string {
-    return this.failure?.message ?? describeWaiting(this.core, this.#settings.minConsensus, this.#links)
+    const reason = this.failure?.message ?? describeWaiting(this.core, this.#settings.minConsensus, this.#links)
+    // A pause has lasted too long.
+    return reason === '' && this.ready && !this.isAnnouncedReady ? describePause(this.core, '', this.#links) : reason
   }
 
   /** The peers without which nothing commits, if these have failed for good. */
@@ -388,9 +397,8 @@ export class Node {
     const before = this.#progress
     this.#progress = progress
     if (progress !== null && JSON.stringify(progress) !== JSON.stringify(before)) this.#events.onSync(progress)
-    const { ready } = this
-    this.#tracer.observe(core, ready)
-    this.#readiness.update(ready, this.stopping ? null : core)
+    this.#tracer.observe(core, this.ready)
+    this.#readiness.update(core, this.stopping)
     this.#settling.check()
     if (core.mustSeed) this.#seeding.begin()
     this.#armTimer()
@@ -412,6 +420,7 @@ export class Node {
   #onTick (now: number, lateMs: number): void {
     this.#tracer.onTick(this.standing.lease, now, lateMs)
     this.requests.reads.onTick()
+    this.#readiness.onTick()
     if (this.core !== null) this.input({ type: 'tick', receiving: this.#links.receiving() })
     if (this.core !== null && !this.stopped) this.standing.disk?.onTick(this.core)
     this.#armTimer()

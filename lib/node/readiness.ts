@@ -1,47 +1,113 @@
 import type { Core } from '../core/core.ts'
-import { holders, isQuorum } from '../core/model/view.ts'
-import type { Environment, Timer } from '../base/env.ts'
+import type { MemberId } from '../core/model/entry.ts'
+import { holders, isLive, isQuorum } from '../core/model/view.ts'
 
-/**
- * Members join, and the coordination changes hands, in less than this. Writes wait meanwhile, and no event is needed.
- */
+/** Members join, and the coordination changes hands, in less than this. */
 const MOMENT_MS = 1000
+/** A failover takes one failure timeout, or two if the coordinator stalls. It gets this many, or the minimum. */
+const PAUSE_TIMEOUTS = 3
+const PAUSE_MIN_MS = 10_000
 
 /**
- * Tells when a node becomes ready, and when it is not ready any more: at once where it stops, or too few members are
- * connected; else only if it lasts.
+ * What keeps writes from committing on a node. 'cluster': something that holds up all nodes alike, and that a failover
+ * ends. 'node': this node cannot take part at the moment. 'final': it stops, or too few members are connected.
+ */
+type Obstacle = 'none' | 'cluster' | 'node' | 'final'
+
+/** Writes wait on a node that is still ready. */
+export interface WritePause {
+  /** For how long the node has known it. */
+  ms: number
+  /** For people. */
+  waitingFor: string
+}
+
+/**
+ * The one state behind `status`, the events `ready` and `notready`, `stats().pause`, and so the probes and the monitor.
+ * A node stays ready during a failover: it would be no use to send its requests to another node. The rule is the table
+ * under `replicator.status` in `docs/api.md`.
+ *
+ * Times are those of `Core.awake`, so a process that stood still hears from its peers before it judges.
  */
 export class Readiness {
-  readonly #env: Environment
+  readonly #peers: { readonly silent: readonly MemberId[] }
   readonly #momentMs: number
+  readonly #pauseMsMax: number
   readonly #tell: (ready: boolean) => void
-  #told = false
-  #timer: Timer | null = null
+  #isReady = false
+  /** Since when there has been any obstacle, and one of this node; null if there is none. */
+  #blockedSince: number | null = null
+  #apartSince: number | null = null
+  #committed = 0
+  #committedAt = -Infinity
+  /** Since when entries have waited without any commit; null if none wait. */
+  #pendingSince: number | null = null
+  #isDue = false
 
-  constructor (env: Environment, failureTimeoutMs: number, tell: (ready: boolean) => void) {
-    this.#env = env
+  constructor (
+    peers: { readonly silent: readonly MemberId[] },
+    failureTimeoutMs: number,
+    tell: (ready: boolean) => void
+  ) {
+    this.#peers = peers
     this.#momentMs = Math.min(MOMENT_MS, failureTimeoutMs)
+    this.#pauseMsMax = Math.max(PAUSE_MIN_MS, PAUSE_TIMEOUTS * failureTimeoutMs)
     this.#tell = tell
   }
 
-  get told (): boolean { return this.#told }
+  get isReady (): boolean { return this.#isReady }
 
-  /** `core`: null where the node stops. */
-  update (ready: boolean, core: Standing | null): void {
-    if (ready === this.#told) this.#cancel()
-    else if (ready || core === null || !areEnough(core)) this.#change(ready)
-    else this.#timer ??= this.#env.setTimer(() => { this.#change(false) }, this.#momentMs)
+  /** For how long this node has been ready and known that writes wait; null if it is not ready, or they commit. */
+  pausedMs ({ awake }: Core): number | null {
+    return this.#isReady && this.#blockedSince !== null ? Math.round(awake - this.#blockedSince) : null
   }
 
-  #change (ready: boolean): void {
-    this.#cancel()
-    this.#told = ready
-    this.#tell(ready)
+  /** Silence shows only as time passes: the next update looks for it. */
+  onTick (): void { this.#isDue = true }
+
+  /** After each turn of inputs. While writes commit, it only compares a few values. */
+  update (core: Core, isStopping: boolean): void {
+    if (!this.#isDue && this.#isReady && this.#blockedSince === null && core.ready && !isStopping) return
+    this.#isDue = false
+    const { awake } = core
+    this.#watchLog(core)
+    const obstacle = isStopping ? 'final' : this.#obstacle(core)
+    this.#blockedSince = obstacle === 'none' ? null : this.#blockedSince ?? awake
+    this.#apartSince = obstacle === 'node' ? this.#apartSince ?? awake : null
+
+    const isReady =
+      obstacle === 'none' ||
+      // Witnesses and observers are ready while they reach the coordinator, whatever holds up the members.
+      (obstacle === 'cluster' && !holdsData(core)) ||
+      (this.#isReady &&
+        obstacle !== 'final' &&
+        awake - (this.#apartSince ?? awake) < this.#momentMs &&
+        awake - (this.#blockedSince ?? awake) < (obstacle === 'cluster' ? this.#pauseMsMax : Infinity))
+    if (isReady === this.#isReady) return
+    this.#isReady = isReady
+    this.#tell(isReady)
   }
 
-  #cancel (): void {
-    this.#timer?.cancel()
-    this.#timer = null
+  #watchLog ({ awake, committed, end, observes, submissions }: Core): void {
+    if (committed !== this.#committed) {
+      this.#committed = committed
+      this.#committedAt = awake
+      this.#pendingSince = null
+    }
+    // An observer gets only what is committed.
+    const isPending = observes ? submissions.undecided + submissions.queued > 0 : end > committed
+    this.#pendingSince = isPending ? this.#pendingSince ?? awake : null
+  }
+
+  #obstacle (core: Core): Obstacle {
+    if (!core.ready && !areEnough(core)) return 'final'
+    const { silent } = this.#peers
+    if (holdsData(core) ? !canGoOn(core, silent) : !core.ready) return 'node'
+    const { awake } = core
+    const isStuck = awake - (this.#pendingSince ?? awake) >= MOMENT_MS
+    // A member that this node does not hear may still answer the coordinator: then commits show it.
+    const isHeldUp = awake - this.#committedAt >= MOMENT_MS / 2 && awaited(core, silent).length > 0
+    return !core.ready || isStuck || isHeldUp ? 'cluster' : 'none'
   }
 }
 
@@ -54,4 +120,26 @@ export function areEnough ({ self, knownView, connected, minConsensus, observes 
     isQuorum([self, ...connected], knownView, true) &&
     holders(knownView).filter(id => id !== self && connected.includes(id)).length >= minConsensus
   )
+}
+
+function holdsData ({ self, knownView, observes }: Standing): boolean {
+  return !observes && knownView?.witnesses.includes(self) !== true
+}
+
+/** This member is live, and can commit with the members that answer, without waiting for one to catch up. */
+function canGoOn ({ self, knownView: view, connected, minConsensus }: Standing, silent: readonly MemberId[]): boolean {
+  if (view === null || !isLive(view, self)) return false
+  const answering = connected.filter(id => id !== self && !silent.includes(id))
+  return isQuorum([self, ...answering], view, true) && answering.filter(id => isLive(view, id)).length >= minConsensus
+}
+
+/** The live members that are silent, or connected neither with this node nor with the coordinator. */
+function awaited (core: Core, silent: readonly MemberId[]): MemberId[] {
+  const { self, knownView: view, connected } = core
+  // Members send no heartbeats to an observer.
+  if (view === null || core.observes) return []
+  const reached = core.leads ? [] : core.agreement.statusOf(view.coordinator)?.connected ?? []
+  return view.live
+    .map(({ id }) => id)
+    .filter(id => id !== self && (connected.includes(id) ? silent.includes(id) : !reached.includes(id)))
 }

@@ -31,6 +31,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/founding',
   'sim/mutants',
   'sim/owners',
+  'sim/probes',
   'sim/readiness',
   'sim/readme',
   'sim/slow-lines',

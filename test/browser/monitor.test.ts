@@ -1,4 +1,4 @@
-/** The status page, in a browser, while one node of three is killed and one is catching up. Time is that of the simulator. */
+/** The status page, in a browser, while a node of three is frozen, killed, or catching up. Time is that of the simulator. */
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -65,6 +65,11 @@ class Watched {
     this.#servers.get(name)?.removeAllListeners('request').on('request', (request) => { request.socket.destroy() })
   }
 
+  /** Its monitor takes requests, and answers none. */
+  hang (name: string): void {
+    this.#servers.get(name)?.removeAllListeners('request')
+  }
+
   /** So many times five seconds pass, with writes of so many bytes each. */
   async pass (rounds: number, bytes = 10): Promise<void> {
     const { cluster } = this
@@ -98,6 +103,17 @@ test('the status page', { timeout }, async (t) => {
   await page.goto(watched.url('berlin'))
   await page.getByRole('heading', { name: 'All 3 members are live' }).waitFor()
   for (const name of cluster.names) await shows(page, name, 'live')
+
+  cluster.machine('oslo').pause()
+  watched.hang('oslo')
+  await cluster.run(() => false, 3000)
+  await page.getByRole('heading', { name: 'Writes on berlin pause: no answer from oslo' }).waitFor()
+  await shows(page, 'oslo', 'live, but silent for')
+  if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, 'monitor-frozen.png'), fullPage: true })
+  cluster.machine('oslo').resume()
+  watched.serve('oslo')
+  await cluster.run(() => false, 2000)
+  await page.getByRole('heading', { name: 'All 3 members are live' }).waitFor()
 
   watched.kill('lisbon')
   await watched.pass(25, 25_000)

@@ -54,7 +54,7 @@ test('a witness votes, an observer follows, and what waits is said', { timeout }
 
   cluster.machine('b').kill()
   await cluster.until(cluster.machine('a').db.put('key', 'value'))
-  t.ok(await cluster.run(() => replicator.status === 'ready', 60_000))
+  t.ok(await cluster.run(() => replicator.stats().pause === null, 200))
   const alone = await lookAt(cluster, 'a')
   t.deepEqual([alone.health, alone.summary.text], ['fair', '1 of 2 members is live; writes go on'])
   t.deepEqual(alone.nodes.map(({ health, state, behind }) => [health, state, behind > 0]), [['good', 'live', false], ['bad', 'not connected', true], ['good', 'votes', false]])

@@ -34,6 +34,7 @@ test('before the database is open', { timeout }, async (t) => {
     version: stats.version,
     protocol: ownVersions.max,
     status: 'opening',
+    pause: null,
     start: 0,
     cluster: '',
     level: 0,
