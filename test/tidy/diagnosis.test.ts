@@ -29,7 +29,7 @@ test('docs/api.md has all that stats() gives', { timeout }, async (t) => {
   t.ok(stats.length > 20, `${stats.length} fields`)
   t.deepEqual(stats.filter((name) => !text.includes(`\`${name}\``)), [])
 
-  const fieldsOf = (name: string): string[] => new RegExp(`\`${name}\`: (?:each )?\`{ ([A-Za-z, ]+) }\``).exec(text)?.[1]?.split(', ') ?? []
+  const fieldsOf = (name: string): string[] => new RegExp(`\`${name}\` \\| \`{ ([A-Za-z, ]+) }\``).exec(text)?.[1]?.split(', ') ?? []
   t.deepEqual(fieldsOf('peers').sort(), [...membersOf('lib/stats.ts', 'PeerStats').keys()].sort(), 'those of a peer')
   t.deepEqual(fieldsOf('disk'), [...membersOf('lib/node/tracer.ts', 'DiskPace').keys()], 'those of the disk')
 })
