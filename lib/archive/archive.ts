@@ -82,6 +82,7 @@ export class Archive {
 
   /** Stores the last writes, and ends the archive. Rejects with LEVEL_ARCHIVE_BEHIND if they may not be restorable. */
   async close (): Promise<void> {
+    this.#rounds.onClose()
     this.#closing.abort()
     this.#stir()
     const failure = await this.#keepAlive(this.#done)

@@ -51,6 +51,8 @@ export class Rounds {
   #aside: Promise<void> | null = null
   /** The checkpoints among the user's keys are deleted, or being deleted. */
   #isTidy = false
+  /** What was applied when the archive was told to close. */
+  #closedAt: number | null = null
 
   constructor (replicator: Replicated, folder: Folder, reader: Reader, keeper: Keeper, schedule: Schedule) {
     this.#replicator = replicator
@@ -86,6 +88,9 @@ export class Rounds {
 
   async flush (): Promise<void> { await this.#flushes.reach(++this.#asked) }
 
+  /** The last round may be under way already, for a shutdown: it is followed by one for the writes up to now. */
+  onClose (): void { this.#closedAt ??= this.#replicator.stats().applied }
+
   refuse (error: Error): void { this.#flushes.rejectAll(error) }
 
   /** Until `ending` aborts and all is stored. Rejects if it could not be, or if the node fails. */
@@ -115,7 +120,7 @@ export class Rounds {
         keeper.failures = 0
         if (this.#aside === null) keeper.error = null
         if (isDone) this.#flushes.advance(asked)
-        if (isDone && isLast) return
+        if (isDone && isLast && applied >= (this.#closedAt ?? 0)) return
         if (isLast && ++lastAttempts >= ATTEMPTS) throw new Error('The folder does not show what was stored')
         await this.#rest(isDone ? asked : this.#asked, ending)
       }
