@@ -251,7 +251,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * For how many milliseconds this node surely owns the keys that it put with `ephemeral`; 0: it may have lost them.
-   * While it reaches the cluster, that is at least three times its `failureTimeoutMs`, and is renewed all the time.
+   * While it reaches the cluster, that is about three times its `failureTimeoutMs`, and is renewed all the time.
    */
   get ownedMs (): number {
     return this.#runner.closed ? 0 : this.#runner.node.standing.ownedMs
