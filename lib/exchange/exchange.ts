@@ -50,7 +50,12 @@ export class Exchange<K = any, V = any> {
   #shift: Shift
   #errors = 0
 
-  constructor (replicator: object, options: ExchangeOptions<K, V> = {}, events: StreamEvents = {}) {
+  constructor (
+    replicator: object,
+    options: ExchangeOptions<K, V> = {},
+    events: StreamEvents = {},
+    folderCourier?: ShiftHost['folderCourier']
+  ) {
     const kernel = kernelOf(replicator)
     if (kernel === null || kernel.db === replicator) {
       throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
@@ -69,6 +74,7 @@ export class Exchange<K = any, V = any> {
       scope,
       options: { ...options } as ExchangeOptions,
       direction,
+      folderCourier,
       events: { onWarning: warning => { kernel.runner.notices.warn(warning) }, ...events },
       onError,
       onHead: ({ vector }) => { this.#lag.note(vector, scope.env.now()) }

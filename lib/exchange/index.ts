@@ -1,6 +1,7 @@
 import type { DatabaseReplicator } from '../replicator.ts'
 import type { KeyOf, ValueOf } from '../transactions/transaction.ts'
 import { Exchange } from './exchange.ts'
+import { folderCourier } from './folder/index.ts'
 import type { ExchangeOptions } from './options.ts'
 
 export { s3 } from './folder/index.ts'
@@ -18,5 +19,5 @@ export type { ExchangeOptions }
 export function exchange<T, K = KeyOf<T>, V = ValueOf<T>> (
   replicator: DatabaseReplicator<T>, options: ExchangeOptions<K, V> = {}
 ): Exchange<K, V> {
-  return new Exchange(replicator, options)
+  return new Exchange(replicator, options, {}, folderCourier)
 }

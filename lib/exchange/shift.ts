@@ -1,11 +1,11 @@
-import { closedError, codes } from '../base/errors.ts'
+import { assert, closedError, codes } from '../base/errors.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Environment } from '../base/env.ts'
 import { abortable, Conditions, onAbort, sleep } from '../base/wait.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
 import type { Courier, CourierHost } from './courier.ts'
-import { folderCourier } from './folder/index.ts'
+import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { ExchangeOptions } from './options.ts'
@@ -25,6 +25,8 @@ export interface ShiftHost extends Omit<CourierHost, 'replica'> {
   readonly scope: Scope
   readonly options: ExchangeOptions
   readonly events: StreamEvents
+  /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
+  readonly folderCourier?: ((host: CourierHost, options: FolderOptions) => Courier) | undefined
   onHead (head: Head): void
 }
 
@@ -44,7 +46,7 @@ export class Shift {
 
   /** Throws on a wrong option of a courier. */
   constructor (host: ShiftHost) {
-    const { kernel, scope, options, direction, onError } = host
+    const { kernel, scope, options, direction, onError, folderCourier } = host
     this.#host = host
     this.#timers = { setTimer: (fn, delayMs) => scope.env.setTimer(fn, delayMs, false) }
     this.#pauses = new Conditions(this.#timers)
@@ -53,7 +55,9 @@ export class Shift {
     const { folder, key, intervalMs } = options
     try {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
-      if (folder !== undefined) this.couriers.push(folderCourier(this.#courierHost, { folder, key, intervalMs }))
+      if (folder === undefined) return
+      assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
+      this.couriers.push(folderCourier(this.#courierHost, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error
