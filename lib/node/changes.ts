@@ -106,8 +106,8 @@ export class Changes {
     if (ids.every(id => knownView.witnesses.includes(id))) {
       throw refused('All these members are witnesses: one that holds the data must be among them')
     }
-    // A witness is ready beside a coordinator that has no majority.
-    if (core.ready && (this.#hasMajority || !knownView.witnesses.includes(this.#host.id))) {
+    // Without a majority, the core stays ready until its lease ends; a witness does beside any coordinator.
+    if (core.ready && this.#hasMajority) {
       throw refused('The cluster works: there is nothing to recover')
     }
     if (!core.complete) {
