@@ -8,7 +8,7 @@ import { page, policy } from './page.ts'
 import type { Answer, Status } from './report.ts'
 import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
-import { describeSelf, readSelf } from './self.ts'
+import { describeSelf, readSelf, statsOf } from './self.ts'
 
 export type { ExchangeReport } from './exchange-report.ts'
 export type { OwnExchange, OwnLink } from './exchanges.ts'
@@ -59,7 +59,7 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
  */
 export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
   const { prefix, urls, archive, registry } = readOptions(options)
-  const history = new History(() => replicator.stats())
+  const history = new History(() => statsOf(replicator))
   history.watch()
   replicator.on('ready', () => { history.watch() })
   replicator.on('closed', () => { history.stop() })
@@ -80,8 +80,8 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
       const all = registry ?? await (ownRegistry ??= makeRegistry(replicator, archive))
       return { type: all.contentType, body: await all.metrics() }
     },
-    '/livez': () => live(replicator.stats()),
-    '/readyz': (query: URLSearchParams) => ready(replicator.stats(), query.has('reads')),
+    '/livez': () => live(statsOf(replicator)),
+    '/readyz': (query: URLSearchParams) => ready(statsOf(replicator), query.has('reads')),
     // It reads all data: once at a time is enough.
     '/digest.json': async () => {
       digest ??= replicator.digest().finally(() => { digest = null })

@@ -1,6 +1,7 @@
 import type { ExchangeStats, Latency, PeerStats, ReplicatorStats } from '../../index.ts'
 import { lastContactOf } from './exchanges.ts'
 import type { Archive, Watched } from './self.ts'
+import { statsOf } from './self.ts'
 
 /** What is used of a registry of prom-client. */
 export interface Registry {
@@ -24,7 +25,7 @@ export function registerMetrics (replicator: Watched, archive: Archive | null, r
   let scraped: ReplicatorStats | null = null
   const currentStats = (): ReplicatorStats => {
     if (scraped === null) queueMicrotask(() => { scraped = null })
-    return (scraped ??= replicator.stats())
+    return (scraped ??= statsOf(replicator))
   }
   const add = (type: string, name: string, help: string, read: () => object[]): void => {
     const metric = {

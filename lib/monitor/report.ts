@@ -5,6 +5,7 @@ import { decimal, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { Self, Watched } from './self.ts'
+import { statsOf } from './self.ts'
 import type { Told } from './words.ts'
 import { tell } from './words.ts'
 
@@ -64,7 +65,7 @@ const ARCHIVE_BEHIND_MAX_MS = 300_000
 const AHEAD_MAX_MS = 60_000
 
 export function report (replicator: Watched, own: Self, history: History, answers: readonly Answer[]): Status {
-  const stats = replicator.stats()
+  const stats = statsOf(replicator)
   const { id, name, peers } = stats
   const observers = peers.filter(({ observer }) => observer)
   const events = replicator.trace()

@@ -11,10 +11,17 @@ const DISK_MS = 500
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
   readonly db: object
-  stats (): ReplicatorStats
+  stats (): Omit<ReplicatorStats, Newer> & Partial<Pick<ReplicatorStats, Newer>>
   trace (): TraceEvent[]
   digest (): Promise<ReplicaDigest>
   on (event: 'ready' | 'closed', listener: () => void): unknown
+}
+
+/** Fields that a program's own wrapper of a replicator may lack. */
+type Newer = 'consistency' | 'pause' | 'exchanges'
+
+export function statsOf (replicator: Watched): ReplicatorStats {
+  return { consistency: 'strong', pause: null, exchanges: [], ...replicator.stats() }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */
@@ -87,7 +94,7 @@ const nobody: Self = {
 
 export async function describeSelf (replicator: Watched, history: History, archive: Archive | null): Promise<Self> {
   const disk = await diskOf(replicator.db)
-  const stats = replicator.stats()
+  const stats = statsOf(replicator)
   const { lastMinute } = history
   const { sync, failure } = stats
   const archived = archive?.stats()

@@ -9,7 +9,8 @@ type Primitive = string | number | boolean | bigint | symbol | null | undefined
 
 /**
  * What a program sees of a type: without what is private, the methods of abstract-level, and what simulated networks and disks are
- * made of. New codes, events, and kinds of events in a trace may come.
+ * made of. New codes, events, and kinds of events in a trace may come. So may a `consistency`, which a simulated cluster
+ * gives back only to a program that has passed it.
  */
 export type Seen<T> =
   [T] extends [never] ? never
@@ -23,7 +24,7 @@ export type Seen<T> =
                     // The generic methods of these would hide what they contain.
                     : T extends Promise<infer V> ? { resolves: Seen<V> }
                       : T extends AsyncIterable<infer V> ? { yields: Seen<V> }
-                        : { [K in keyof T]: Seen<T[K]> }
+                        : { [K in keyof T]: K extends 'consistency' ? Exclude<T[K], 'eventual'> : Seen<T[K]> }
 
 /** What a program is given. */
 export type Gives<Old, New extends Old> = [Old, New]

@@ -26,9 +26,9 @@ for (const release of releases) {
     for (const folder of ['test/types', 'examples/service']) {
       if (existsSync(join(source, folder))) cpSync(join(source, folder), join(programs, folder), { recursive: true })
     }
-    // One of them names all options that there are.
+    // One of them names all options that there are, and expects a value to be refused that has a meaning now.
     const options = join(programs, 'test/types/options.ts')
-    write(options, readFileSync(options, 'utf8').replace('Required<ReplicatorOptions>', 'ReplicatorOptions'))
+    write(options, readFileSync(options, 'utf8').replace('Required<ReplicatorOptions>', 'ReplicatorOptions').replace('// @ts-expect-error only strong\n', ''))
 
     // Where they import an entry point, by its name or by its file, they get that of this version.
     const paths: Record<string, string[]> = { released: [join(source, 'index.ts')] }
