@@ -120,12 +120,14 @@ test('the status page', { timeout }, async (t) => {
   await page.getByRole('heading', { name: '2 of 3 members are live; writes go on' }).waitFor()
   await shows(page, 'lisbon', 'not connected')
 
-  // What it lacks takes half a minute.
+  // What it lacks takes longer than a failover.
   cluster.machine('lisbon').start()
   watched.serve('lisbon')
   await cluster.run(() => cluster.machine('lisbon').replicator.stats().sync !== null, 60_000)
   watched.kill('oslo')
-  await watched.pass(2)
+  const berlin = cluster.machine('berlin')
+  await cluster.until(berlin.db.put('after', 'the failover'))
+  await cluster.run(() => berlin.replicator.stats().pause === null)
   await page.getByRole('heading', { name: '1 of 3 members is live; writes go on' }).waitFor()
   await shows(page, 'lisbon', 'catching up')
   await shows(page, 'oslo', 'not connected')

@@ -39,17 +39,18 @@ export async function randomArchive (random: Random, length: number, certain: St
   let id = 0
   let aheadMs = 0
   let isForked = false
+  /** Of a feed, at the last record. */
+  let since: string | undefined
   const certainAt = random.below(length - 2)
 
   const jump = (ms: number): void => {
     aheadMs += ms
     for (const machine of cluster.machines) machine.jumpClock(ms)
   }
-  const record = async (checkpoint?: string): Promise<void> => {
-    const position = node.replicator.stats().applied
+  const record = async (checkpoint?: string, position = node.replicator.stats().applied): Promise<void> => {
     const time = await cluster.until((async () => {
       let time = 0
-      for await (const item of node.replicator.changes({ live: false })) time = item.time
+      for await (const item of node.replicator.changes({ live: false })) ({ time, position: since } = item)
       return time
     })())
     const text = textOf(await cluster.until(node.db.iterator().all()))
@@ -66,7 +67,12 @@ export async function randomArchive (random: Random, length: number, certain: St
       { type: 'del', key: `k${id - 1 - random.below(6)}` },
       { type: 'put', key: 'id', value: `${id}` }
     ]))
-    await record()
+    // The entries of a new view may be applied together with it.
+    const position = await cluster.until((async () => {
+      for await (const { number, changes } of node.replicator.changes({ since, live: false })) if (changes?.length) return number
+      throw new Error('The feed lacks the write')
+    })())
+    await record(undefined, position)
   }
   const begin = async (): Promise<void> => {
     const { process, replicator } = node
