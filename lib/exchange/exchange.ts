@@ -184,7 +184,7 @@ export class Exchange<K = any, V = any> {
       writers: head?.vector.size ?? 0,
       lagMs: links.reduce((highest, { lagMs }) => Math.max(highest, lagMs), 0),
       errors: this.#errors,
-      error: plain(error) ?? links.find(link => link.error !== null)?.error ?? null,
+      error: plain(error ?? this.#outage()) ?? links.find(link => link.error !== null)?.error ?? null,
       links
     }
   }
@@ -266,6 +266,13 @@ export class Exchange<K = any, V = any> {
     } catch (thrown) {
       env.nextTurn(() => { throw thrown })
     }
+  }
+
+  /** A step notices only when it times out, and an idle site runs none. */
+  #outage (): ReplicatorError | null {
+    const { runner } = this.#host.kernel
+    if (runner.status !== 'notready' || this.#shift.site.head === null || this.#shift.signal.aborted) return null
+    return new ReplicatorError(codes.unreachable, `The exchange waits for this node: ${runner.node.waitingFor}`)
   }
 
   #lateError (timeoutMs: number): ReplicatorError {

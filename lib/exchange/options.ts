@@ -5,6 +5,7 @@ import type { Decoder } from '../database/decoder.ts'
 import { decoderOf, namedIn } from '../database/decoder.ts'
 import { assertEncoded, toBytes } from '../database/formats.ts'
 import { privateApi } from '../database/private-api.ts'
+import type { ChangesOptions } from '../feeds/changes.ts'
 import type { Kernel } from '../kernel.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Direction } from './courier.ts'
@@ -15,22 +16,13 @@ import type { Scope } from './scope.ts'
 import { PREFIX } from './steps.ts'
 import type { StreamOptions } from './stream/index.ts'
 
-/** What `exchange()` takes. Bounds and encodings are as for an iterator. */
-export interface ExchangeOptions<K = any, V = any> extends StreamOptions, Omit<FolderOptions, 'folder'> {
+/** What `exchange()` takes. The sublevel, bounds and encodings are as for `changes()`. */
+export interface ExchangeOptions<K = any, V = any>
+  extends StreamOptions, Omit<FolderOptions, 'folder'>, Omit<ChangesOptions<K, V>, 'since' | 'live' | 'signal'> {
   /** The same at all sites. Default: `'default'`. */
   name?: string | undefined
   /** Labels the writes of this site. Default: the first digits of its cluster's id. */
   site?: string | undefined
-  /** The sublevel that is exchanged. Default: the whole database. */
-  db?: AnyLevel<K, V> | undefined
-  /** The same as `db`. */
-  sublevel?: AnyLevel<K, V> | undefined
-  gt?: K
-  gte?: K
-  lt?: K
-  lte?: K
-  keyEncoding?: any
-  valueEncoding?: any
   /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
   folder?: FolderOptions['folder'] | undefined
   /** `'push'`: this site only sends. `'pull'`: it only receives. Default: `'both'`. */

@@ -2,6 +2,7 @@
 import tape from 'tape'
 import type { Test } from 'tape'
 import { sleep } from '../../../lib/base/wait.ts'
+import { exchange } from '../../../lib/exchange/index.ts'
 import { decodePiece, encodeHeader, decodeHeader, encodePiece, isFull } from '../../../lib/exchange/model/delta.ts'
 import { decodeHead, FIRST_BASE } from '../../../lib/exchange/model/head.ts'
 import { EMPTY } from '../../../lib/exchange/model/vector.ts'
@@ -358,15 +359,24 @@ test('a delta that builds on writes which the site lacks is refused', {}, async 
   t.same([await deliver(c, (await carry(a, b))!), await c.all()], ['stale', {}])
 })
 
-test('no delta has a part of a batch', { batchKeys: 2 }, async (t, { a, wait }) => {
-  const sizes: number[] = []
-  for (let i = 0; i < 12; i++) {
-    await a.db.batch(puts(25))
-    const writing = wait(i).then(() => a.db.batch(puts(25, `${i}`)))
-    sizes.push((await exported(a, EMPTY))!.pieces.flatMap(piece => decodePiece(piece).items).length)
-    await writing.then(() => a.db.clear()).then(() => a.site.wipe('reset'))
+test('no delta has a part of a batch, while another node versions it', { batchKeys: 2 }, async (t, { a, wait }) => {
+  const sibling = runSite(a.machine.replicator, {}, 2)
+  const sizes = new Set<number>()
+  const load = { isOn: true }
+  const others = Promise.all([0, 1, 2].map(async i => {
+    while (load.isOn) await (i === 0 ? sibling.site.settle() : a.db.put('!quorum-level-archive!busy', '')).then(() => wait(0.1))
+  }))
+  const writing = (async () => {
+    for (let i = 10; i < 30; i++) await a.db.batch(puts(25, `${i}`)).then(() => wait(i % 2 === 0 ? i % 7 : 80))
+    load.isOn = false
+  })()
+  while (load.isOn) {
+    sizes.add((await exported(a, EMPTY))?.pieces.flatMap(piece => decodePiece(piece).items).length ?? 0)
+    await wait(0.1)
   }
-  t.same(sizes.filter(size => size % 25 !== 0), [])
+  await Promise.all([others, writing])
+  t.ok(sizes.size > 2, `${sizes.size} different deltas`)
+  t.same([...sizes].filter(size => size % 25 !== 0), [])
 })
 
 test('an import waits until a comparison has found the local writes', { exchange: { lt: 'x', merge: sorted }, replicator: short.replicator, batchKeys: 20 }, async (t, { a, b, everywhere }) => {
@@ -421,6 +431,20 @@ test('several nodes may purge at once, also a head that is damaged', { batchKeys
   t.equal(await codeOf(sites[0]!.settle()), 'LEVEL_LOG_CORRUPT')
   await Promise.all(sites.map(site => site.wipe('purge')))
   t.same([await hiddenKeys(replicator, 'exchange'), Object.keys(await a.all()).length], [[], 20])
+})
+
+tape('without a quorum, stats() has an error as soon as the node is not ready', { timeout: 60_000 }, async t => {
+  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } }).start()
+  const { replicator } = cluster.machine('a')
+  const sync = exchange(replicator, { onError () {} })
+  await cluster.until(sync.flush())
+  t.equal(sync.stats().error, null)
+  for (const name of ['b', 'c']) cluster.machine(name).kill()
+  await cluster.run(() => replicator.status === 'notready')
+  t.equal(sync.stats().error?.code, 'LEVEL_CONSENSUS_UNREACHABLE')
+  await cluster.start().run(() => cluster.ready)
+  await cluster.until(sync.flush())
+  t.equal(sync.stats().error, null)
 })
 
 tape('without a quorum, an exchange ends at once', { timeout: 60_000 }, async t => {
