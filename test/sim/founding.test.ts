@@ -64,3 +64,16 @@ tape('nobody begins without anybody unless a person says so', { timeout }, async
     t.match(a.replicator.stats().waitingFor, new RegExp(`^waiting for all listed nodes: c:1 .* see the option '${missing}'$`))
   }
 })
+
+tape('a node without peers is a cluster of its own, and says so to those that began without it', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, replicator: { consistency: 'strong', minConsensus: 0, founders: 1 }, peers: { a: [] } })
+  const [a, b, c] = cluster.machines as [SimMachine, SimMachine, SimMachine]
+  for (const machine of [b, c]) machine.start()
+  await cluster.until(b.replicator.ready())
+  await cluster.until(b.db.put('x', 'of b'))
+  a.start()
+  await cluster.until(a.db.put('x', 'of a'))
+  await cluster.run(() => false, 60_000)
+  t.deepEqual(await cluster.until(Promise.all([a, b, c].map(({ db }) => db.get('x')))), ['of a', 'of b', 'of b'], 'nobody gives up its data')
+  for (const { replicator } of [a, b, c]) t.equal((replicator.stats().lastError as { code?: string } | null)?.code, 'LEVEL_CLUSTER_MISMATCH')
+})

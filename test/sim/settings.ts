@@ -183,6 +183,9 @@ const allWait = { founders: 0, apartMs: 0 }
 function drawBeginning (random: Random, settings: SimSettings): void {
   if (!random.chance(0.3) || settings.changes === null || settings.changes.minConsensus === null || settings.changes.wrongPeers === 'two groups') return
   Object.assign(settings.changes, { founders: 1 + random.below(settings.nodes), apartMs: random.pick([0, 12_000, 30_000]) })
+  // A node that lists nobody and needs nobody is a cluster by itself. Beside others that begin without it, that asks for two.
+  const { changes } = settings
+  if (changes.wrongPeers === 'nobody' && changes.minConsensus === 0) changes.founders = Math.max(2, changes.founders)
   // Whoever comes late has to give its data up.
   settings.foundingData = false
 }
