@@ -1,3 +1,5 @@
+import type { SecretUse } from './net/network.ts'
+
 /** One exchange, as this node sees it. Only plain data: the monitor sends it as JSON. */
 export interface ExchangeStats {
   name: string
@@ -24,6 +26,8 @@ export interface ExchangeStats {
   /** Why it does not work now, or else the error of one of its links. */
   error: { code: string, message: string } | null
   links: LinkStats[]
+  /** One for each entry of its option `secret`, in that order. */
+  secrets: SecretUse[]
 }
 
 /** The other side of an exchange: a folder, a peer that is dialled, or an inbound connection. */

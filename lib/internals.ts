@@ -2,7 +2,7 @@ import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Environment } from './base/env.ts'
 import { realEnvironment } from './base/env.ts'
-import type { Network } from './net/network.ts'
+import type { Network, SecretUse } from './net/network.ts'
 import type { Resolver } from './net/resolver.ts'
 import type { Listener } from './net/stream-network.ts'
 import { StreamNetwork } from './net/stream-network.ts'
@@ -13,6 +13,8 @@ import type { Directory } from './store/files.ts'
 
 /** A network that can also be served to: what the replicator needs of one. */
 export interface ServedNetwork extends Network {
+  /** One for each secret. Absent on a simulated network, which has no handshake. */
+  readonly secrets?: SecretUse[]
   createServer (): Duplex
   listen (options: number | ListenOptions): Promise<Listener>
 }
@@ -39,7 +41,7 @@ export const realInternals: Internals = {
       failAfter: settings.failAfter,
       failureTimeoutMs: settings.failureTimeoutMs,
       heartbeatMs: Math.max(1, Math.floor(settings.failureTimeoutMs / 5)),
-      secret: settings.secret,
+      secrets: settings.secrets,
       ...(settings.transport === null ? {} : { transport: settings.transport })
     })
   }

@@ -87,6 +87,8 @@ export const fixedLimits = {
   members: { value: MEMBERS_MAX },
   /** entries of `peers` | TypeError */
   peers: { value: MEMBERS_MAX - 1 },
+  /** entries of `secret` | TypeError */
+  secrets: { value: 8 },
   /** addresses that a node knows | RangeError, for `addPeer()`; those that were only heard of leave */
   addresses: { value: MEMBERS_MAX },
   /** characters of a `name` | TypeError */

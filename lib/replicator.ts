@@ -196,7 +196,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   stats (): ReplicatorStats {
     const { node, status, statusSince, lastError } = this.#runner
     const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
-    return statsOf(node, { status, statusSince, lastError, exchanges }, this.#settings)
+    const { secrets = [] } = this.#runner.run.network
+    return statsOf(node, { status, statusSince, lastError, exchanges, secrets }, this.#settings)
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { ErrorCode, ReplicatorError } from './base/errors.ts'
 import type { SyncProgress } from './events.ts'
-import type { Address } from './net/network.ts'
+import type { Address, SecretUse } from './net/network.ts'
 import { bestOf } from './net/whereabouts.ts'
 import type { ExchangeStats } from './exchange-stats.ts'
 import type { Node } from './node/node.ts'
@@ -35,6 +35,8 @@ export interface PeerStats {
   applied: number
   /** This node dialled the peer, not the other way round. */
   outbound: boolean
+  /** The index of this node's secret that authenticates the connection; null without a connection or a secret. */
+  secret: number | null
   /** Since when it is connected, by the wall clock, in milliseconds; null if it is not. */
   since: number | null
   /** How long the peer has been silent, in milliseconds; null if it is not connected. */
@@ -138,6 +140,8 @@ export interface ReplicatorStats {
   /** How many of these had the outcome `'unknown'`. */
   unknownWrites: number
   peers: PeerStats[]
+  /** One for each entry of the option `secret`, in that order. */
+  secrets: SecretUse[]
   /** Those of `quorum-level/exchange` that run on this node. */
   exchanges: ExchangeStats[]
   /** What this node waits for before it can be ready; empty if for nothing. */
@@ -153,6 +157,7 @@ const absent = {
   connected: false,
   observer: false,
   outbound: false,
+  secret: null,
   since: null,
   heardMs: null,
   bytesIn: 0,
@@ -160,11 +165,11 @@ const absent = {
 }
 
 /** What the node does not know. */
-type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges'
+type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets'
 
 export function statsOf (
   node: Node,
-  { status, statusSince, lastError, exchanges }: Pick<ReplicatorStats, Given>,
+  { status, statusSince, lastError, exchanges, secrets }: Pick<ReplicatorStats, Given>,
   settings: Settings
 ): ReplicatorStats {
   const { core, standing } = node
@@ -192,6 +197,7 @@ export function statsOf (
     connected: true,
     observer: session.peer.observer,
     outbound: session.outbound,
+    secret: session.secret ?? null,
     since,
     heardMs,
     bytesIn,
@@ -250,6 +256,7 @@ export function statsOf (
     rejectedWrites: rejected,
     unknownWrites: unknown,
     peers: [...connected, ...missing],
+    secrets,
     exchanges,
     waitingFor:
       status === 'ready' || status === 'closed'

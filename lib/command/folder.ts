@@ -28,7 +28,7 @@ export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefine
 /** That of the cluster, checked before a database is made for the node that needs it. */
 export function secretOf ({ QUORUM_LEVEL_SECRET: secret } = process.env): Uint8Array | undefined {
   try {
-    return readSecret(secret) ?? undefined
+    return secret === undefined ? undefined : readSecret(secret)
   } catch (error) {
     throw new UsageError(`QUORUM_LEVEL_SECRET is wrong: ${(error as Error).message}`)
   }

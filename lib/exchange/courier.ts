@@ -1,6 +1,7 @@
 /** What couriers, which carry deltas between sites, and the replica of one site know of each other. */
 import type { Environment } from '../base/env.ts'
 import type { WaitOptions } from '../base/wait.ts'
+import type { SecretUse } from '../net/network.ts'
 import type { Header } from './model/delta.ts'
 import type { Vector } from './model/vector.ts'
 
@@ -87,6 +88,8 @@ export interface Link {
 /** Starts in its constructor, and retries by itself until it is closed. */
 export interface Courier {
   readonly links: readonly Link[]
+  /** Of a courier that authenticates connections. */
+  readonly secrets?: SecretUse[]
   /**
    * Resolves when each other side (a folder, each configured address, each inbound connection that is up) has all of
    * `vector`, and this site has all that the other side had at some moment after the call, as far as the directions

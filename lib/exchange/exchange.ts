@@ -185,7 +185,8 @@ export class Exchange<K = any, V = any> {
       lagMs: links.reduce((highest, { lagMs }) => Math.max(highest, lagMs), 0),
       errors: this.#errors,
       error: plain(error ?? this.#outage()) ?? links.find(link => link.error !== null)?.error ?? null,
-      links
+      links,
+      secrets: couriers.flatMap(({ secrets = [] }) => secrets)
     }
   }
 

@@ -30,13 +30,13 @@ export class Admission {
 
   /** `links`: those that there are. */
   constructor (
-    { cluster, secret, observersMax }: Pick<Settings, 'cluster' | 'secret' | 'observersMax'>,
+    { cluster, secrets, observersMax }: Pick<Settings, 'cluster' | 'secrets' | 'observersMax'>,
     owner: LinkOwner,
     links: ReadonlyMap<MemberId, Link>,
     events: Pick<LinkEvents, 'onSighting'>
   ) {
     this.#cluster = cluster
-    this.#hasSecret = secret !== null
+    this.#hasSecret = secrets.length > 0
     this.#observersMax = observersMax
     this.#owner = owner
     this.#links = links

@@ -41,7 +41,7 @@ export class Links implements NetworkHandler {
 
   constructor (
     network: Network,
-    settings: Pick<Settings, 'address' | 'cluster' | 'discovery' | 'role' | 'secret' | 'observersMax' | 'level'>,
+    settings: Pick<Settings, 'address' | 'cluster' | 'discovery' | 'role' | 'secrets' | 'observersMax' | 'level'>,
     env: Environment,
     resolver: Resolver | undefined,
     owner: LinkOwner,

@@ -18,10 +18,10 @@ export interface Watched {
 }
 
 /** Fields that a program's own wrapper of a replicator may lack. */
-type Newer = 'consistency' | 'pause' | 'exchanges'
+type Newer = 'consistency' | 'pause' | 'exchanges' | 'secrets'
 
 export function statsOf (replicator: Watched): ReplicatorStats {
-  return { consistency: 'strong', pause: null, exchanges: [], ...replicator.stats() }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...replicator.stats() }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */

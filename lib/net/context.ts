@@ -9,8 +9,8 @@ export interface NetContext extends SessionContext {
   readonly sessions: SessionTable
   /** Random bytes in hex that only this running network tells. */
   readonly instance: string
-  /** What a peer has to show that it has, before anything else. Null: nothing. */
-  readonly secret: Secret | null
+  /** This node dials with the first, and accepts a peer that proves any of them. Empty: no authentication. */
+  readonly secrets: readonly Secret[]
   /** The handler's onError, as long as the network is not closed. */
   report (error: Error, address: Address | null): void
   /** The handler's onRefused, as long as the network is not closed. */

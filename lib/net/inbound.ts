@@ -31,7 +31,8 @@ export class Inbound implements LinkHandler {
   readonly #onSettled: (inbound: Inbound) => void
   readonly #timer: Timer
   #transcript: Transcript | null = null
-  #isProven = false
+  /** The index of the secret that the dialler has proved. */
+  #secret: number | null = null
   #peer: Identity | null = null
   #version = 0
 
@@ -50,9 +51,9 @@ export class Inbound implements LinkHandler {
     }, handshakeTimeoutMs)
   }
 
-  /** Whether the dialler has shown that it has the secret. */
+  /** Whether the dialler has proved one of the secrets. */
   get isProven (): boolean {
-    return this.#isProven
+    return this.#secret !== null
   }
 
   /** Makes room for others. Strangers shall not fill the log of errors with that. */
@@ -89,9 +90,9 @@ export class Inbound implements LinkHandler {
   #onAuth (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
     if (this.#transcript !== null || this.#peer !== null) throw new WireError('"auth" is not the first call')
 
-    const { secret, env, handler: { versions } } = this.#context
+    const { secrets, env, handler: { versions } } = this.#context
     const version = commonVersion(decodeAuth(payload, versions).versions, versions)
-    const code = version === 0 ? codes.version : secret === null ? codes.unauthorized : null
+    const code = version === 0 ? codes.version : secrets.length === 0 ? codes.unauthorized : null
     if (code !== null) {
       reply(encodeChallenge({ versions, version: 0, code, nonce: null }))
       return this.#turnAway(code, 'has a secret, and this node has none')
@@ -104,25 +105,29 @@ export class Inbound implements LinkHandler {
 
   // The dialler first: so a stranger gets nothing on which it could try secrets at its leisure.
   #onProve (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
-    const { secret } = this.#context
+    const { secrets } = this.#context
     const transcript = this.#transcript
-    if (secret === null || transcript === null || this.#isProven) throw new WireError('"prove" without a challenge')
+    if (transcript === null || this.isProven) throw new WireError('"prove" without a challenge')
 
     const proof = decodeProof(payload)
-    if (proof === null || !secret.isProof(proof, 'dialler', transcript)) {
+    // All are tried, so the time does not depend on the proof.
+    const index = secrets.map(secret => proof !== null && secret.isProof(proof, 'dialler', transcript)).indexOf(true)
+    const secret = secrets[index]
+    if (secret === undefined) {
       reply(encodeProof(null))
       return this.#turnAway(codes.unauthorized, 'did not show that it has the secret')
     }
+    // With that secret only: whoever has one of them learns nothing about the others.
     reply(encodeProof(secret.proof('acceptor', transcript)))
     this.link.seal(secret.seals('acceptor', transcript))
-    this.#isProven = true
+    this.#secret = index
   }
 
   #onHello (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
     if (this.#peer !== null) throw new WireError('a second "hello"')
     const { versions } = this.#context.handler
 
-    if (this.#context.secret !== null && !this.#isProven) {
+    if (this.#context.secrets.length > 0 && !this.isProven) {
       if (this.#transcript !== null) throw new WireError('"hello" before "prove"')
       reply(encodeWelcome({ versions, version: 0, code: codes.unauthorized, body: null }))
       return this.#turnAway(codes.unauthorized, 'showed no secret')
@@ -193,7 +198,9 @@ export class Inbound implements LinkHandler {
 
     this.#settle()
     const address = bestOf([peer.address, cameFrom(this.#stream, peer.address)])
-    sessions.start(this.#context, { link: this.link, peer, address, outbound: false, order, version: this.#version })
+    sessions.start(this.#context, {
+      link: this.link, peer, address, outbound: false, order, version: this.#version, secret: this.#secret
+    })
   }
 
   /** A stranger may be one of the nodes whose options are wrong: so this side has to report it, too. */

@@ -12,7 +12,7 @@ export interface SessionContext {
   readonly env: Environment
   readonly limits: NetLimits
   readonly handler: NetworkHandler
-  readonly sessions: { remove (session: LiveSession): void }
+  readonly sessions: { remove (session: LiveSession, wall: number): void }
 }
 
 export interface LiveSessionOptions {
@@ -22,6 +22,7 @@ export interface LiveSessionOptions {
   outbound: boolean
   order: number
   version: number
+  secret: number | null
 }
 
 const noBytes = new Uint8Array(0)
@@ -34,6 +35,7 @@ export class LiveSession implements Session, LinkHandler {
   /** Numbers the connections on which the deciding side started a session. */
   readonly order: number
   readonly version: number
+  readonly secret: number | null
   /** Called after the handler's onClose. */
   readonly onceClosed = new Set<() => void>()
 
@@ -54,6 +56,7 @@ export class LiveSession implements Session, LinkHandler {
     this.outbound = options.outbound
     this.order = options.order
     this.version = options.version
+    this.secret = options.secret
     this.#link.handler = this
     this.#link.acceptPayloads(() => Math.min(context.limits.frameBytesMax, context.handler.frameBytesMaxOf(this.peer)))
     this.#watch()
@@ -129,7 +132,7 @@ export class LiveSession implements Session, LinkHandler {
     this.#error = error
     this.#timer?.cancel()
     this.#probe?.cancel()
-    this.#context.sessions.remove(this)
+    this.#context.sessions.remove(this, this.#context.env.wall())
     // The caller may be the handler itself, so not now.
     queueMicrotask(() => { this.tellClose() })
   }

@@ -13,6 +13,8 @@ export interface Session {
   readonly outbound: boolean
   /** Of the protocol: the highest that both sides speak. */
   readonly version: number
+  /** Which of this node's secrets authenticates the session, from 0. Null or absent without a secret. */
+  readonly secret?: number | null
   /** How many bytes have come of a frame that is still under way; 0 if none is. */
   readonly partial: number
   /**
@@ -23,6 +25,14 @@ export interface Session {
   send (body: Uint8Array): boolean
   /** Closes the link. `onClose` follows, in a later turn or microtask, exactly once. */
   close (reason: ErrorCode): void
+}
+
+/** How one entry of the option `secret` is used on this node. */
+export interface SecretUse {
+  /** How many open connections were authenticated with it. */
+  connections: number
+  /** When the last of them was open, in milliseconds since 1970; null: never since this node started. */
+  lastUsed: number | null
 }
 
 /** What the replicator gives to its network. Calls come in turns of their own, never re-entrantly from `send`. */

@@ -145,9 +145,9 @@ export class Outbound implements LinkHandler {
     this.#timer.cancel()
     if (this.#done) return
 
-    const { env, limits, secret } = this.#context
+    const { env, limits, secrets: [secret] } = this.#context
     this.#deadline = env.now() + limits.handshakeTimeoutMs
-    if (secret === null) this.#sayHello(link)
+    if (secret === undefined) this.#sayHello(link)
     else this.#authenticate(link, secret)
   }
 
@@ -246,7 +246,7 @@ export class Outbound implements LinkHandler {
   }
 
   #start (link: RpcLink, peer: Identity, order: number): void {
-    const { sessions } = this.#context
+    const { sessions, secrets } = this.#context
     const address = this.#address
     const session = sessions.start(this.#context, {
       link,
@@ -254,7 +254,8 @@ export class Outbound implements LinkHandler {
       address,
       outbound: true,
       order,
-      version: this.#version
+      version: this.#version,
+      secret: secrets.length === 0 ? null : 0
     })
     if (session !== null) this.#finish({ type: 'open', session })
   }

@@ -3,7 +3,7 @@ import type { ErrorCode } from '../base/errors.ts'
 import { LiveSession } from './live-session.ts'
 import type { LiveSessionOptions, SessionContext } from './live-session.ts'
 import { log } from './log.ts'
-import type { Identity } from './network.ts'
+import type { Identity, SecretUse } from './network.ts'
 
 /**
  * The live sessions, at most one for each peer.
@@ -14,6 +14,8 @@ import type { Identity } from './network.ts'
  */
 export class SessionTable {
   readonly #sessions = new Map<string, LiveSession>()
+  /** By the index of a secret: when the last session with it ended, by the wall clock. */
+  readonly #ended = new Map<number | null, number>()
   #order = 0
 
   get (id: string): LiveSession | undefined {
@@ -71,7 +73,14 @@ export class SessionTable {
     return session
   }
 
-  remove (session: LiveSession): void {
+  /** `wall`: the time now. */
+  useOf (secret: number, wall: number): SecretUse {
+    const connections = this.all().filter(session => session.secret === secret).length
+    return { connections, lastUsed: connections > 0 ? wall : this.#ended.get(secret) ?? null }
+  }
+
+  remove (session: LiveSession, wall: number): void {
+    this.#ended.set(session.secret, wall)
     if (this.#sessions.get(session.peer.id) === session) this.#sessions.delete(session.peer.id)
   }
 }

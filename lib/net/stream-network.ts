@@ -10,7 +10,7 @@ import { Dialler } from './dialler.ts'
 import { Inbound } from './inbound.ts'
 import { log } from './log.ts'
 import { netLimits } from './net-limits.ts'
-import type { Address, Network, NetworkHandler } from './network.ts'
+import type { Address, Network, NetworkHandler, SecretUse } from './network.ts'
 import type { RpcLink } from './rpc-link.ts'
 import { Secret } from './secret.ts'
 import { serverStream } from './server-stream.ts'
@@ -23,8 +23,8 @@ export interface StreamNetworkOptions extends Partial<NetLimits> {
   env: Environment
   /** How to reach an address. Default: TCP. */
   transport?: Transport
-  /** What all nodes share, and show one another that they have it. Default: none, and any node may connect. */
-  secret?: Uint8Array | null
+  /** Dials with the first, and accepts all. Default: none, and any node may connect. */
+  secrets?: readonly Uint8Array[]
 }
 
 export interface Listener {
@@ -40,7 +40,7 @@ export class StreamNetwork implements Network {
   /** Null: TCP. */
   readonly #transport: Transport | null
   readonly #limits: NetLimits
-  readonly #secret: Secret | null
+  readonly #secrets: readonly Secret[]
   readonly #sessions = new SessionTable()
   /** What to dial, and with whom: null until the start. */
   readonly #addresses = new Map<string, { address: Address, dialler: Dialler | null }>()
@@ -54,7 +54,11 @@ export class StreamNetwork implements Network {
     this.#env = options.env
     this.#transport = options.transport ?? null
     this.#limits = netLimits(options)
-    this.#secret = options.secret == null ? null : new Secret(options.secret)
+    this.#secrets = (options.secrets ?? []).map(secret => new Secret(secret))
+  }
+
+  get secrets (): SecretUse[] {
+    return this.#secrets.map((_, index) => this.#sessions.useOf(index, this.#env.wall()))
   }
 
   start (handler: NetworkHandler): void {
@@ -67,7 +71,7 @@ export class StreamNetwork implements Network {
       handler,
       sessions: this.#sessions,
       instance: toHex(this.#env.randomBytes(instanceBytes)),
-      secret: this.#secret,
+      secrets: this.#secrets,
       report: (error, address) => { if (this.#closing === null) handler.onError(error, address) },
       refused: (peer, code, address) => { if (this.#closing === null) handler.onRefused(peer, code, address) }
     }

@@ -39,9 +39,10 @@ export interface ReplicatorOptions {
   transport?: Transport | undefined
   /**
    * At least 16 random bytes (a string counts in UTF-8) that all nodes of the cluster share. A node refuses peers that
-   * do not prove that they have them. Default: none: any peer that can connect can join.
+   * do not prove that they have them. With an array, the node dials with the first and accepts all: see
+   * docs/security.md for a rotation. Default: none: any peer that can connect can join.
    */
-  secret?: string | Uint8Array | undefined
+  secret?: string | Uint8Array | ReadonlyArray<string | Uint8Array> | undefined
   /**
    * `'disk'` (default): a write is on stable storage on every live member when its promise resolves. `'memory'`: it is
    * with the operating system of every live member; that survives killed processes, but not a power cut.
@@ -160,8 +161,8 @@ export interface Settings {
   readonly consistency: 'strong' | 'eventual' | null
   readonly failAfter: number
   readonly transport: Transport | null
-  /** Null: any peer may connect. */
-  readonly secret: Uint8Array | null
+  /** Empty: any peer may connect. */
+  readonly secrets: readonly Uint8Array[]
   readonly durability: 'disk' | 'memory'
   readonly reads: 'consistent' | 'local'
   readonly writeTimeoutMs: number

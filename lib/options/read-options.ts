@@ -136,7 +136,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     consistency,
     failAfter: options.failAfter === Infinity ? Infinity : number('failAfter'),
     transport: transport ?? null,
-    secret: readSecret(options.secret),
+    secrets: readSecrets(options.secret),
     durability,
     reads,
     writeTimeoutMs: number('writeTimeoutMs'),
@@ -207,11 +207,20 @@ function readSublevel (sublevel: unknown): Uint8Array | null {
   return new TextEncoder().encode(names.map(name => `!${String(name)}!`).join(''))
 }
 
-export function readSecret (secret: unknown): Uint8Array | null {
-  if (secret === undefined) return null
+function readSecrets (secret: unknown): Uint8Array[] {
+  if (secret === undefined) return []
+  if (!Array.isArray(secret)) return [readSecret(secret)]
+  // An empty list must not switch authentication off.
+  if (secret.length === 0 || secret.length > fixedLimits.secrets.value) {
+    throw new TypeError(`The option 'secret' must be one secret, or an array of 1 to ${fixedLimits.secrets.value}`)
+  }
+  return Array.from(secret, (entry, i) => readSecret(entry, `secret[${i}]`))
+}
+
+export function readSecret (secret: unknown, name = 'secret'): Uint8Array {
   const bytes = typeof secret === 'string' ? new TextEncoder().encode(secret) : secret
   if (!(bytes instanceof Uint8Array) || bytes.length < SECRET_BYTES_MIN) {
-    throw new TypeError(`The option 'secret' must be a string or a Uint8Array of at least ${SECRET_BYTES_MIN} bytes`)
+    throw new TypeError(`The option '${name}' must be a string or a Uint8Array of at least ${SECRET_BYTES_MIN} bytes`)
   }
   return Uint8Array.from(bytes)
 }

@@ -7,7 +7,7 @@ import { Conditions, onAbort } from '../../base/wait.ts'
 import type { Internals, ServedNetwork } from '../../internals.ts'
 import { fixedLimits } from '../../limits.ts'
 import { keyOf } from '../../links/dial-set.ts'
-import type { Address } from '../../net/network.ts'
+import type { Address, SecretUse } from '../../net/network.ts'
 import type { Listener } from '../../net/stream-network.ts'
 import type { ReplicatorOptions } from '../../options/options.ts'
 import { readOptions } from '../../options/read-options.ts'
@@ -90,6 +90,8 @@ export class StreamCourier implements Courier {
       ...[...inbound].map(({ address, link }): Link => ({ kind, to: address === null ? '' : keyOf(address), ...link }))
     ]
   }
+
+  get secrets (): SecretUse[] { return this.#network.secrets ?? [] }
 
   async listen (options: number | ListenOptions): Promise<Listener> {
     if (this.#closing !== null) throw closedError('replicator')

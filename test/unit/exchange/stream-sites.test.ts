@@ -75,6 +75,19 @@ test('stream sites: over TCP, with the right secret only', { timeout }, async (t
   t.deepEqual([a.errors, b.errors], [[codes.unauthorized, codes.unauthorized], []])
 })
 
+test('stream sites: a site accepts all of its secrets, and shows which are in use', { timeout }, async (t) => {
+  const a = await start(t, 'a', { secret: [`new ${secret}`, secret] })
+  const b = await start(t, 'b', { secret, peers: [a.address] })
+  const c = await start(t, 'c', { secret: [`new ${secret}`, secret], peers: [a.address] })
+  await flush(b, c, b)
+  t.deepEqual(await keysOf(a, b, c), ['abc', 'abc', 'abc'])
+  const connections = (): string => a.sync.stats().secrets.map(({ connections }) => connections).join()
+  t.equal(connections(), '1,1')
+  await b.sync.close()
+  await until(() => connections() === '1,0')
+  t.deepEqual([a.errors, b.errors, c.errors], [[], [], []])
+})
+
 test('stream sites: over WebSocket, with a value larger than the window', { timeout }, async (t) => {
   const a = await start(t, 'a')
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 }).on('connection', socket => {

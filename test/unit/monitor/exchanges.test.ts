@@ -17,7 +17,7 @@ const timeout = 60_000
 
 const link: LinkStats = { kind: 'stream', to: 'oslo:4000', site: 'oslo', connected: true, lastContact: 1000, unsent: 0, lagMs: 0, error: null }
 const well: ExchangeStats = {
-  name: 'calendar', site: 'lisbon', direction: 'both', status: 'running', keys: 9, conflicts: 2, tombstones: 0, pending: 0, writers: 2, lagMs: 0, errors: 0, error: null, links: [link]
+  name: 'calendar', site: 'lisbon', direction: 'both', status: 'running', keys: 9, conflicts: 2, tombstones: 0, pending: 0, writers: 2, lagMs: 0, errors: 0, error: null, secrets: [], links: [link]
 }
 
 async function serve (t: Test, listener: RequestListener): Promise<string> {

@@ -7,7 +7,7 @@ import type { StreamNetworkOptions } from '../../../lib/net/stream-network.ts'
 import type { VersionRange } from '../../../lib/wire/handshake.ts'
 import { ownVersions } from '../../../lib/wire/handshake.ts'
 
-export type NodeOptions = Partial<StreamNetworkOptions> & { identity?: Partial<Identity>, versions?: VersionRange }
+export type NodeOptions = Partial<StreamNetworkOptions> & { identity?: Partial<Identity>, versions?: VersionRange, secret?: Uint8Array | null }
 
 /** An id that begins with the given digit, so that tests can say who decides. */
 export function idOf (digit: string): string {
@@ -33,10 +33,10 @@ export class Node extends EventEmitter implements NetworkHandler {
   constructor (digit: string, options: NodeOptions = {}) {
     super()
     this.setMaxListeners(0)
-    const { identity, versions = ownVersions, ...rest } = options
+    const { identity, versions = ownVersions, secret, ...rest } = options
     this.versions = versions
     this.identity = { id: idOf(digit), start: 1, history: [nonceOf(1)], cluster: '', address: null, name: digit, observer: false, ...identity }
-    this.network = new StreamNetwork({ env: realEnvironment, reconnectMinMs: 5, reconnectMaxMs: 100, ...rest })
+    this.network = new StreamNetwork({ env: realEnvironment, reconnectMinMs: 5, reconnectMaxMs: 100, secrets: secret == null ? [] : [secret], ...rest })
   }
 
   /** Starts, and listens on a free port. */

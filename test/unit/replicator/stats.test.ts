@@ -67,6 +67,7 @@ test('before the database is open', { timeout }, async (t) => {
     rejectedWrites: {},
     unknownWrites: 0,
     peers: [],
+    secrets: [],
     exchanges: [],
     failure: null,
     lastError: null
@@ -168,7 +169,7 @@ test('a member that is away', { timeout }, async (t) => {
   const peer = statsOf(a).peers.find((peer) => peer.id === id)
   const { applied, ...rest } = peer as PeerStats
   t.ok(applied >= 0, 'applied')
-  t.deepEqual(rest, { id, name: '', address: null, connected: false, observer: false, live: false, why: 'not connected', outbound: false, since: null, heardMs: null, bytesIn: 0, bytesOut: 0 })
+  t.deepEqual(rest, { id, name: '', address: null, connected: false, observer: false, live: false, why: 'not connected', outbound: false, secret: null, since: null, heardMs: null, bytesIn: 0, bytesOut: 0 })
   await alone
   const { status, statusSince, waitingFor } = statsOf(c)
   t.equal(status, 'notready')
