@@ -57,6 +57,10 @@ export class Child<M> {
     return child
   }
 
+  get pid (): number {
+    return this.#process.pid!
+  }
+
   call<K extends keyof M & string> (method: K, ...args: Arguments<M[K]>): Promise<Result<M[K]>> {
     if (this.#ended !== null) return Promise.reject(this.#ended)
     const id = ++this.#lastId

@@ -1,5 +1,4 @@
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { ReplicaDigest, ReplicatorOptions } from '../../index.ts'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Child } from './child.ts'
@@ -21,6 +20,8 @@ export interface ClusterOptions {
   count?: number
   replicator?: ReplicatorOptions
   watchMemory?: boolean
+  /** The URL of another build's index.js. Default: this tree. */
+  library?: string
 }
 
 /** A node: a database on disk, an address, and a process unless it was killed. */
@@ -87,13 +88,14 @@ export class Cluster {
   }
 
   #makeNode (port: number, peers: readonly number[]): ClusterNode {
-    const { replicator, watchMemory = false } = this.#options
+    const { replicator, library, watchMemory = false } = this.#options
     return new ClusterNode({
       // Not by its port, which another cluster before may have had.
       location: join(this.#bench.folder, `node-${++made}`),
       host,
       port,
       watchMemory,
+      library,
       // As the manual advises; `'fixed'`, so that a row of the tables is about one role of the writer.
       replicator: { host, port, peers: peers.map((port) => ({ host, port })), minConsensus: 1, coordinator: 'fixed', ...replicator }
     })
@@ -138,12 +140,11 @@ export class Cluster {
     this.#entries += spec.entries
   }
 
-  /** Code that has not run yet is slow, and compiling it takes processor time: much of it and little of it at once, on all nodes. */
+  /** V8 optimises a function after a number of calls, so the warm-up is a number of writes: concurrent and lone ones, on all nodes. */
   async warmUp (): Promise<void> {
+    const count = Math.ceil(this.#bench.settings.warmUpWrites / this.#nodes.length)
     for (const concurrency of [64, 1]) {
-      await this.startLoad(this.#nodes, { concurrency, valueBytes: 100 })
-      await delay(this.#bench.settings.compileMs)
-      await this.stopLoad(this.#nodes)
+      this.wrote(sum(await Promise.all(this.#nodes.map((node) => node.call('runLoad', { concurrency, valueBytes: 100 }, count)))))
     }
   }
 

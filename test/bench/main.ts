@@ -1,14 +1,15 @@
 /**
- * Measures the speed of quorum-level on this machine, beside what the machine can do without replication, and beside etcd:
+ * Measures the speed of quorum-level on this machine, beside etcd, Redis, earlier commits, and what the machine can do without replication:
  * `npm run bench`. `npm run bench -- --help` lists the options, README.md tells how it is done.
  */
 import { rmSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { build, scratch } from './build.ts'
+import { entrantNames } from './compare/contenders.ts'
+import { workloads } from './compare/workloads.ts'
 import { optionsHelp, parseOptions, UsageError } from './options.ts'
-import type { BenchOptions, Settings } from './options.ts'
-import { drawCharts } from './report/charts.ts'
+import type { BenchOptions } from './options.ts'
 import { report } from './report/tables.ts'
 import { commit, newResults, readResults, writeResults } from './results.ts'
 import type { Results, Run } from './results.ts'
@@ -22,18 +23,28 @@ process.once('SIGTERM', () => { process.exit(143) })
 
 try {
   const options = parseOptions(process.argv.slice(2))
-  if (options.help) console.log(`${optionsHelp}\nScenarios: ${scenarios.map(({ name }) => name).join(', ')}`)
-  else if (options.report !== null) await show(await readResults(options.report), dirname(options.report))
-  else await show(await measure(options), dirname(options.out))
+  if (options.help) console.log(help())
+  else if (options.report !== null) await show(await readResults(options.report), options.report)
+  else await show(await measure(options), options.out)
 } catch (error) {
   console.error(error instanceof UsageError ? error.message : error)
   process.exitCode = 1
 }
 
+function help (): string {
+  return [
+    optionsHelp,
+    `Scenarios: ${scenarios.map(({ name }) => name).join(', ')}`,
+    `Contenders: ${entrantNames.join(', ')}`,
+    'Rows (those with * only if they are named):',
+    ...workloads.map(({ name, title, isExtra = false }) => `  ${`${name}${isExtra ? ' *' : ''}`.padEnd(26)}${title}`)
+  ].join('\n')
+}
+
 /** Each run is all scenarios, one after the other: so what slows the machine down for a while slows down a bit of everything. */
 async function measure (options: BenchOptions): Promise<Results> {
   const chosen = choose(options.scenarios)
-  const results = options.resume ? await resumed(options) : await newResults(options.settings)
+  const results = options.resume ? await resumed(options) : await newResults(options)
   await mkdir(dirname(options.out), { recursive: true })
   await build()
   // A bench that was killed may have left something.
@@ -46,7 +57,7 @@ async function measure (options: BenchOptions): Promise<Results> {
       const where = `run ${results.runs.length + 1} of ${options.runs}, ${scenario.name}`
       const note = (text: string): void => { console.error(`${where}: ${text}`) }
       const begun = performance.now()
-      run[scenario.name] = await measureScenario(scenario, options.settings, note)
+      run[scenario.name] = await measureScenario(scenario, options, note)
       note(`done in ${Math.round((performance.now() - begun) / 1000)} s`)
     }
     results.runs.push(run)
@@ -55,20 +66,21 @@ async function measure (options: BenchOptions): Promise<Results> {
   return results
 }
 
-async function measureScenario (scenario: Scenario, settings: Settings, note: (text: string) => void): Promise<Row[]> {
+async function measureScenario (scenario: Scenario, { settings, lineup }: BenchOptions, note: (text: string) => void): Promise<Row[]> {
   const folder = join(data, scenario.name)
   await mkdir(folder, { recursive: true })
   try {
-    return await scenario.measure({ settings, folder, note })
+    return await scenario.measure({ settings, lineup, folder, note })
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
 }
 
 /** Runs with other settings, or of other sources, cannot be taken together. */
-async function resumed ({ out, settings }: BenchOptions): Promise<Results> {
+async function resumed ({ out, settings, lineup }: BenchOptions): Promise<Results> {
   const results = await readResults(out)
   if (JSON.stringify(results.settings) !== JSON.stringify(settings)) throw new UsageError(`${out} was measured with other settings`)
+  if (JSON.stringify(results.lineup) !== JSON.stringify(lineup)) throw new UsageError(`${out} was measured with other rows or contenders`)
   const now = await commit()
   if (results.commit !== now) throw new UsageError(`${out} was measured at ${results.commit}, and these sources are ${now}`)
   return results
@@ -81,7 +93,7 @@ function choose (names: readonly string[]): readonly Scenario[] {
   return names.length === 0 ? scenarios : scenarios.filter(({ name }) => names.includes(name))
 }
 
-async function show (results: Results, folder: string): Promise<void> {
+async function show (results: Results, path: string): Promise<void> {
   console.log(report(results, scenarios))
-  for (const path of await drawCharts(results.runs, folder)) console.log(`\ndrawn: ${path}`)
+  console.log(`\nresults: ${path}`)
 }

@@ -1,11 +1,15 @@
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { baseline } from './parameters.ts'
 
 export class UsageError extends Error {}
 
 /** How long and how much, in a full run and with --quick. Each is an option, too: `windowMs` is --window-ms. */
 const presets = {
-  compileMs: { full: 1000, quick: 500, about: 'of much, and of little load, after the start of a cluster' },
+  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison' },
+  roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
+  warmUpWrites: { full: 10_000, quick: 10_000, about: 'lone writes after the start of a cluster; the warm-up of each row is in proportion' },
+  mixedKeys: { full: 10_000, quick: 10_000, about: 'that the mixed workloads read and overwrite' },
   warmUpMs: { full: 300, quick: 150, about: 'before writes are measured' },
   windowMs: { full: 1500, quick: 500, about: 'for which writes are measured' },
   machineMs: { full: 1000, quick: 300, about: 'for which syncs and round trips are measured' },
@@ -34,11 +38,22 @@ const presets = {
 
 export type Settings = Record<keyof typeof presets, number>
 
+/** What the comparison measures. */
+export interface Lineup {
+  /** Empty: the usual ones. */
+  rows: string[]
+  /** Contenders beside this tree and the commits. Null: etcd and Redis, where they are installed. */
+  with: string[] | null
+  /** Commits. */
+  against: string[]
+}
+
 export interface BenchOptions {
   runs: number
   /** Their names; empty: all. */
   scenarios: string[]
   settings: Settings
+  lineup: Lineup
   out: string
   /** Goes on with the runs in `out`. */
   resume: boolean
@@ -51,19 +66,24 @@ const runsDefault = 5
 
 const names = Object.keys(presets) as Array<keyof Settings>
 
-export const latest = fileURLToPath(new URL('results/latest.json', import.meta.url))
-/** A quick run says too little to be kept. */
-const quickest = fileURLToPath(new URL('../../.tmp/bench/quick.json', import.meta.url))
+/** Not among the committed results: only `--out` replaces those. */
+const latest = fileURLToPath(new URL('../../.tmp/bench/latest.json', import.meta.url))
 
 export const optionsHelp = `npm run bench -- [OPTIONS]
 
   --only A,B                these scenarios
-  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick 1
+  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare 1
   --quick                   short measurements
-  --out FILE                default test/bench/results/latest.json, with --quick .tmp/bench/quick.json; charts are drawn beside it
+  --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it
   --resume                  goes on with the runs that FILE has
-  --report FILE             measures nothing: shows what is in FILE, and draws the charts
+  --report FILE             measures nothing: shows what is in FILE, and draws the chart
   --help
+
+For the scenario compare. Without --only, each of these runs nothing else:
+
+  --rows A,B                these rows
+  --with A,B                these contenders beside this tree; default etcd,redis; "--with tree" for none
+  --against COMMIT          this commit as a contender; repeatable; default ${baseline}, but none after --with
 
 How long and how much, with the defaults in full and with --quick:
 
@@ -72,12 +92,17 @@ ${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(26)}${presets[name].full}
 
 export function parseOptions (args: string[]): BenchOptions {
   const values = parse(args)
-  const { quick, help, resume, report, out = values['quick'] === true ? quickest : latest } = values as { quick: boolean, help: boolean, resume: boolean, report?: string, out?: string }
+  const { quick, help, resume, report, out = latest } = values as { quick: boolean, help: boolean, resume: boolean, report?: string, out?: string }
   const preset = quick ? 'quick' : 'full'
   const number = (name: string, byDefault: number): number => values[name] === undefined ? byDefault : toNumber(name, values[name] as string)
+  const list = (name: string): string[] | null => values[name] === undefined ? null : [values[name]].flat().join(',').split(',')
+  const [rows, others, against] = [list('rows'), list('with'), list('against')]
+  const scenarios = list('only') ?? ((rows ?? others ?? against) === null ? [] : ['compare'])
   return {
-    runs: number('runs', quick ? 1 : runsDefault),
-    scenarios: values['only'] === undefined ? [] : String(values['only']).split(','),
+    // The comparison has its repetitions within a run.
+    runs: number('runs', quick || scenarios.join() === 'compare' ? 1 : runsDefault),
+    scenarios,
+    lineup: { rows: rows ?? [], with: others, against: against ?? (others === null ? [baseline] : []) },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,
     out,
     resume,
@@ -86,14 +111,18 @@ export function parseOptions (args: string[]): BenchOptions {
   }
 }
 
-function parse (args: string[]): Record<string, string | boolean | undefined> {
+function parse (args: string[]): Record<string, string | string[] | boolean | undefined> {
   const number = { type: 'string' } as const
+  const list = { type: 'string', multiple: true } as const
   const flag = { type: 'boolean', default: false } as const
   try {
     return parseArgs({
       args,
       options: {
-        only: { type: 'string' },
+        only: list,
+        rows: list,
+        with: list,
+        against: list,
         out: { type: 'string' },
         report: { type: 'string' },
         runs: number,
@@ -102,7 +131,7 @@ function parse (args: string[]): Record<string, string | boolean | undefined> {
         help: flag,
         ...Object.fromEntries(names.map((name) => [kebab(name), number]))
       }
-    }).values as Record<string, string | boolean | undefined>
+    }).values as Record<string, string | string[] | boolean | undefined>
   } catch (error) {
     throw new UsageError((error as Error).message)
   }

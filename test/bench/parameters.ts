@@ -1,5 +1,11 @@
 /** What scenarios and reports have in common. */
 
+/** This working tree, as a contender of the comparison. */
+export const tree = 'tree'
+
+/** The release against which targets are set. */
+export const baseline = '9eaaaaf'
+
 /** How many writes a writing node has under way, the `c` of the tables. */
 export const concurrencies: readonly number[] = [1, 16, 64, 256]
 

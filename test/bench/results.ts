@@ -4,8 +4,8 @@ import { readFile, rename, writeFile } from 'node:fs/promises'
 import { cpus, loadavg, release, totalmem, type } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { etcdVersion } from './etcd-cluster.ts'
-import type { Settings } from './options.ts'
+import { versionOf } from './installed.ts'
+import type { BenchOptions, Lineup, Settings } from './options.ts'
 import type { Row } from './scenario.ts'
 
 /** The rows of each scenario, by its name. */
@@ -17,8 +17,10 @@ export interface Results {
     memoryGigabytes: number
     system: string
     node: string
-    /** Null if it is not installed. */
+    /** These three are null if they are not installed. */
     etcd: string | null
+    redis: string | null
+    strace: string | null
     /** Processes that ran before the bench did: of something else. */
     loadAverage: number
   }
@@ -26,22 +28,26 @@ export interface Results {
   /** What was measured: a commit, with '-dirty' if the sources were changed since; null outside of a repository. */
   commit: string | null
   settings: Settings
+  lineup: Lineup
   runs: Run[]
 }
 
-export async function newResults (settings: Settings): Promise<Results> {
+export async function newResults ({ settings, lineup }: BenchOptions): Promise<Results> {
   return {
     machine: {
       processors: `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}`,
       memoryGigabytes: Math.round(totalmem() / 1e9),
       system: `${type()} ${release()}`,
       node: process.version,
-      etcd: await etcdVersion(),
+      etcd: await versionOf('etcd'),
+      redis: await versionOf('redis-server'),
+      strace: await versionOf('strace'),
       loadAverage: Math.round(loadavg()[0]! * 100) / 100
     },
     begun: new Date().toISOString(),
     commit: await commit(),
     settings,
+    lineup,
     runs: []
   }
 }

@@ -1,8 +1,9 @@
-import type { Settings } from './options.ts'
+import type { Lineup, Settings } from './options.ts'
 
 /** What a scenario gets. */
 export interface Bench {
   readonly settings: Settings
+  readonly lineup: Lineup
   /** An empty directory, which is deleted afterwards. */
   readonly folder: string
   /** Tells whoever waits how far it is. */

@@ -5,8 +5,8 @@ import { footprintMethods } from './footprint.ts'
 import type { FootprintMethods } from './footprint.ts'
 import { GroupCommit } from './group-commit.ts'
 import { levelWriter, openLevel, putOf } from './level.ts'
-import { fill, Load } from './load.ts'
-import type { Fill, LoadMethods, Writer } from './load.ts'
+import { Load } from './load.ts'
+import type { LoadMethods, Writer } from './load.ts'
 import { serve } from './serve.ts'
 
 /**
@@ -22,7 +22,6 @@ export interface BareConfig {
 }
 
 export interface BareMethods extends LoadMethods, FootprintMethods {
-  fill (spec: Fill): Promise<void>
   /** Reads everything in the store, and writes it to a new one. Resolves with the milliseconds that this takes. */
   copy (location: string): Promise<number>
 }
@@ -69,7 +68,6 @@ async function copy (location: string): Promise<number> {
 const methods: BareMethods = {
   ...new Load(writer).methods,
   ...footprintMethods(),
-  fill: (spec) => fill(writer, spec),
   copy
 }
 

@@ -1,6 +1,7 @@
 /** Those who follow the changes on a node. */
 import type { DatabaseReplicator } from '../../../index.ts'
-import { numberedKey } from './entries.ts'
+import { setTimeout as delay } from 'node:timers/promises'
+import { freshKey, numberedKey } from './entries.ts'
 import type { Level } from './level.ts'
 
 export interface FeedMethods {
@@ -8,18 +9,20 @@ export interface FeedMethods {
   follow (consumers: number): Promise<void>
   /** Resolves with how many changes came. */
   unfollow (): Promise<number>
-  /** One put after the other: when each was acknowledged. */
-  putStamped (count: number): Promise<number[]>
-  /** When each of these was given to who follows everything. */
-  delivered (count: number): Promise<number[]>
+  /** One that follows what `putStamps` writes. */
+  followStamps (): Promise<void>
+  /** One put after the other, each with the time of its call. Before each, it rests for `restMs` on average. */
+  putStamps (count: number, restMs: number): Promise<void>
+  /** Waits for so many stamps. Resolves with the milliseconds from each call of `put()` to its delivery here. */
+  takeStamps (count: number): Promise<Float64Array>
 }
 
-const stampKey = (i: number): string => `stamp${i}`
+const stampPrefix = 'stamp'
 /** The same clock in all processes of a machine. */
-const now = (): number => performance.timeOrigin + performance.now()
+const now = (): number => Number(process.hrtime.bigint()) / 1e6
 
 export function feedMethods (db: Level, replicator: DatabaseReplicator<Level>): FeedMethods {
-  const stamps = new Map<string, number>()
+  const delaysMs: number[] = []
   let following: Array<{ stop: AbortController, end: Promise<void> }> = []
   let changed = 0
   let onStamp = (): void => {}
@@ -35,7 +38,9 @@ export function feedMethods (db: Level, replicator: DatabaseReplicator<Level>): 
       for await (const item of feed) {
         if (item.changes === undefined) continue
         changed += item.changes.length
-        for (const { key } of item.changes) if (key.startsWith('stamp')) stamps.set(key, now())
+        for (const change of item.changes) {
+          if (change.type === 'put' && change.key.startsWith(stampPrefix)) delaysMs.push(now() - Number(change.value))
+        }
         onStamp()
       }
     }
@@ -53,17 +58,17 @@ export function feedMethods (db: Level, replicator: DatabaseReplicator<Level>): 
       following = []
       return changed
     },
-    async putStamped (count) {
-      const times: number[] = []
+    followStamps: () => begin({ gte: stampPrefix, lte: `${stampPrefix}~` }),
+    async putStamps (count, restMs) {
       for (let i = 0; i < count; i++) {
-        await db.put(stampKey(i), '')
-        times.push(now())
+        // Not in step with any timer of the nodes.
+        if (restMs > 0) await delay(restMs * (0.5 + Math.random()))
+        await db.put(stampPrefix + freshKey(), String(now()))
       }
-      return times
     },
-    async delivered (count) {
-      while (stamps.size < count) await new Promise<void>((resolve) => { onStamp = resolve })
-      return Array.from({ length: count }, (_, i) => stamps.get(stampKey(i))!)
+    async takeStamps (count) {
+      while (delaysMs.length < count) await new Promise<void>((resolve) => { onStamp = resolve })
+      return Float64Array.from(delaysMs.splice(0))
     }
   }
 }

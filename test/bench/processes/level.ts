@@ -14,7 +14,8 @@ export async function openLevel (location: string): Promise<Level> {
 export function levelWriter (db: Level, sync = false): Writer {
   return {
     put: (key, value) => db.put(key, value, { sync }),
-    batch: (entries) => db.batch(entries.map(putOf), { sync })
+    batch: (entries) => db.batch(entries.map(putOf), { sync }),
+    get: (key) => db.get(key)
   }
 }
 

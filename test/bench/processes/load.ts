@@ -2,11 +2,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { freshKey, numberedKey, valueOf } from './entries.ts'
 import type { Entry } from './entries.ts'
+import { zipf } from './zipf.ts'
 
 /** Whatever can be written to. */
 export interface Writer {
   put (key: string, value: string): Promise<unknown>
   batch (entries: Entry[]): Promise<unknown>
+  /** A linearizable read. Only a mixed load needs it. */
+  get? (key: string): Promise<string | undefined>
 }
 
 export interface LoadSpec {
@@ -26,13 +29,23 @@ export interface LoadSpec {
    * new entry. Default: a plain write.
    */
   transaction?: 'read and write' | 'counter'
+  /** Reads and overwrites of numbered keys, which a fill has written before, in a Zipf distribution. Default: only writes. */
+  mix?: Mix
+}
+
+export interface Mix {
+  keys: number
+  /** From 0 to 1. */
+  readShare: number
 }
 
 /** What has happened since `mark`. */
 export interface LoadWindow {
   seconds: number
-  /** One for each write that was acknowledged, in any order. */
+  /** One for each operation that has completed, in any order. */
   latenciesMs: Float64Array
+  /** Those of the reads among them. */
+  readLatenciesMs: Float64Array
   /** User and system time of the process. */
   cpuMicros: number
 }
@@ -46,12 +59,22 @@ export interface LoadMethods {
   awaitWrites (count: number): Promise<void>
   /** Resolves with the number of new entries since the start, once all that was called is acknowledged. */
   stopLoad (): Promise<number>
+  /** Exactly so many operations. Resolves with the number of new entries. */
+  runLoad (spec: LoadSpec, count: number): Promise<number>
+  fill (spec: Fill): Promise<void>
+}
+
+/** Of a client of etcd or Redis. */
+export interface PeerMethods extends LoadMethods {
+  /** How many keys its server has. */
+  count (): Promise<number>
 }
 
 export class Load {
   readonly #writer: Writer
   readonly #transactions: Partial<Record<NonNullable<LoadSpec['transaction']>, Writer>>
   #latenciesMs: number[] = []
+  #readLatenciesMs: number[] = []
   #markedAt = 0
   #markedCpu = process.cpuUsage()
   #running = false
@@ -69,24 +92,30 @@ export class Load {
       markLoad: () => { this.mark() },
       takeLoad: () => this.take(),
       awaitWrites: (count) => this.awaitWrites(count),
-      stopLoad: () => this.stop()
+      stopLoad: () => this.stop(),
+      runLoad: (spec, count) => this.run(spec, count),
+      fill: (spec) => fill(this.#writer, spec)
     }
   }
 
-  start (spec: LoadSpec): void {
+  start (spec: LoadSpec, count = Infinity): void {
     if (this.#running) throw new Error('the load has not been stopped')
-    const { perWrite = 1, sameKeys = false, transaction } = spec
+    const { perWrite = 1, sameKeys = false, transaction, mix } = spec
     const writer = transaction === undefined ? this.#writer : this.#transactions[transaction]!
-    const isNew = !sameKeys && transaction !== 'counter'
+    const isNew = !sameKeys && transaction !== 'counter' && mix === undefined
+    const mixed = mix === undefined ? null : mixedOperation(writer, mix, spec.valueBytes)
+    let left = count
     this.#running = true
     this.#entries = sameKeys ? perWrite : 0
     const pace = spec.perSecond === undefined ? null : new Pace(spec.perSecond)
     this.#loops = Array.from({ length: spec.concurrency }, async () => {
-      while (this.#running) {
+      while (this.#running && left-- > 0) {
         await (spec.restMs === undefined ? pace?.turn() : delay(spec.restMs))
         const begun = performance.now()
-        await write(writer, perWrite, spec.valueBytes, sameKeys)
-        this.#latenciesMs.push(performance.now() - begun)
+        const done = await (mixed === null ? write(writer, perWrite, spec.valueBytes, sameKeys) : mixed())
+        const latencyMs = performance.now() - begun
+        this.#latenciesMs.push(latencyMs)
+        if (done === 'read') this.#readLatenciesMs.push(latencyMs)
         if (isNew) this.#entries += perWrite
       }
     })
@@ -94,8 +123,15 @@ export class Load {
     for (const loop of this.#loops) loop.catch(() => { this.#running = false })
   }
 
+  async run (spec: LoadSpec, count: number): Promise<number> {
+    this.start(spec, count)
+    await Promise.all(this.#loops)
+    return await this.stop()
+  }
+
   mark (): void {
     this.#latenciesMs = []
+    this.#readLatenciesMs = []
     this.#markedAt = performance.now()
     this.#markedCpu = process.cpuUsage()
   }
@@ -105,6 +141,7 @@ export class Load {
     return {
       seconds: (performance.now() - this.#markedAt) / 1000,
       latenciesMs: Float64Array.from(this.#latenciesMs),
+      readLatenciesMs: Float64Array.from(this.#readLatenciesMs),
       cpuMicros: user + system
     }
   }
@@ -118,6 +155,7 @@ export class Load {
     this.#running = false
     await Promise.all(this.#loops)
     this.#latenciesMs = []
+    this.#readLatenciesMs = []
     return this.#entries
   }
 }
@@ -125,6 +163,22 @@ export class Load {
 function write (writer: Writer, perWrite: number, valueBytes: number, sameKeys: boolean): Promise<unknown> {
   if (perWrite === 1) return writer.put(freshKey(), valueOf(valueBytes))
   return writer.batch(Array.from({ length: perWrite }, (_, i) => ({ key: sameKeys ? numberedKey(i) : freshKey(), value: valueOf(valueBytes) })))
+}
+
+function mixedOperation (writer: Writer, { keys, readShare }: Mix, valueBytes: number): () => Promise<'read' | 'write'> {
+  const get = writer.get?.bind(writer)
+  if (get === undefined) throw new Error('a mixed load needs a client that can read')
+  const pick = zipf(keys)
+  return async () => {
+    const key = numberedKey(pick(Math.random()))
+    if (Math.random() >= readShare) {
+      await writer.put(key, valueOf(valueBytes))
+      return 'write'
+    }
+    const value = await get(key)
+    if (value?.length !== valueBytes) throw new Error(`${key} was read as ${JSON.stringify(value)}, not as ${valueBytes} bytes`)
+    return 'read'
+  }
 }
 
 /** Lets turns pass at an even rate, however few timers there are: a timer has only milliseconds. */

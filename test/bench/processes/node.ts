@@ -1,6 +1,6 @@
 /** One node of a cluster: what an application would do, and the load that it would have. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { Replicator } from '../../../index.ts'
+import type * as Library from '../../../index.ts'
 import type { ReplicaDigest, ReplicatorOptions, ReplicatorStats, SyncProgress } from '../../../index.ts'
 import { freshKey, numberedKey, valueOf } from './entries.ts'
 import { archiveMethods } from './archives.ts'
@@ -31,6 +31,8 @@ export interface NodeConfig {
   replicator: ReplicatorOptions
   /** Memory is watched from the start. */
   watchMemory?: boolean
+  /** The URL of another build's index.js. Default: this tree. */
+  library?: string | undefined
 }
 
 export interface CatchUp {
@@ -46,7 +48,6 @@ export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods,
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
-  fill (spec: Fill): Promise<void>
   /** Counts up the counter, which then is there. */
   countOnce (): Promise<void>
   /** They expire one after the other, in a second so many. Resolves when the first is due. */
@@ -73,14 +74,14 @@ export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods,
 }
 
 const config = JSON.parse(process.argv[2] as string) as NodeConfig
+const { Replicator } = config.library === undefined ? await import('../../../index.ts') : await import(config.library) as typeof Library
 const footprint = footprintMethods()
 const db = await openLevel(config.location)
 if (config.watchMemory === true) footprint.watchMemory()
 
 const begun = performance.now()
 const replicator = Replicator(db, config.replicator)
-const writer = levelWriter(db)
-const load = new Load(writer, transactionWriters(replicator))
+const load = new Load(levelWriter(db), transactionWriters(replicator))
 const scans = new Scans(db)
 const phases: CatchUp['phases'] = []
 let syncBegun = Infinity
@@ -113,7 +114,6 @@ const methods: NodeMethods = {
     return { isCoordinator, end, committed, pendingWrites }
   },
   digest: () => replicator.digest(),
-  fill: (spec) => fill(writer, spec),
   countOnce: async () => { await db.put(counterKey, '1') },
   async putSessions (count, perSecond) {
     const perWrite = 1000

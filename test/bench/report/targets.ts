@@ -1,8 +1,8 @@
 /**
- * What quorum-level is meant to reach, with three nodes on one small machine. Machines differ, so ratios to what was measured in the same run
- * count most.
+ * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
+ * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
-import type { Compute, Find } from './figures.ts'
+import type { Compute } from './figures.ts'
 
 export interface Target {
   name: string
@@ -27,44 +27,9 @@ const leaseMs = 600
 const failureTimeoutMs = 5000
 const kilobyte = 1024
 
-/** Writes/s of level-2pc, which syncs nothing, on the machine of the design (two cores). It was not measured in this run. */
-const level2pc: Record<number, number> = { 1: 3063, 16: 10_810, 64: 14_660, 256: 17_462 }
-
-const put = (find: Find, row: string, key: string): number => find('puts', row, key)
-const perSecond = (find: Find, row: string): number => put(find, row, 'perSecond')
-const roundTripMs = (find: Find): number => find('machine', 'round trip', 'p50Ms')
-const groupCommit = (find: Find, c: number): number => find('limits', `store, group commit, three, c=${c}`, 'perSecond')
-
 function ratio (name: string, compute: Compute, bound: Pick<Target, 'atLeast' | 'atMost'>): Target {
   return { name, unit: 'x', digits: 2, compute, ...bound }
 }
-
-const absolute: Target[] = [
-  { name: 'put, c=1, on the coordinator', unit: 'ms', digits: 2, atMost: 0.45, compute: (find) => put(find, 'disk, coordinator, c=1', 'p50Ms') },
-  { name: 'put, c=1, on another node', unit: 'ms', digits: 2, atMost: 0.55, compute: (find) => put(find, 'disk, participant, c=1', 'p50Ms') },
-  ...[[16, 14_000], [64, 30_000], [256, 45_000]].map(([c, atLeast]): Target => ({
-    name: `put, c=${c}, one writer`, unit: '/s', digits: 0, atLeast: atLeast!, compute: (find) => perSecond(find, `disk, coordinator, c=${c}`)
-  })),
-  ...[[64, 40_000], [256, 50_000]].map(([c, atLeast]): Target => ({
-    name: `put, c=${c} on each of three`, unit: '/s', digits: 0, atLeast: atLeast!, compute: (find) => perSecond(find, `disk, all three, c=${c}`)
-  })),
-  { name: 'batch of 100, c=16', unit: '/s', digits: 0, atLeast: 1000, compute: (find) => perSecond(find, 'disk, coordinator, batches of 100, c=16') }
-]
-
-const replication: Target[] = [
-  ratio('put, c=1, on the coordinator / (round trip + fdatasync of three)', (find) =>
-    put(find, 'disk, coordinator, c=1', 'p50Ms') / (roundTripMs(find) + find('machine', 'fdatasync, three processes', 'p50Ms')), { atMost: 1.5 }),
-  ratio('put, c=1, what another node takes more / round trip', (find) =>
-    (put(find, 'disk, participant, c=1', 'p50Ms') - put(find, 'disk, coordinator, c=1', 'p50Ms')) / roundTripMs(find), { atMost: 1 }),
-  ...[16, 64, 256].map((c) => ratio(`put, c=${c}, one writer / group commit of three`, (find) => perSecond(find, `disk, coordinator, c=${c}`) / groupCommit(find, c), { atLeast: 0.5 })),
-  ...[64, 256].map((c) => ratio(`put, c=${c}, three writers / one`, (find) => perSecond(find, `disk, all three, c=${c}`) / perSecond(find, `disk, coordinator, c=${c}`), { atLeast: 1.1 })),
-  ratio('put, c=64, p99 / p50', (find) => put(find, 'disk, coordinator, c=64', 'p99Ms') / put(find, 'disk, coordinator, c=64', 'p50Ms'), { atMost: 4 }),
-  ...[1, 16, 64, 256].map((c) => ratio(`put, c=${c}, durability 'memory' / level-2pc on another day`, (find) =>
-    perSecond(find, `memory, coordinator, c=${c}`) / level2pc[c]!, { atLeast: c === 1 ? 1 : 2 })),
-  ...[[1, 2], [64, 4], [256, 4]].map(([c, atLeast]) => ratio(`put, c=${c}, one writer / etcd`, (find) =>
-    perSecond(find, `disk, coordinator, c=${c}`) / find('etcd', `c=${c}`, 'perSecond'), { atLeast: atLeast! })),
-  ratio('put, c=64, five nodes / three', (find) => perSecond(find, 'disk, coordinator of five, c=64') / perSecond(find, 'disk, coordinator, c=64'), { atLeast: 0.55 })
-]
 
 const reading: Target[] = [
   ...([['get, c=1, quiet', 1.1], ['getMany of 10, c=1, quiet', 1.1], ['getSync, quiet', 1.15], ['get, c=1, under load', 1.3]] as const).map(([row, atMost]) =>
@@ -79,8 +44,7 @@ const footprint: Target[] = [
   ...['coordinator', 'participant'].map((role): Target => ({
     name: `memory per pending write, ${role}`, unit: 'bytes', digits: 0, atMost: 2 * kilobyte, compute: (find) => find('memory', `writes of the ${role}, there`, 'bytesPerWrite')
   })),
-  { name: 'idle replicator, RSS over the bare store', unit: 'MB', digits: 1, atMost: 8, compute: idleMore('rssMegabytes') },
-  { name: 'idle replicator, processor over the bare store', unit: '%', digits: 2, atMost: 0.5, compute: idleMore('cpuPercent') }
+  { name: 'idle replicator, RSS over the bare store', unit: 'MB', digits: 1, atMost: 8, compute: idleMore('rssMegabytes') }
 ]
 
 const changing: Target[] = [
@@ -119,4 +83,4 @@ const exchanging: Target[] = [
     ratio(`exchange, peak ${what} of a first copy / of a tenth of it`, (find) => find('exchange-memory', 'all', key) / find('exchange-memory', 'a tenth', key), { atMost: 2 }))
 ]
 
-export const targets: readonly Target[] = [...absolute, ...replication, ...reading, ...footprint, ...changing, ...exchanging]
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...exchanging]

@@ -1,22 +1,20 @@
 import { Cluster } from '../cluster.ts'
-import { latencies, loadColumns } from '../measure-load.ts'
+import { loadColumns } from '../measure-load.ts'
 import type { Row, Scenario } from '../scenario.ts'
 
 const load = { concurrency: 64, valueBytes: 100 }
 const consumers = [0, 1, 100, 10_000]
-const stamped = 300
 
 export const changes: Scenario = {
   name: 'changes',
   title: 'Writes beside those who follow them',
-  about: 'Three nodes, minConsensus 1, 64 loops on the coordinator. On each node, one consumer follows all changes, or many follow one key each. ' +
-    'Delivery: from the acknowledgement of a put on the coordinator to the consumer of another node; negative if the consumer had it first.',
+  about: 'Three nodes, minConsensus 1, 64 loops on the coordinator. On each node, one consumer follows all changes, or many follow one key each.',
   columns: loadColumns,
   async measure (bench) {
     return await Cluster.use(bench, {}, async (cluster) => {
       bench.note('warming up')
       await cluster.warmUp()
-      const { nodes, coordinator, participant } = cluster
+      const { nodes, coordinator } = cluster
       const rows: Row[] = []
       for (const count of consumers) {
         const name = `${count} consumers on each node`
@@ -26,14 +24,6 @@ export const changes: Scenario = {
         await Promise.all(nodes.map((node) => node.call('unfollow')))
         await cluster.verify()
       }
-      bench.note('delivery')
-      await participant.call('follow', 1)
-      const acknowledged = await coordinator.call('putStamped', stamped)
-      const delivered = await participant.call('delivered', stamped)
-      cluster.wrote(stamped)
-      await participant.call('unfollow')
-      const delays = Float64Array.from(delivered, (at, i) => at - acknowledged[i]!)
-      rows.push({ name: 'delivery on another node', values: latencies([delays]) })
       return rows
     })
   }

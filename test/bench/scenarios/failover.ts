@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
-import { etcdVersion, withEtcd } from '../etcd-cluster.ts'
+import { withEtcd } from '../etcd-cluster.ts'
+import { versionOf } from '../installed.ts'
 import { latencies, sum } from '../measure-load.ts'
 import type { EtcdClientConfig } from '../processes/etcd-client.ts'
 import type { LoadMethods } from '../processes/load.ts'
@@ -50,7 +51,7 @@ const theirs: Trial = ({ folder }, index, fault) => withEtcd(folder, async (memb
   const configs = members.filter((_, i) => i !== index).map(({ url }): EtcdClientConfig => ({ url, retryMs }))
   const clients = await Promise.all(configs.map((config) => Child.start<LoadMethods>('etcd-client', config)))
   try {
-    const strike = (): void => { members[index]!.signal(fault === 'killed' ? 'SIGKILL' : 'SIGSTOP') }
+    const strike = (): void => { members[index]!.server.signal(fault === 'killed' ? 'SIGKILL' : 'SIGSTOP') }
     return (await pauseAt(strike, clients)).pauseMs
   } finally {
     await Promise.all(clients.map((client) => client.kill()))
@@ -92,7 +93,7 @@ export const failover: Scenario = {
   ],
   async measure (bench) {
     const systems: Array<[string, Trial]> = [['', ours]]
-    if (await etcdVersion() !== null) systems.push(['etcd: ', theirs])
+    if (await versionOf('etcd') !== null) systems.push(['etcd: ', theirs])
     const rows: Row[] = []
     for (const fault of ['killed', 'frozen'] as const) {
       for (const victim of [1, 0]) rows.push(...await compare(bench, systems, victim, fault))

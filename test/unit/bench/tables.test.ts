@@ -1,6 +1,6 @@
 import test from 'tape'
 import { formatNumber, formatTable } from '../../bench/report/format-table.ts'
-import { ratioTable, scenarioTable, targetTable } from '../../bench/report/tables.ts'
+import { scenarioTable, targetTable } from '../../bench/report/tables.ts'
 import type { Run } from '../../bench/results.ts'
 import type { Scenario } from '../../bench/scenario.ts'
 
@@ -37,22 +37,16 @@ test('several runs have medians, and ranges where they are wanted', { timeout },
 })
 
 test('what was not measured is not compared', { timeout }, async (t) => {
-  t.equal(ratioTable([{}]), null)
   t.match(targetTable([{}]), /0 met, 0 missed, \d+ not measured$/)
 })
 
-test('ratios are those of the same concurrency', { timeout }, async (t) => {
-  const table = ratioTable([{
-    puts: [{ name: 'disk, coordinator, c=16', values: { perSecond: 300 } }],
-    etcd: [{ name: 'c=16', values: { perSecond: 100 } }, { name: 'c=64', values: { perSecond: 1 } }]
-  }])
-  t.match(table!.split('\n')[1]!, /^disk, coordinator \/ etcd +- +3\.00 +- +-$/)
+test('a column without any figure is left out', { timeout }, async (t) => {
+  t.equal(scenarioTable(scenario, [{ s: [{ name: 'first', values: { x: 1 } }] }]), '       x\nfirst  1')
 })
 
 test('targets are met or missed', { timeout }, async (t) => {
-  const fast = targetTable([{ puts: [{ name: 'disk, coordinator, c=1', values: { p50Ms: 0.4 } }] }])
-  t.match(fast, /put, c=1, on the coordinator +ms +≤ 0\.45 +0\.40 +met/)
-  t.match(fast, /1 met, 0 missed/)
-  const slow = targetTable([{ puts: [{ name: 'disk, coordinator, c=16', values: { perSecond: 13_999 } }] }])
-  t.match(slow, /put, c=16, one writer +\/s +≥ 14,000 +13,999 +missed/)
+  const table = (ratio: number): string => targetTable([{ reads: [{ name: 'getSync, quiet', values: { ratio } }] }])
+  t.match(table(1.1), /getSync, quiet: wrapped \/ bare +x +≤ 1\.15 +1\.10 +met/)
+  t.match(table(1.1), /1 met, 0 missed/)
+  t.match(table(1.2), /1\.20 +missed/)
 })
