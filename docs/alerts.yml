@@ -2,24 +2,39 @@
 groups:
   - name: quorum-level
     rules:
+      - record: quorum_level:node:info
+        # If a target has a label `role` or `cluster` of its own, Prometheus renames the node's to `exported_role` or
+        # `exported_cluster`. The alerts use `level_role` and `level_cluster`, which are the node's in either case.
+        # A node that has no cluster yet is left out.
+        expr: |
+          label_replace(label_replace(label_replace(label_replace(
+            quorum_level_info{cluster!=""} unless on (job, instance, level_database) quorum_level_members == 0,
+            "level_role", "$1", "role", "(.+)"),
+            "level_role", "$1", "exported_role", "(.+)"),
+            "level_cluster", "$1", "cluster", "(.+)"),
+            "level_cluster", "$1", "exported_cluster", "(.+)")
+
       - alert: QuorumLevelWritesWait
         # No member is ready, of those that are there or were a quarter of an hour ago: that holds also if none answers any more.
         # Those that Prometheus still looks for count for a day, so that the alert does not end before the trouble does, unless
         # others of them answer: these tell what cluster there is, which is another one after a recover() without the dead.
         # Witnesses and observers are ready while they reach the coordinator, whether or not it can write.
         expr: |
-          count by (cluster) (
-            quorum_level_info{cluster!="",role="member"}
-            or on (instance) present_over_time(quorum_level_info{cluster!="",role="member"}[15m])
-            or on (instance) (
-              present_over_time(quorum_level_info{cluster!="",role="member"}[1d]) and on (instance) up == 0
-              unless on (cluster) (
-                present_over_time(quorum_level_info{cluster!="",role="member"}[1d]) and on (instance) quorum_level_info{cluster!="",role="member"}
+          count by (cluster, exported_cluster, level_database) (
+            (
+              quorum_level:node:info{level_role="member"}
+              or on (job, instance, level_database) present_over_time(quorum_level:node:info{level_role="member"}[15m])
+              or on (job, instance, level_database) (
+                present_over_time(quorum_level:node:info{level_role="member"}[1d]) and on (job, instance) up == 0
+                unless on (level_cluster) (
+                  present_over_time(quorum_level:node:info{level_role="member"}[1d])
+                  and on (job, instance, level_database) quorum_level:node:info{level_role="member"}
+                )
               )
             )
-          )
-          unless on (cluster) count by (cluster) (
-            (quorum_level_status{status="ready"} == 1) * on (instance) group_left (cluster) quorum_level_info{role="member"}
+            unless on (level_cluster) (
+              quorum_level:node:info{level_role="member"} and on (job, instance, level_database) quorum_level_status{status="ready"} == 1
+            )
           )
         for: 1m
         labels: { severity: page }
@@ -36,7 +51,7 @@ groups:
           description: Its status says why, and docs/errors.md what to do. The others go on.
 
       - alert: QuorumLevelWritesFail
-        expr: sum by (instance) (rate(quorum_level_rejected_writes_total{code=~"LEVEL_TIMEOUT|LEVEL_QUEUE_FULL|LEVEL_CONSENSUS_UNREACHABLE"}[5m])) > 0.1
+        expr: sum by (instance, level_database) (rate(quorum_level_rejected_writes_total{code=~"LEVEL_TIMEOUT|LEVEL_QUEUE_FULL|LEVEL_CONSENSUS_UNREACHABLE"}[5m])) > 0.1
         for: 5m
         labels: { severity: page }
         annotations:
@@ -46,14 +61,15 @@ groups:
         # A witness is never live: it is missing if nobody is connected with it. What a node knows that was closed is of no use,
         # and an observer need not be connected with all members.
         expr: |
-          min by (cluster) (
-            (quorum_level_live_members - quorum_level_members) * on (instance) group_left (cluster) quorum_level_info
-            and on (instance) quorum_level_status{status=~"notready|ready"} == 1
-          ) < 0
-          or on (cluster) count by (cluster) (max by (cluster, peer) (
-            quorum_level_peer_connected * on (instance) group_left (cluster) quorum_level_info{role!="observer"}
-            and on (instance) quorum_level_status{status=~"notready|ready"} == 1
-          ) == 0)
+          count by (cluster, exported_cluster, level_database) (
+            quorum_level:node:info
+            and on (job, instance, level_database) quorum_level_status{status=~"notready|ready"} == 1
+            and on (job, instance, level_database) quorum_level_live_members < quorum_level_members
+            or quorum_level:node:info and on (level_cluster) max by (level_cluster, peer) (
+              quorum_level_peer_connected * on (job, instance, level_database) group_left (level_cluster) quorum_level:node:info{level_role!="observer"}
+              and on (job, instance, level_database) quorum_level_status{status=~"notready|ready"} == 1
+            ) == 0
+          )
         for: 15m
         labels: { severity: ticket }
         annotations:
@@ -70,7 +86,7 @@ groups:
           description: Its status says for what.
 
       - alert: QuorumLevelSlowWrites
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(quorum_level_write_duration_seconds_bucket[5m]))) > 1
+        expr: histogram_quantile(0.99, sum by (instance, level_database, le) (rate(quorum_level_write_duration_seconds_bucket[5m]))) > 1
         for: 10m
         labels: { severity: ticket }
         annotations:
@@ -84,9 +100,17 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has been busy with one step for more than 5 s"
 
+      - alert: QuorumLevelDiskNearlyFull
+        expr: quorum_level_disk_free_bytes / quorum_level_disk_size_bytes < 0.1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Less than a tenth of the disk of {{ $labels.instance }} is free"
+          description: A node stops when its disk is full.
+
       - alert: QuorumLevelArchiveBehind
         # Each node checks its own folder, whether or not it writes there.
-        expr: max by (job) (quorum_level_archive_behind_seconds) > 900
+        expr: max by (job, level_database) (quorum_level_archive_behind_seconds) > 900
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -102,16 +126,20 @@ groups:
 
       - alert: QuorumLevelNobodyArchives
         # Also for a day after the last node with an archive has gone, or was deployed without one.
+        # The last part is for a job with several clusters, of which another one has a writer.
         expr: |
-          count by (job) (present_over_time(quorum_level_archive_running[1d]))
-          unless count by (job) (quorum_level_archive_running == 1)
+          count by (job, level_database) (present_over_time(quorum_level_archive_running[1d]))
+          unless count by (job, level_database) (quorum_level_archive_running == 1)
+          or on (job, level_database) max by (job, level_database, level_cluster) (
+            quorum_level_archive_running * on (job, instance, level_database) group_left (level_cluster) quorum_level:node:info
+          ) == 0
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: No node has written the archive for a quarter of an hour
 
       - alert: QuorumLevelExchangeHeld
-        expr: max by (job, exchange) (quorum_level_exchange_status{status="held"}) == 1
+        expr: max by (job, level_database, exchange) (quorum_level_exchange_status{status="held"}) == 1
         for: 1m
         labels: { severity: page }
         annotations:
@@ -121,7 +149,7 @@ groups:
       - alert: QuorumLevelExchangeFails
         expr: |
           avg_over_time(quorum_level_exchange_failing[10m]) > 0.5
-          or on (instance, exchange) quorum_level_exchange_links{state="disconnected"} > 0
+          or on (job, instance, level_database, exchange) quorum_level_exchange_links{state="disconnected"} > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
@@ -129,7 +157,7 @@ groups:
           description: Its page says which. Writes go on, and are sent later.
 
       - alert: QuorumLevelExchangeBehind
-        expr: max by (job, exchange) (quorum_level_exchange_lag_seconds) > 900
+        expr: max by (job, level_database, exchange) (quorum_level_exchange_lag_seconds) > 900
         for: 15m
         labels: { severity: ticket }
         annotations:

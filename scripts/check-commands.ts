@@ -58,7 +58,7 @@ export async function checkCommands (project: string): Promise<void> {
       moment = stdout.match(/\d{4}-\d\d-\d\dT[\d:.]+Z/g)?.at(-1) ?? moment
     }
     const metrics = await (await fetch('http://localhost:9001/metrics')).text()
-    if (!metrics.includes('npm install prom-client')) throw new Error(`Without prom-client, metrics say: ${metrics}`)
+    if (!metrics.includes('\nquorum_level_members 3\n')) throw new Error(`The metrics are wrong: ${metrics}`)
   } finally {
     for (const node of nodes) node.kill()
   }

@@ -1,10 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../index.ts'
 import { askFor, describeWrong, readUrl, withoutLogin } from './ask.ts'
+import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
-import type { Registry } from './metrics.ts'
-import { registerMetrics } from './metrics.ts'
 import { page, policy } from './page.ts'
+import type { Registry } from './registry.ts'
+import { register } from './registry.ts'
 import type { Answer, Status } from './report.ts'
 import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
@@ -14,7 +15,7 @@ export type { ExchangeReport } from './exchange-report.ts'
 export type { OwnExchange, OwnLink } from './exchanges.ts'
 export type { Health, Remark } from './health.ts'
 export type { Moment } from './history.ts'
-export type { Registry } from './metrics.ts'
+export type { Registry } from './registry.ts'
 export type { NodeReport, Status } from './report.ts'
 export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
 export type { Told } from './words.ts'
@@ -32,10 +33,12 @@ export interface MonitorOptions {
   /** An archive of `quorum-level/archive`: then the page tells how far it is. */
   archive?: Archive | undefined
   /**
-   * A registry of prom-client, which gets the metrics of the replicator; `/metrics` gives all that is in it. Default:
-   * one of its own.
+   * A registry of prom-client or `@prometheus-io/client`. It gets the metrics of the replicator, and `/metrics` serves
+   * all that is in it.
    */
   registry?: Registry | undefined
+  /** The label `level_database` of all metrics, which tells the databases of one process apart. */
+  database?: string | undefined
 }
 
 /** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
@@ -58,7 +61,9 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
  * changes nothing, and shows neither keys nor values.
  */
 export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
-  const { prefix, urls, archive, registry } = readOptions(options)
+  const { prefix, urls, archive, registry, database } = readOptions(options)
+  const source = { replicator, archive, database }
+  if (registry !== null) register(registry, source)
   const history = new History(() => statsOf(replicator))
   history.watch()
   replicator.on('ready', () => { history.watch() })
@@ -68,18 +73,15 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
     const [own, ...answers] = await Promise.all([describeSelf(replicator, history, archive), ...urls.map(ask)])
     return report(replicator, own, history, answers)
   }
-  if (registry !== null) registerMetrics(replicator, archive, registry)
-  let ownRegistry: Promise<Registry> | null = null
   let digest: Promise<ReplicaDigest> | null = null
   const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
     '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status()) }),
     '/status.json': async () => json(await status()),
     // What other monitors ask for.
     '/node.json': async () => json(await describeSelf(replicator, history, archive)),
-    '/metrics': async () => {
-      const all = registry ?? await (ownRegistry ??= makeRegistry(replicator, archive))
-      return { type: all.contentType, body: await all.metrics() }
-    },
+    '/metrics': async () => registry === null
+      ? { type: contentType, body: await exposition(source) }
+      : { type: registry.contentType, body: await registry.metrics() },
     '/livez': () => live(statsOf(replicator)),
     '/readyz': (query: URLSearchParams) => ready(statsOf(replicator), query.has('reads')),
     // It reads all data: once at a time is enough.
@@ -102,6 +104,7 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
       // The server may have given up waiting, and answered by itself.
       if (response.headersSent) return
       response.writeHead(status, {
+        ...status === 405 ? { allow: 'GET, HEAD' } : {},
         'content-type': type,
         'content-length': Buffer.byteLength(body),
         'cache-control': 'no-store',
@@ -114,8 +117,8 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
 }
 
 /** A misspelt option would only be missed at night. */
-function readOptions ({ path = '', others = [], archive, registry, ...unknown }: MonitorOptions): {
-  prefix: string, urls: URL[], archive: Archive | null, registry: Registry | null
+function readOptions ({ path = '', others = [], archive, registry, database, ...unknown }: MonitorOptions): {
+  prefix: string, urls: URL[], archive: Archive | null, registry: Registry | null, database: string
 } {
   const [option] = Object.keys(unknown)
   if (option !== undefined) throw new TypeError(`There is no option '${option}'`)
@@ -127,7 +130,10 @@ function readOptions ({ path = '', others = [], archive, registry, ...unknown }:
     throw new TypeError("The option 'archive' must be an archive, with stats()")
   }
   if (registry !== undefined && typeof registry?.registerMetric !== 'function') {
-    throw new TypeError("The option 'registry' must be a registry of prom-client")
+    throw new TypeError("The option 'registry' must be a registry of prom-client or @prometheus-io/client")
+  }
+  if (database !== undefined && (typeof database !== 'string' || database === '')) {
+    throw new TypeError("The option 'database' must be a name, such as 'orders'")
   }
   return {
     // As requests have it, where it has spaces, or letters that no URL has.
@@ -138,7 +144,8 @@ function readOptions ({ path = '', others = [], archive, registry, ...unknown }:
       throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
     }),
     archive: archive ?? null,
-    registry: registry ?? null
+    registry: registry ?? null,
+    database: database ?? ''
   }
 }
 
@@ -150,17 +157,6 @@ async function ask (address: URL): Promise<Answer> {
   } catch (error) {
     return { url, error: (error as Error).message }
   }
-}
-
-async function makeRegistry (replicator: Watched, archive: Archive | null): Promise<Registry> {
-  // An optional package, which a bundler of a program without metrics must not look for.
-  const name = 'prom-client'
-  const { Registry } = (await import(name).catch(() => {
-    throw new Error('Metrics need the package prom-client: npm install prom-client')
-  })) as { Registry: new () => Registry }
-  const registry = new Registry()
-  registerMetrics(replicator, archive, registry)
-  return registry
 }
 
 function live ({ status, failure }: ReplicatorStats): Reply {

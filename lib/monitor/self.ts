@@ -1,12 +1,9 @@
-import { statfs } from 'node:fs/promises'
 import type { ReplicaDigest, ReplicatorStats, TraceEvent } from '../../index.ts'
+import { diskOf } from './disk.ts'
 import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
 import { like } from './like.ts'
-
-/** How long a disk may take to tell its size: less than other monitors wait for an answer. */
-const DISK_MS = 500
 
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
@@ -125,29 +122,4 @@ export function readSelf (json: unknown): Self | null {
   const self = like(nobody, json)
   // One that could not open its database has no id.
   return self.status === '' ? null : { ...self, exchanges: readExchanges((json as Partial<Self>).exchanges) }
-}
-
-type Disk = Pick<Self, 'diskFree' | 'diskSize'>
-
-const unknownDisk: Disk = { diskFree: 0, diskSize: 0 }
-/** Of each database whose disk is being asked. */
-const asked = new WeakMap<object, Promise<Disk>>()
-
-/** A disk that stalls does not tell its size, and just then people want to see the rest. */
-async function diskOf (db: object): Promise<Disk> {
-  // Each question may keep a thread that the database needs: one at a time is enough.
-  const answer = asked.get(db) ?? askDisk(db).finally(() => { asked.delete(db) })
-  asked.set(db, answer)
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<Disk>(resolve => { timer = setTimeout(resolve, DISK_MS, unknownDisk) })
-  return await Promise.race([answer, late]).finally(() => { clearTimeout(timer) })
-}
-
-/** A store without a directory has none that could be full. */
-async function askDisk (db: { location?: unknown, db?: { location?: unknown } }): Promise<Disk> {
-  const path = db.location ?? db.db?.location
-  const disk = typeof path === 'string' ? await statfs(path).catch(() => null) : null
-  return disk === null
-    ? unknownDisk
-    : { diskFree: disk.bavail * disk.bsize, diskSize: disk.blocks * disk.bsize }
 }

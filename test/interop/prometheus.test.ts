@@ -25,7 +25,7 @@ function promtool (args: string[], input = ''): { status: number | null, output:
 test('the metrics of a node follow the conventions of Prometheus', { timeout }, async (t) => {
   const replicator = Replicator(new MemoryLevel(), { name: 'a "strange"\\\nname' })
   const archive = { stats: () => ({ folder: '/backup', position: 1, behindMs: 0, behindEntries: 0, running: true, error: null }) }
-  const server = createServer(monitor(replicator, { archive })).listen(0, '127.0.0.1')
+  const server = createServer(monitor(replicator, { archive, database: 'or"ders' })).listen(0, '127.0.0.1')
   t.teardown(async () => { server.close().closeAllConnections(); await replicator.close() })
   await once(server, 'listening')
   await replicator.db.put('a', 'b')
@@ -70,6 +70,8 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="+Inf"}`]: '0+100x60',
   [`quorum_level_peer_connected{instance="${instance}",peer="w"}`]: instance === 'a' ? '1x60' : '0x60',
   [`quorum_level_disk_busy_seconds{instance="${instance}"}`]: '0x60',
+  [`quorum_level_disk_free_bytes{instance="${instance}"}`]: '11x60',
+  [`quorum_level_disk_size_bytes{instance="${instance}"}`]: '100x60',
   [`quorum_level_exchange_status{instance="${instance}",exchange="e",status="held"}`]: '0x60',
   [`quorum_level_exchange_failing{instance="${instance}",exchange="e"}`]: '0 1 0x58',
   [`quorum_level_exchange_links{instance="${instance}",exchange="e",state="disconnected"}`]: '0 1 0x58',
@@ -114,6 +116,7 @@ const cases: Case[] = [
   { alert: 'QuorumLevelNodeNotReady', series: { 'quorum_level_status{instance="a",status="notready"}': '1x60' }, minutes: 16 },
   { alert: 'QuorumLevelSlowWrites', series: { 'quorum_level_write_duration_seconds_bucket{instance="a",le="1"}': '0+90x60' }, minutes: 20 },
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
+  { alert: 'QuorumLevelDiskNearlyFull', series: { 'quorum_level_disk_free_bytes{instance="a"}': '9x60' }, minutes: 6 },
   { alert: 'QuorumLevelArchiveBehind', series: both('archive_behind_seconds', '', '1000x60'), minutes: 6 },
   { alert: 'QuorumLevelArchiveFails', series: { 'quorum_level_archive_failing{instance="b"}': '1x60' }, minutes: 6 },
   ...['0x60', '1x5 stale'].map((values) => ({ alert: 'QuorumLevelNobodyArchives', series: both('archive_running', '', values), minutes: 25 })),
@@ -124,47 +127,98 @@ const cases: Case[] = [
   { alert: 'QuorumLevelClocksWrong', series: { 'quorum_level_time_ahead_seconds{instance="a"}': '3600x60' }, minutes: 6 }
 ]
 
-test('each alert of the manual comes when it should, and none comes when all is well', { timeout }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorum-level-alerts-'))
-  t.teardown(() => { rmSync(folder, { recursive: true }) })
-  const file = join(folder, 'alerts.test.yml')
-  const names = [...readFileSync(rules, 'utf8').matchAll(/- alert: (\w+)/g)].map(([, name]) => name as string)
-  t.deepEqual([...new Set(cases.map(({ alert }) => alert))].sort(), [...names].sort(), 'all are tried')
+type Series = Record<string, string>
 
-  /** Which alerts come at a time, promtool tells only by what it did not expect. */
-  const comes = ({ series, minutes }: Omit<Case, 'alert'>): string[] => {
-    const input = Object.entries({ ...well, ...series }).map(([series, values]) => ({ series, values }))
-    const expected = names.map((alertname) => ({ eval_time: `${minutes}m`, alertname, exp_alerts: [] }))
-    // JSON is YAML, too.
-    writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [{ interval: '1m', input_series: input, alert_rule_test: expected }] }))
-    const { status, output } = promtool(['test', 'rules', file])
-    const come = names.filter((alertname) => output.includes(`alertname="${alertname}"`))
-    if ((status === 0) !== (come.length === 0)) t.fail(output)
-    return come
-  }
-  t.deepEqual(comes({ series: {}, minutes: 40 }), [], 'all is well')
-  const recovered = {
-    ...both('info', ',cluster="c",role="member"', '1x20 stale'),
-    ...both('info', ',cluster="d",role="member"', '_x21 1x40')
-  }
-  t.deepEqual(comes({ series: recovered, minutes: 25 }), [], 'the members are another cluster now')
-  const [dead, gone] = [{ 'up{instance="gone"}': '1x5 0x50' }, 'quorum_level_info{instance="gone",cluster="c",role="member"}']
-  t.deepEqual(comes({ series: { ...recovered, ...dead, [gone]: '1x5 stale' }, minutes: 45 }), [], 'without one that is dead')
-  const observer = Object.fromEntries(Object.entries({
-    info: [',cluster="e",role="observer"', 1],
-    status: [',status="ready"', 1],
-    members: ['', 2],
-    live_members: ['', 2],
-    peer_connected: [',peer="far"', 0]
-  }).map(([name, [labels, value]]) => [`quorum_level_${name}{instance="o"${labels}}`, `${value}x60`]))
-  t.deepEqual(comes({ series: observer, minutes: 40 }), [], 'an observer reaches some of the members, and nobody asks these')
-  const closed = Object.fromEntries(Object.entries({
-    info: [',cluster="c",role="member"', 1],
-    status: [',status="ready"', 0],
-    members: ['', 3],
-    live_members: ['', 2],
-    peer_connected: [',peer="gone"', 0]
-  }).map(([name, [labels, value]]) => [`quorum_level_${name}{instance="c"${labels}}`, `${value}x60`]))
-  t.deepEqual(comes({ series: closed, minutes: 40 }), [], 'one has left, and knows nothing of what came then')
-  for (const { alert, ...conditions } of cases) t.deepEqual(comes(conditions), [alert], alert)
+const relabel = (series: Series, change: (name: string) => string): Series => {
+  return Object.fromEntries(Object.entries(series).map(([name, values]) => [change(name), values]))
+}
+
+/** What Prometheus stores if each target has these labels: the node's own of that name get the prefix `exported_`. */
+const attach = (series: Series, cluster: (name: string) => string = () => 'prod'): Series => relabel(series, (name) => {
+  const kept = name.replace(',cluster=""', '').replace(/,(cluster|role)=/g, ',exported_$1=')
+  return kept.replace('}', `,role="db",cluster="${cluster(name)}"}`)
 })
+
+/** Another cluster, which is well. */
+const neighbour = relabel(well, (name) => name.replace('cluster="c"', 'cluster="other"'))
+const inDatabase = (series: Series, database: string): Series => {
+  return relabel(series, (name) => name.startsWith('up{') ? name : name.replace('}', `,level_database="${database}"}`))
+}
+
+/** Ways to scrape a cluster, none of which may change which alerts come. */
+const setups: Record<string, (series: Series) => Series> = {
+  'as in the manual': (series) => series,
+  'with the target labels role and cluster, beside another cluster': (series) => {
+    return attach({ ...series, ...relabel(neighbour, (name) => name.replace('instance="', 'instance="other ')) })
+  },
+  'with another target label cluster on each node': (series) => attach(series, (name) => /instance="(.*?)"/.exec(name)?.[1] ?? ''),
+  'with a second database in each process': (series) => ({ ...inDatabase(series, 'orders'), ...inDatabase(neighbour, 'users') })
+}
+
+const node = (instance: string, metrics: Record<string, [labels: string, value: number]>): Series => {
+  return Object.fromEntries(Object.entries(metrics).map(([name, [labels, value]]) => [`quorum_level_${name}{instance="${instance}"${labels}}`, `${value}x60`]))
+}
+
+const recovered = {
+  ...both('info', ',cluster="c",role="member"', '1x20 stale'),
+  ...both('info', ',cluster="d",role="member"', '_x21 1x40')
+}
+
+/** No alert may come. */
+const calm: Record<string, Omit<Case, 'alert'>> = {
+  'all is well': { series: {}, minutes: 40 },
+  'the members are another cluster now': { series: recovered, minutes: 25 },
+  'without one that is dead': {
+    series: { ...recovered, 'up{instance="gone"}': '1x5 0x50', 'quorum_level_info{instance="gone",cluster="c",role="member"}': '1x5 stale' },
+    minutes: 45
+  },
+  'an observer reaches some of the members, and nobody asks these': {
+    series: node('o', {
+      info: [',cluster="e",role="observer"', 1], status: [',status="ready"', 1], members: ['', 2], live_members: ['', 2], peer_connected: [',peer="far"', 0]
+    }),
+    minutes: 40
+  },
+  'one has left, and knows nothing of what came then': {
+    series: node('c', {
+      info: [',cluster="c",role="member"', 1], status: [',status="ready"', 0], members: ['', 3], live_members: ['', 2], peer_connected: [',peer="gone"', 0]
+    }),
+    minutes: 40
+  },
+  'a new node has no cluster yet': {
+    series: node('n', { info: [',cluster="",role="member"', 1], status: [',status="ready"', 0], members: ['', 0], live_members: ['', 0] }),
+    minutes: 5
+  }
+}
+
+const names = [...readFileSync(rules, 'utf8').matchAll(/- alert: (\w+)/g)].map(([, name]) => name as string)
+
+test('each alert of the manual is tried', { timeout }, async (t) => {
+  t.deepEqual([...new Set(cases.map(({ alert }) => alert))].sort(), [...names].sort())
+})
+
+for (const [setup, scrape] of Object.entries(setups)) {
+  test(`each alert comes when it should, and none comes when all is well: ${setup}`, { timeout }, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quorum-level-alerts-'))
+    t.teardown(() => { rmSync(folder, { recursive: true }) })
+    const expected = [
+      ...Object.entries(calm).map(([title, conditions]) => ({ title, alerts: [], ...conditions })),
+      ...cases.map(({ alert, ...conditions }) => ({ title: alert, alerts: [alert], ...conditions }))
+      // Once all archiving nodes are gone, only the job is known, and another cluster of it has a writer.
+    ].filter(({ title, series }) => !(setup.includes('beside') && title.endsWith('NobodyArchives') && String(Object.values(series)).includes('stale')))
+    const tests = expected.map(({ title, series, minutes, alerts }) => ({
+      name: title,
+      interval: '1m',
+      input_series: Object.entries(scrape({ ...well, ...series })).map(([series, values]) => ({ series, values })),
+      promql_expr_test: [{
+        // The title is there for the message of a failure.
+        expr: `group by (alertname) (ALERTS{alertstate="firing"}) # ${title}`,
+        eval_time: `${minutes}m`,
+        exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 }))
+      }]
+    }))
+    // JSON is YAML, too.
+    writeFileSync(join(folder, 'test.yml'), JSON.stringify({ rule_files: [rules], tests }))
+    const { status, output } = promtool(['test', 'rules', join(folder, 'test.yml')])
+    t.equal(status, 0, `${tests.length} cases${status === 0 ? '' : `: ${output}`}`)
+  })
+}

@@ -1,10 +1,13 @@
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import promises from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { Server, ServerResponse } from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { Socket } from 'node:net'
+import { runInNewContext } from 'node:vm'
+import Fastify from 'fastify'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -66,7 +69,8 @@ test('one monitor asks the others', { timeout }, async (t) => {
     [{ other: [] }, /There is no option 'other'/],
     [{ path: 'monitor' }, /must begin with a '\/'/],
     [{ archive: '/backup' }, /must be an archive/],
-    [{ registry: {} }, /a registry of prom-client/]
+    [{ registry: {} }, /a registry of prom-client/],
+    [{ database: '' }, /'database' must be a name/]
   ]
   for (const [options, message] of wrong) t.throws(() => monitor(other.replicator, options), message)
 })
@@ -172,10 +176,25 @@ test('beside other things on a server', { timeout }, async (t) => {
   t.equal((await get(`${url}/monitors`))[1], 'the application')
   t.match((await get(`${url}/monitor`))[1], /^<!doctype html>/)
   t.equal((await get(`${url}/monitor/livez?verbose`))[1], 'ok\n')
-  t.equal((await get(`${url}/monitor/livez`, { method: 'POST' }))[0], 405)
+  const [refusal, , refusalHeaders] = await get(`${url}/monitor/livez`, { method: 'POST' })
+  t.deepEqual([refusal, refusalHeaders.get('allow')], [405, 'GET, HEAD'])
   const [status, text, headers] = await get(`${url}/monitor/status.json`, { method: 'HEAD' })
   t.deepEqual([status, text], [200, ''])
   t.ok(Number(headers.get('content-length')) > 0)
+})
+
+test('in Fastify, as the manual has it', { timeout }, async (t) => {
+  const { replicator } = await start(t, 'berlin')
+  const fastify = Fastify({ forceCloseConnections: true })
+  t.teardown(async () => { await fastify.close() })
+  const [recipe = ''] = /^fastify\..*/m.exec(readFileSync('docs/monitor.md', 'utf8')) ?? []
+  runInNewContext(recipe, { fastify, show: monitor(replicator, { path: '/monitor' }) })
+  fastify.get('/monitors', async () => 'the application')
+  const url = await fastify.listen({ host: '127.0.0.1', port: 0 })
+  for (const place of ['/monitor', '/monitor/', '/monitor?from=chat']) t.match((await get(url + place))[1], /^<!doctype html>/, place)
+  t.equal((await get(`${url}/monitor/livez`))[1], 'ok\n')
+  t.equal((await get(`${url}/monitors`))[1], 'the application')
+  t.equal((await get(`${url}/monitor/other`))[0], 404)
 })
 
 test('its path may have any letters', { timeout }, async (t) => {

@@ -1,0 +1,41 @@
+/** How full the file system of a database is. */
+import { statfs } from 'node:fs/promises'
+
+/** How long a disk may take to tell its size: less than other monitors wait for an answer. */
+const DISK_MS = 500
+
+/** Bytes; 0 if that is not known. */
+export interface Disk {
+  diskFree: number
+  diskSize: number
+}
+
+const unknownDisk: Disk = { diskFree: 0, diskSize: 0 }
+/** Of each database whose disk is being asked. */
+const asked = new WeakMap<object, Promise<Disk>>()
+
+/** The directory of a database, or of the root of a sublevel. Null if the store has none. */
+export function locationOf (db: { location?: unknown, db?: { location?: unknown } }): string | null {
+  const path = db.location ?? db.db?.location
+  return typeof path === 'string' ? path : null
+}
+
+/** A disk that stalls does not tell its size, and just then people want to see the rest. */
+export async function diskOf (db: object): Promise<Disk> {
+  const path = locationOf(db)
+  if (path === null) return unknownDisk
+  // Each question may keep a thread that the database needs: one at a time is enough.
+  const answer = asked.get(db) ?? askDisk(path).finally(() => { asked.delete(db) })
+  asked.set(db, answer)
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<Disk>(resolve => { timer = setTimeout(resolve, DISK_MS, unknownDisk) })
+  return await Promise.race([answer, late]).finally(() => { clearTimeout(timer) })
+}
+
+async function askDisk (path: string): Promise<Disk> {
+  const disk = await statfs(path).catch(() => null)
+  if (disk === null) return unknownDisk
+  // Blocks are counted in `frsize`, which only newer versions of Node.js report. On most file systems it is `bsize`.
+  const unit = (disk as { frsize?: number }).frsize || disk.bsize
+  return { diskFree: disk.bavail * unit, diskSize: disk.blocks * unit }
+}
