@@ -58,7 +58,9 @@ export async function * follow (
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
   try {
-    let place = since
+    // A damaged position must not lead out of the range.
+    const next = since?.next ?? null
+    let place = next !== null && (compareBytes(next, range[0]) < 0 || compareBytes(next, range[1]) > 0) ? null : since
     /** Where the log had a gap the last time. */
     let gap: Place | null = null
     if (place === null || !isKnown(place)) {
