@@ -5,22 +5,21 @@
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 
-/** Each page takes `Replicator` from one entry point, and the WebSocket transport. */
+/** A page that is a node takes `Replicator` from one entry point, and the WebSocket transport. */
+const nodeFrom = (entry: string): string =>
+  `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/transport/websocket.js'`
+
 const pages = [
-  { name: 'bundle', entry: './dist/index.js', budgetBytes: 144_000 },
-  { name: 'eventual bundle', entry: './dist/lib/eventual/index.js', budgetBytes: 172_000 }
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 144_000 },
+  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/eventual/index.js'), budgetBytes: 172_000 },
+  { name: 'live client', contents: "export * from './dist/lib/live/client/index.js'", budgetBytes: 5000 }
 ]
 
 const kilobytes = (bytes: number): string => `${(bytes / 1000).toFixed(1)} kB`
 
-for (const { name, entry, budgetBytes } of pages) {
+for (const { name, contents, budgetBytes } of pages) {
   const { outputFiles: [file], metafile } = await build({
-    stdin: {
-      contents:
-        `export { Replicator } from '${entry}'; ` +
-        "export { webSocketTransport } from './dist/lib/transport/websocket.js'",
-      resolveDir: process.cwd()
-    },
+    stdin: { contents, resolveDir: process.cwd() },
     bundle: true,
     minify: true,
     format: 'esm',
@@ -36,7 +35,7 @@ for (const { name, entry, budgetBytes } of pages) {
   )
   console.log(
     `${name}: ${kilobytes(file.contents.length)} minified, ${kilobytes(size)} gzipped, ` +
-      `of at most ${kilobytes(budgetBytes)}; with ${[...packages].sort().join(', ')}`
+      `of at most ${kilobytes(budgetBytes)}; with ${[...packages].sort().join(', ') || 'no other package'}`
   )
   if (size > budgetBytes) process.exitCode = 1
 }

@@ -32,6 +32,8 @@ const rooms: Record<string, string[]> = {
   'bin/': ['lib/command/', 'examples/cluster/'],
   'index.ts': ['lib/'],
   'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'lib/options/read-options.ts', 'index.ts', 'node:', 'classic-level'],
+  'lib/live/': ['index.ts', 'node:'],
+  'lib/live/client/': ['lib/live/format.ts', 'abstract-level'],
   'lib/monitor/': ['index.ts', 'node:'],
   'lib/archive/': ['lib/lock/', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
