@@ -2,6 +2,7 @@ import type { Context } from './base/context.ts'
 import type { Environment } from './base/env.ts'
 import type { ErrorCode } from './base/errors.ts'
 import { codes, ReplicatorError } from './base/errors.ts'
+import { quoted } from './base/quoted.ts'
 import type { Logger } from './options/options.ts'
 import type { TraceEvent, TraceName } from './trace.ts'
 
@@ -48,7 +49,7 @@ export class Notices {
   constructor (
     name: string, logger: Logger | null, env: Pick<Environment, 'nextTurn' | 'now'>, context: Context = fn => fn()
   ) {
-    this.#name = name === '' ? '' : ` (${name})`
+    this.#name = name === '' ? '' : ` (${quoted(name).slice(1, -1)})`
     this.#logger = logger
     this.#env = env
     this.#context = context

@@ -1,5 +1,4 @@
 import { EventEmitter } from 'events'
-import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from './base/any-level.ts'
@@ -15,15 +14,14 @@ import { closedError, codes, notWritten, ReplicatorError } from './base/errors.t
 import type { ReplicatorEvents } from './events.ts'
 import type { Changed, ChangesOptions, LogNews, Piece } from './feeds/changes.ts'
 import { Changes } from './feeds/changes.ts'
-import type { Address } from './net/network.ts'
 import type { Listener } from './net/stream-network.ts'
 import { Runner } from './runner.ts'
-import type { ReplicatorOptions, Settings } from './options/options.ts'
+import type { ListenTarget, PeerAddress, ReplicatorOptions, Settings } from './options/options.ts'
 import type { WriteOutcome } from './node/outcomes.ts'
 import { readTransaction } from './node/outcomes.ts'
 import { assertOptions, readFlags } from './base/read-flags.ts'
 import { readOptions } from './options/read-options.ts'
-import { readAddress } from './options/read-peers.ts'
+import { readAddress, readListenOptions } from './options/read-peers.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
 import { keyBytesOf, namedIn } from './database/decoder.ts'
@@ -111,16 +109,13 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * Accepts plain TCP connections, as `net.Server#listen(options)`, until the replicator closes. Listens again when the
    * database is closed and reopened.
    */
-  async listen (options: number | ListenOptions, ...others: never[]): Promise<Listener> {
+  async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
     if (others.length > 0) this.#runner.notices.warn('listen() takes one argument: a port, or { port, host }')
-    if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
-      throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")
-    }
-    return await this.#runner.listen(options)
+    return await this.#runner.listen(readListenOptions(options))
   }
 
   /** Connects to one more peer. Before a cluster has formed, the peer is one of its founders. */
-  addPeer (peer: Address): void {
+  addPeer (peer: PeerAddress): void {
     const address = readAddress(peer, '', this.#settings.transport === null, warning => {
       this.#runner.notices.warn(warning)
     })

@@ -9,6 +9,7 @@ import type { Context } from './base/context.ts'
 import { captureContext, inContext } from './base/context.ts'
 import type { Environment } from './base/env.ts'
 import { closedError, codes, ReplicatorError } from './base/errors.ts'
+import { quoted } from './base/quoted.ts'
 import { nextTurnOf } from './base/wait.ts'
 import type { ReplicatorEvents } from './events.ts'
 import { viewInfo } from './events.ts'
@@ -336,7 +337,7 @@ export class Runner {
   #warnOfName (): void {
     const { name } = this.node.standing
     if (name === this.#settings.name || this.#settings.name === '') return
-    const joined = name === '' ? 'without one' : `as '${name}'`
+    const joined = name === '' ? 'without one' : `as ${quoted(name)}`
     this.notices.warn(`The option 'name' has no effect: this node joined ${joined}, and keeps that until it leaves`)
   }
 

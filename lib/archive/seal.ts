@@ -25,17 +25,23 @@ const SMALL_BYTES = 16_384
 const compressApart = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
 const expandApart = promisify(brotliDecompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
 
-/** A key for AES-256: 32 bytes, or 64 hex digits. */
+/** A key for AES-256: 32 bytes, or 64 hex digits, also as the content of a text file. */
 export type Key = Uint8Array | string
 
 /** Null if there is none. */
 export function readKey (key: Key | undefined): Uint8Array | null {
   if (key === undefined) return null
-  const bytes = typeof key === 'string' && /^[0-9a-f]{64}$/i.test(key) ? Buffer.from(key, 'hex') : key
-  if (!(bytes instanceof Uint8Array) || bytes.length !== 32) {
+  if (key instanceof Uint8Array && key.length === 32) return key
+  const text: unknown = key instanceof Uint8Array ? textOf(key) : key
+  if (typeof text !== 'string' || !/^[0-9a-f]{64}$/i.test(text.trim())) {
     throw new TypeError("The option 'key' must be 32 bytes, or 64 hex digits")
   }
-  return bytes
+  return Buffer.from(text.trim(), 'hex')
+}
+
+/** The `>` of Windows PowerShell writes UTF-16. */
+function textOf (file: Uint8Array): string {
+  return Buffer.from(file).toString(file[0] === 0xff && file[1] === 0xfe ? 'utf16le' : 'utf8')
 }
 
 /** The bytes of the file of this name with this content. */

@@ -1,36 +1,43 @@
+import type { Address } from '../../index.ts'
 import { Replicator } from '../../index.ts'
 import { archive as keep } from '../archive/index.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { quoted, quotedAddress } from '../base/quoted.ts'
+import { readAddress } from '../options/read-peers.ts'
 import { command, interruption, UsageError } from './command.ts'
-import { checkedFolderOf, environmentHelp, keyOf, secretOf } from './folder.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
+import { secretHint, secretOf } from './secret.ts'
 
-const DAY_MS = 86_400_000
+const HOUR_MS = 3_600_000
+/** No `m`: it could be minutes or months. */
+const UNITS: ReadonlyArray<readonly [name: RegExp, hours: number]> =
+  [[/^(h|hrs?|hours?)$/, 1], [/^(|d|days?)$/, 24], [/^(w|weeks?)$/, 7 * 24]]
 /** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
 const PATIENCE_MS = 5000
 const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
 
 export const archive = command({
   summary: 'Follows a cluster as an observer, and keeps putting what is written into a folder, until it is stopped.',
-  notes: `${environmentHelp} The secret of the cluster is in QUORUM_LEVEL_SECRET.`,
+  notes: `${environmentHelp} The secret of the cluster is in --secret-file, or in QUORUM_LEVEL_SECRET.`,
   words: 'FOLDER HOST:PORT…',
   options: {
     data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
-    keep: { value: 'DAYS', what: 'delete older moments (default: keep all)' }
+    keep: { value: 'AGE', what: 'delete older moments: 36h, 30d or 8w; a number alone is days (default: keep all)' },
+    'secret-file': { value: 'FILE', what: 'the secret of the cluster: all bytes of the file, with a final newline' }
   },
   examples: [
     ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'beside a cluster whose program knows nothing of archives'],
-    ['archive s3://shop-backup/ db1:3000 --keep 30', 'into a bucket, for a month']
+    ['archive s3://shop-backup/ db1:3000 --keep 30d', 'into a bucket, for a month']
   ],
-  async run ([text = '', ...nodes], { data = './archived', keep: days }, output) {
+  async run ([text = '', ...nodes], { data = './archived', keep: age, 'secret-file': secretFile }, output) {
     if (PEER.test(text)) {
       throw new UsageError(`The folder comes first, then the nodes. If '${text}' is a directory, call it ./${text}`)
     }
-    const peers = nodes.map(readPeer)
-    if (days !== undefined && !/^[1-9]\d{0,4}$/.test(days)) {
-      throw new UsageError(`--keep takes a number of days, not '${days}'`)
-    }
-    const [key, secret, folder] = [keyOf(), secretOf(), await checkedFolderOf(text)]
+    // All is checked before a database is made.
+    const peers = nodes.flatMap(readNodes)
+    const retention = age === undefined ? {} : { keepMs: readAge(age) }
+    const [key, secret, folder] = [keyOf(), await secretOf(secretFile), await checkedFolderOf(text)]
     const stop = interruption()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
@@ -48,9 +55,10 @@ export const archive = command({
       })
       closing.unshift(async () => { await replicator.close() })
       const failed = new Promise<never>((resolve, reject) => {
-        replicator.on('error', error => {
+        replicator.on('error', (error: Error & { code?: unknown }) => {
           // Nothing follows any more, so whoever has started this has to know.
           if (replicator.status === 'failed') reject(error)
+          else if (error.code === codes.unauthorized) output.note(`${error.message}. ${secretHint(secretFile, secret)}`)
           else output.note(error.message)
         })
       })
@@ -62,7 +70,7 @@ export const archive = command({
           if (replicator.status === 'failed' || error.code === codes.archiveBehind) return
           output.note(`Waiting: ${error.message}`)
         },
-        ...days === undefined ? {} : { keepMs: Number(days) * DAY_MS }
+        ...retention
       })
       // On the way out after another error, that one is the cause.
       closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
@@ -96,11 +104,21 @@ export const archive = command({
   }
 })
 
-function readPeer (text: string): { host: string, port: number } {
-  const [, host = '', port = ''] = PEER.exec(text) ?? []
-  // Before a database is made for it.
-  if (host === '' || Number(port) < 1 || Number(port) > 65_535) {
-    throw new UsageError(`A node is like db1:3000, not '${text}'`)
+/** One node, or several with commas between them. */
+function readNodes (word: string): Address[] {
+  try {
+    return word.split(',').map(text => readAddress(text, '', true, () => {}))
+  } catch {
+    throw new UsageError(`A node is like db1:3000 or [::1]:3000, not ${quotedAddress(word)}`)
   }
-  return { host, port: Number(port) }
+}
+
+/** In milliseconds. Whole numbers only: 1.000 could be one or a thousand. */
+export function readAge (text: string): number {
+  const [, count, unit = ''] = /^([1-9]\d{0,4})\s*([a-z]*)$/.exec(text.trim().toLowerCase()) ?? []
+  const hours = UNITS.find(([name]) => name.test(unit))?.[1]
+  if (count === undefined || hours === undefined) {
+    throw new UsageError(`--keep takes a number of days, hours or weeks, like 30d, 36h or 8w, not ${quoted(text)}`)
+  }
+  return Number(count) * hours * HOUR_MS
 }

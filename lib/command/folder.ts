@@ -1,7 +1,6 @@
 import { folderOf } from '../archive/folder.ts'
 import type { Folder, Key } from '../archive/index.ts'
 import { BucketFolder } from '../archive/s3-bucket.ts'
-import { readSecret } from '../options/read-options.ts'
 import { UsageError } from './command.ts'
 
 /** Secrets are in the environment, since a list of processes shows the command line. */
@@ -23,13 +22,4 @@ export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefine
     throw new UsageError('QUORUM_LEVEL_KEY must have 64 hex digits')
   }
   return key
-}
-
-/** That of the cluster, checked before a database is made for the node that needs it. */
-export function secretOf ({ QUORUM_LEVEL_SECRET: secret } = process.env): Uint8Array | undefined {
-  try {
-    return secret === undefined ? undefined : readSecret(secret)
-  } catch (error) {
-    throw new UsageError(`QUORUM_LEVEL_SECRET is wrong: ${(error as Error).message}`)
-  }
 }

@@ -1,4 +1,3 @@
-import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
@@ -8,8 +7,8 @@ import type { Internals, ServedNetwork } from '../internals.ts'
 import { realInternals } from '../internals.ts'
 import type { Kernel } from '../kernel.ts'
 import { EVENTUAL_NAME } from '../net/kinds.ts'
-import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
+import type { ListenTarget, PeerAddress } from '../options/options.ts'
 import { DatabaseReplicator } from '../replicator.ts'
 import type { Runner } from '../runner.ts'
 import type { KeyOf, ValueOf } from '../transactions/transaction.ts'
@@ -52,14 +51,14 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
 
   override createServer (): Duplex { return this.#exchange.createServer() }
 
-  override async listen (options: number | ListenOptions, ...others: never[]): Promise<Listener> {
+  override async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
     if (others.length > 0) this.#runner.notices.warn('listen() takes one argument: a port, or { port, host }')
     this.#runner.assertNotFailed()
     return await this.#exchange.listen(options)
   }
 
   /** Connects to one more node. */
-  override addPeer (peer: Address): void { this.#exchange.addPeer(peer) }
+  override addPeer (peer: PeerAddress): void { this.#exchange.addPeer(peer) }
 
   /** Rejects with LEVEL_NOT_SUPPORTED. */
   override async leave (_options?: { force?: boolean }): Promise<never> {

@@ -1,5 +1,4 @@
 import type { EventEmitter } from 'events'
-import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { abortError, assertSignal } from '../base/abort-error.ts'
 import { asyncDispose } from '../base/async-dispose.ts'
@@ -13,6 +12,8 @@ import { kernelOf } from '../kernel.ts'
 import { Ports } from '../life/ports.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
+import type { ListenTarget, PeerAddress } from '../options/options.ts'
+import { readListenOptions } from '../options/read-peers.ts'
 import { sameAddress } from '../wire/identity.ts'
 import type { Conflict } from './conflicts.ts'
 import { conflictsOf } from './conflicts.ts'
@@ -85,20 +86,18 @@ export class Exchange<K = any, V = any> {
   }
 
   /** Accepts TCP connections of other sites, like `replicator.listen()`. */
-  async listen (options: number | ListenOptions): Promise<Listener> {
-    if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
-      throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")
-    }
-    return await this.#ports.add(this.#running.stream(), options)
+  async listen (options: ListenTarget): Promise<Listener> {
+    const where = readListenOptions(options)
+    return await this.#ports.add(this.#running.stream(), where)
   }
 
   /** A duplex stream for one incoming connection, over any transport: `server.pipe(con).pipe(server)`. */
   createServer (): Duplex { return this.#shift.stream().createServer() }
 
   /** Connects to one more site. */
-  addPeer (peer: Address): void {
-    this.#running.stream().addPeer(peer)
-    if (!this.#addedPeers.some(other => sameAddress(other, peer))) this.#addedPeers.push(peer)
+  addPeer (peer: PeerAddress): void {
+    const address = this.#running.stream().addPeer(peer)
+    if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
   }
 
   /**

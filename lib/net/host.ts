@@ -1,4 +1,5 @@
 import { isIP, isIPv6 } from 'node:net'
+import { quotedAddress } from '../base/quoted.ts'
 
 /** An address as URLs have it: a scheme, a host, a port and a path, of which only the host must be there. */
 const urlParts = /^(?:[a-z][\w+.-]*:\/\/)?(\[[^\]]+\]|[^\s:/?#@[\]]+)(?::(\d+))?(?:[/?#].*)?$/i
@@ -14,11 +15,9 @@ export function readHost (text: string, option: string): string {
   const [, name, port] = urlParts.exec(host) ?? []
   const advice =
     name === undefined ? '' : `: write host: '${withoutBrackets(name)}'${port === undefined ? '' : `, port: ${port}`}`
-  // No password shall get into a log.
-  const shown = text.replace(/[^/]*@/, '')
   throw new TypeError(
     `The option '${option}' must be a host name or an IP address, without a scheme, port or path, ` +
-      `and '${shown}' is not${advice}`
+      `and ${quotedAddress(text)} is not${advice}`
   )
 }
 

@@ -14,7 +14,7 @@ import type { NetContext } from './context.ts'
 import { mismatchOf } from './kinds.ts'
 import { log } from './log.ts'
 import type { Identity } from './network.ts'
-import { reasonFor } from './refusal.ts'
+import { reasonFor, secretAdvice } from './refusal.ts'
 import { RpcLink } from './rpc-link.ts'
 import type { LinkHandler } from './rpc-link.ts'
 import type { Transcript } from './secret.ts'
@@ -207,13 +207,8 @@ export class Inbound implements LinkHandler {
   #turnAway (code: ErrorCode, why: string): void {
     this.#refuse(code, undefined)
     if (code !== codes.unauthorized) return
-    this.#context.report(
-      new ReplicatorError(
-        code,
-        `Cannot accept a connection: the other side ${why}. The option 'secret' must be the same on all nodes`
-      ),
-      null
-    )
+    const message = `Cannot accept a connection: the other side ${why}. ${secretAdvice}`
+    this.#context.report(new ReplicatorError(code, message), null)
   }
 
   // The refused side reports it. Here, only the debug log shows it.

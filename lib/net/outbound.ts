@@ -14,7 +14,7 @@ import { log } from './log.ts'
 import type { Address, Identity } from './network.ts'
 import { explainFailure } from './diagnosis.ts'
 import { mismatchOf } from './kinds.ts'
-import { reasonFor } from './refusal.ts'
+import { reasonFor, secretAdvice } from './refusal.ts'
 import { RpcLink } from './rpc-link.ts'
 import type { LinkHandler } from './rpc-link.ts'
 import type { Secret, Transcript } from './secret.ts'
@@ -169,10 +169,7 @@ export class Outbound implements LinkHandler {
   #onProof (link: RpcLink, secret: Secret, transcript: Transcript, proof: Uint8Array | null): void {
     if (proof === null) return this.#refused(codes.unauthorized, null)
     if (!secret.isProof(proof, 'acceptor', transcript)) {
-      return this.#conclude(
-        codes.unauthorized,
-        "the other side does not know the secret. The option 'secret' must be the same on all nodes"
-      )
+      return this.#conclude(codes.unauthorized, `the other side does not know the secret. ${secretAdvice}`)
     }
     link.seal(secret.seals('dialler', transcript))
     this.#sayHello(link)

@@ -1,6 +1,8 @@
 import type { ErrorCode } from '../base/errors.ts'
 import { codes } from '../base/errors.ts'
 
+export const secretAdvice = "The option 'secret' must be the same on all nodes, including a newline at its end"
+
 /** Why one node does not let in another, as the end of a sentence that says who refused whom. */
 export function reasonFor (code: ErrorCode): string {
   switch (code) {
@@ -9,10 +11,7 @@ export function reasonFor (code: ErrorCode): string {
     case codes.staleIdentity:
       return 'since it has seen a later start of this node, or another copy of its disk'
     case codes.unauthorized:
-      return (
-        'since the two have not the same secret, or only one has any. ' +
-        "The option 'secret' must be the same on all nodes"
-      )
+      return `since the two have not the same secret, or only one has any. ${secretAdvice}`
     case codes.version:
       return "since one of the two is too old for the other, or its option 'level' keeps it back. Upgrade it"
     case codes.queueFull:

@@ -1,9 +1,16 @@
+import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Schema } from '../core/model/level.ts'
 import type { Address, PeerName } from '../net/network.ts'
 
 /** Dials a peer: like `net.connect(port, host)`. May return a promise. The stream need not emit `connect`. */
 export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>
+
+/** `'db1:3000'`, `'[::1]:3000'`, or the two apart. A port may be a string of digits, as in an environment variable. */
+export type PeerAddress = string | { readonly host: string, readonly port: number | string }
+
+/** A port, or the options of `net.Server#listen()`. */
+export type ListenTarget = number | string | (Omit<ListenOptions, 'port'> & { port?: number | string | undefined })
 
 /** The methods that pino, winston and the console share. */
 export interface Logger {
@@ -16,12 +23,12 @@ export interface Logger {
 export interface ReplicatorOptions {
   /** Where other nodes can dial this one. Default: learned from the nodes that dial it. */
   host?: string | undefined
-  port?: number | undefined
+  port?: number | string | undefined
   /**
-   * The other nodes, or at least one of them: `{ host, port }`; `{ dns, port }`: every address of that name; `{ srv }`:
-   * every target of the SRV records of that name. Names are looked up again and again. Default: none.
+   * The other nodes, or at least one of them: `'host:port'` or `{ host, port }`; `{ dns, port }`: every address of that
+   * name; `{ srv }`: every target of the SRV records of that name. Names are looked up again and again. Default: none.
    */
-  peers?: ReadonlyArray<Address | PeerName> | undefined
+  peers?: ReadonlyArray<PeerAddress | PeerName | { readonly dns: string, readonly port: string }> | undefined
   /**
    * How many live peers must hold a write that is called here, beside this node. It is ready while that many are live
    * and a majority of the members takes part. Each node may have its own. Default: the number of configured peers until

@@ -1,10 +1,10 @@
 import type { Schema } from '../core/model/level.ts'
 import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
 import { fixedLimits, optionLimits } from '../limits.ts'
-import { integer, oneOf } from './option-values.ts'
+import type { Warn } from './option-values.ts'
+import { integer, oneOf, warnOfWhitespace } from './option-values.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import type { Logger, ReplicatorOptions, Settings } from './options.ts'
-import type { Warn } from './read-peers.ts'
 import { readAddress, readPeers } from './read-peers.ts'
 
 /** As many as an id: fewer can be found by trying. */
@@ -92,6 +92,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
   if (typeof name !== 'string' || name.length > fixedLimits.nameChars.value) {
     throw new TypeError(`The option 'name' must be a string of at most ${fixedLimits.nameChars.value} characters`)
   }
+  warnOfWhitespace('name', name, warn)
   oneOf('role', role, ['member', 'witness', 'observer'])
   for (const option of role === 'observer' ? memberOptions : []) {
     if (options[option] !== undefined) {
@@ -99,13 +100,14 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     }
   }
   oneOf('coordinator', coordinator, ['auto', 'fixed'])
-  if (typeof cluster !== 'string' || !/^([0-9a-f]{32})?$/.test(cluster)) {
+  if (typeof cluster !== 'string' || !/^(\s*[0-9a-f]{32}\s*)?$/.test(cluster)) {
     throw new TypeError("The option 'cluster' must be 32 hex digits, as stats().cluster gives them")
   }
   if (typeof overwrite !== 'boolean') throw new TypeError("The option 'overwrite' must be a boolean")
   if (typeof replaces !== 'string' || replaces.length > fixedLimits.nameChars.value) {
     throw new TypeError("The option 'replaces' must be the name or id of a member")
   }
+  warnOfWhitespace('replaces', replaces, warn)
 
   const part = readSublevel(options.sublevel)
   if (part !== null && role !== 'observer') {
@@ -155,7 +157,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     name,
     role,
     part,
-    cluster,
+    cluster: cluster.trim(),
     founders,
     overwrite,
     replaces,

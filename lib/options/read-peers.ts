@@ -1,19 +1,19 @@
+import type { ListenOptions } from 'node:net'
+import { quotedAddress } from '../base/quoted.ts'
 import { fixedLimits } from '../limits.ts'
 import type { Address, PeerName } from '../net/network.ts'
 import { isSameHost, readHost } from '../net/tcp.ts'
-import { integer } from './option-values.ts'
-
-/** Called with each setting that is no error, but has no effect. */
-export type Warn = (warning: string) => void
+import type { Warn } from './option-values.ts'
+import { readPort, warnOfWhitespace } from './option-values.ts'
 
 /** Checks the option `peers`: those that are given by their addresses, and those that are given by name. */
 export function readPeers (
-  options: ReadonlyArray<Address | PeerName>,
+  options: unknown,
   own: Address | null,
   isTcp: boolean,
   warn: Warn
 ): { peers: Address[], discovery: PeerName[] } {
-  if (!Array.isArray(options)) throw new TypeError("The option 'peers' must be an array")
+  if (!Array.isArray(options)) throw new TypeError("The option 'peers' must be an array, like ['db1:3000', 'db2:3000']")
   const peers: Address[] = []
   const discovery: PeerName[] = []
   const isSame = (a: Address, b: Address): boolean =>
@@ -39,8 +39,9 @@ export function readPeers (
  * caller's (not `isTcp`) knows what its hosts are.
  */
 export function readAddress (address: unknown, what: string, isTcp: boolean, warn: Warn): Address {
+  if (typeof address === 'string') return readAddress(splitAddress(address, what), what, isTcp, warn)
   if (typeof address !== 'object' || address === null) {
-    throw new TypeError(`A peer must be an object with host and port (${what}host, ${what}port)`)
+    throw new TypeError(`A peer must be like 'db1:3000', or an object with host and port (${what}host, ${what}port)`)
   }
   const { host, port } = address as { host?: unknown, port?: unknown }
   if (typeof host !== 'string' || host === '' || host.length > fixedLimits.hostChars.value) {
@@ -49,7 +50,28 @@ export function readAddress (address: unknown, what: string, isTcp: boolean, war
     )
   }
   warnOfOthers(address, ['host', 'port'], what, warn)
-  return { host: isTcp ? readHost(host, `${what}host`) : host, port: integer(`${what}port`, port as number, 1, 65535) }
+  const read = { host: isTcp ? readHost(host, `${what}host`) : host, port: readPort(`${what}port`, port) }
+  warnOfWhitespace(`${what}host`, read.host, warn, quotedAddress)
+  return read
+}
+
+/** `'db1:3000'` or `'[::1]:3000'`. Without brackets, the port could be the end of an IPv6 address. */
+function splitAddress (text: string, what: string): { host: string, port: string } {
+  const [, ipv6, host = ipv6, port] = /^(?:\[([^\s[\]]+)\]|([^\s:/?#@,;'"[\]]+)):(\d+)$/.exec(text.trim()) ?? []
+  if (host !== undefined && port !== undefined) return { host, port }
+  throw new TypeError(
+    `${what === '' ? 'A peer' : `The option '${what.slice(0, -1)}'`} must be one host and its port, ` +
+      `like 'db1:3000' or '[::1]:3000', not ${quotedAddress(text)}`
+  )
+}
+
+/** Checks the argument of `listen()`, as far as `net.Server` does not. A string is a port, never a path. */
+export function readListenOptions (options: unknown): number | ListenOptions {
+  if (typeof options === 'string') return readPort('port', options, 0)
+  if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
+    throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")
+  }
+  return options
 }
 
 /** Null if it is not given by name. */
@@ -69,7 +91,7 @@ function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null
   }
   warnOfOthers(peer, ['dns', 'srv', 'port'], `${what}.`, warn)
   if (kind === 'dns') {
-    return { dns: readHost(name, `${what}.dns`), port: integer(`${what}.port`, port as number, 1, 65535) }
+    return { dns: readHost(name, `${what}.dns`), port: readPort(`${what}.port`, port) }
   }
   if (port !== undefined) throw new TypeError(`The option '${what}' takes no port: SRV records tell it`)
   return { srv: readHost(name, `${what}.srv`) }

@@ -31,7 +31,7 @@ const packages: Record<string, string[]> = {
 const rooms: Record<string, string[]> = {
   'bin/': ['lib/command/', 'examples/cluster/'],
   'index.ts': ['lib/'],
-  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'lib/options/read-options.ts', 'index.ts', 'node:', 'classic-level'],
+  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'lib/options/', 'index.ts', 'node:', 'classic-level'],
   'lib/live/': ['index.ts', 'node:'],
   'lib/live/client/': ['lib/live/format.ts', 'abstract-level'],
   'lib/monitor/': ['index.ts', 'node:'],

@@ -89,8 +89,9 @@ Replicator(db, { role: 'learner' })
 Replicator(db, { minconsensus: 2 })
 // @ts-expect-error a peer has a port
 replicator.addPeer({ host: 'localhost' })
-// @ts-expect-error a string is not an address
+replicator.addPeer('localhost:3000')
 replicator.listen('3000')
+replicator.listen({ host: 'localhost', port: process.env.PORT })
 // @ts-expect-error no such option
 replicator.release({ wipe: true })
 // @ts-expect-error internals are not for callers

@@ -48,10 +48,9 @@ const outcome: 'aborted' | 'unknown' | undefined = error.outcome
 Replicator()
 // @ts-expect-error not a database
 Replicator({})
-// @ts-expect-error an address is an object here
-Replicator(db, { host: '127.0.0.1', port: 3000, peers: ['127.0.0.1:3001'] })
-// @ts-expect-error a port is a number
-Replicator(db, { host: '127.0.0.1', port: '3000', peers: [] })
+// @ts-expect-error a port alone is no peer
+Replicator(db, { host: '127.0.0.1', port: 3000, peers: [3001] })
+Replicator(db, { port: process.env.PORT, peers: ['db1:3000', { host: 'db2', port: '3000' }, { dns: 'db', port: '3000' }] })
 // @ts-expect-error no such option
 Replicator(db, { host: '127.0.0.1', port: 3000, peers: [], quorum: 2 })
 // @ts-expect-error the status is only read

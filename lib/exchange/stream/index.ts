@@ -9,7 +9,7 @@ import { fixedLimits } from '../../limits.ts'
 import { keyOf } from '../../links/dial-set.ts'
 import type { Address, SecretUse } from '../../net/network.ts'
 import type { Listener } from '../../net/stream-network.ts'
-import type { ReplicatorOptions } from '../../options/options.ts'
+import type { PeerAddress, ReplicatorOptions } from '../../options/options.ts'
 import { readOptions } from '../../options/read-options.ts'
 import { readAddress } from '../../options/read-peers.ts'
 import type { Courier, CourierHost, Link } from '../courier.ts'
@@ -38,7 +38,7 @@ export class StreamCourier implements Courier {
   /** For changes of sessions and addresses. */
   readonly #waits: Conditions
   readonly #stop = new AbortController()
-  readonly #readAddress: (peer: Address) => Address
+  readonly #readAddress: (peer: PeerAddress) => Address
   /** What is known of a peer before it has answered. */
   readonly #unknown: Omit<Link, 'to'>
   #closing: Promise<void> | null = null
@@ -100,10 +100,12 @@ export class StreamCourier implements Courier {
 
   createServer (): Duplex { return this.#network.createServer() }
 
-  addPeer (peer: Address): void {
+  /** Returns the address as it was read. */
+  addPeer (peer: PeerAddress): Address {
     const address = this.#readAddress(peer)
     if (this.#closing !== null) throw closedError('replicator')
     this.#peers.add(address)
+    return address
   }
 
   async flush (vector: Vector, signal: AbortSignal): Promise<void> {

@@ -138,6 +138,30 @@ test('stopped before it has reached its cluster, it does not exit with 0', { tim
   t.match(told, /Nothing was archived.*LEVEL_ARCHIVE_BEHIND/)
 })
 
+test('archive: a secret file with a newline', { timeout }, async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
+  const [secret, file] = ['a secret of some length\n', join(directory, 'secret')]
+  await writeFile(file, secret)
+  const replicator = Replicator(new MemoryLevel(), { secret: Buffer.from(secret) }).on('error', () => {})
+  t.teardown(async () => {
+    await replicator.close()
+    await rm(directory, { recursive: true })
+  })
+  const { address } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  const firstLine = async (stream: 'stdout' | 'stderr', ...options: string[]): Promise<string> => {
+    const words = ['archive', join(directory, 'backup'), `127.0.0.1:${address.port}`, '--data', join(directory, 'archived'), ...options]
+    const env = { ...process.env, QUORUM_LEVEL_SECRET: secret.trim() }
+    const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...words], { env })
+    const exit = once(child, 'exit')
+    const [line] = await Promise.race([once(createInterface(child[stream]), 'line'), exit])
+    child.kill('SIGKILL')
+    await exit
+    return String(line)
+  }
+  t.match(await firstLine('stderr'), /refused by that node.*use --secret-file FILE/)
+  t.match(await firstLine('stdout', '--secret-file', file, '--keep', '30d'), /^Everything up to position/)
+})
+
 test('what is wrong is told before anything begins', { timeout }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
   t.teardown(async () => { await rm(directory, { recursive: true }) })
@@ -145,8 +169,10 @@ test('what is wrong is told before anything begins', { timeout }, async (t) => {
   const peer = new URL(await listen(t, createServer())).host
   const wrong: Array<[words: string[], message: RegExp]> = [
     [['db1:3000', 'db2:3000'], /The folder comes first/],
-    [[join(directory, 'backup'), 'db2'], /A node is like db1:3000, not 'db2'/],
-    [[join(directory, 'backup'), 'db2:70000'], /A node is like db1:3000, not 'db2:70000'/],
+    [[join(directory, 'backup'), 'db2'], /A node is like db1:3000 or .*, not 'db2'/],
+    [[join(directory, 'backup'), 'db2:70000'], /A node is like db1:3000 or .*, not 'db2:70000'/],
+    [[join(directory, 'backup'), peer, '--keep', '6m'], /--keep takes .* not '6m'/],
+    [[join(directory, 'backup'), peer, '--secret-file', join(directory, 'none')], /--secret-file is wrong: ENOENT/],
     [['gs://backup', peer], /Google Cloud Storage/],
     [[join(data, 'backup'), peer], /must not be inside/]
   ]

@@ -119,7 +119,7 @@ test('listen() rejects as a server fails, and takes only what a server takes', {
   const error = await rejection(replicator.listen({ port, host })) as NodeJS.ErrnoException | null
   t.equal(error?.code, 'EADDRINUSE')
   t.ok(await rejection(replicator.listen(undefined as unknown as number)) instanceof TypeError)
-  t.ok(await rejection(replicator.listen('3000' as unknown as number)) instanceof TypeError)
+  t.ok(await rejection(replicator.listen('port')) instanceof TypeError)
   await replicator.close()
   await db.close()
 })
