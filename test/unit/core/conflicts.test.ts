@@ -1,3 +1,6 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import tape from 'tape'
 import type { Entry, Group } from '../../../lib/core/model/entry.ts'
 import type { Claimant } from '../../../lib/core/commit/claims.ts'
@@ -53,6 +56,22 @@ tape('the newest writes are known: for ranges, up to some bytes', { timeout }, a
   t.deepEqual(['large 1', 'x'].map(key => recent.hasChanged(reads(5000, [key]))), [true, false], 'but not for keys')
   recent.take(5002, put('a'))
   t.deepEqual(['a', 'x'].map(key => recent.hasChanged(reads(5001, [key]))), [true, false], 'and then it goes on')
+})
+
+tape('the body of a write is kept only as long as ranges are checked against it', { timeout }, async (t) => {
+  const recent = new RecentWrites(0, [], 2000, 1000)
+  const bodies = Array.from({ length: 100 }, (_, i) => {
+    const body = bodyOf('k')
+    recent.take(i + 1, { kind: 'write', origin: 1, number: i + 1, body })
+    return new WeakRef(body)
+  })
+  // A WeakRef holds its target until the end of the turn.
+  await nextTurn()
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc()')
+  const isKnown = bodies.map((_, i) => !recent.hasChanged(reads(i, [], [['x', 'y']])))
+  t.deepEqual([isKnown[0], isKnown[99]], [false, true])
+  t.deepEqual(bodies.map(body => body.deref() !== undefined), isKnown)
 })
 
 tape('the newest writes are known: for keys, so many of them at least', { timeout }, async (t) => {

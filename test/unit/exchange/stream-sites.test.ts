@@ -1,9 +1,13 @@
 /** Real sites, connected by streams. */
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import tls from 'node:tls'
 import { promisify } from 'node:util'
+import { MessageChannel } from 'node:worker_threads'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import test from 'tape'
@@ -14,7 +18,9 @@ import type { Exchange, ExchangeOptions } from '../../../lib/exchange/index.ts'
 import { exchange } from '../../../lib/exchange/index.ts'
 import type { Address } from '../../../lib/net/network.ts'
 import type { ReplicatorOptions, Transport } from '../../../lib/options/options.ts'
+import { messagePortStream, messagePortTransport } from '../../../lib/transport/message-port.ts'
 import { webSocketStream, webSocketTransport } from '../../../lib/transport/websocket.ts'
+import { authority } from '../../interop/certificate.ts'
 
 const timeout = 60_000
 const secret = 'sixteen bytes or more'
@@ -208,3 +214,55 @@ test('stream sites: after close(), the process ends by itself', { timeout }, asy
   const args = ['--import', 'tsx', '--input-type=module', '--eval', program]
   t.equal((await promisify(execFile)(process.execPath, args, { timeout: timeout / 2 })).stdout, 'value\n')
 })
+
+/** Each gives its incoming connections to `accept`, and returns how to dial it. */
+const listeners: Record<string, (t: Test, accept: (con: Duplex) => void) => Promise<ExchangeOptions>> = {
+  async TLS (t, accept) {
+    const { cert: ca, issue } = authority()
+    const server = tls.createServer({ ...issue('localhost'), ca, requestCert: true }, accept).listen(0, '127.0.0.1')
+    t.teardown(() => { server.close() })
+    await once(server, 'listening')
+    const client = { ...issue('client'), ca, servername: 'localhost' }
+    return {
+      peers: [{ host: '127.0.0.1', port: (server.address() as AddressInfo).port }],
+      transport: (port, host) => tls.connect({ ...client, port, host })
+    }
+  },
+  async MessagePort (_, accept) {
+    const transport = messagePortTransport(() => {
+      const { port1, port2 } = new MessageChannel()
+      accept(messagePortStream(port2))
+      return port1
+    })
+    return { peers: [{ host: 'a', port: 1 }], transport }
+  }
+}
+
+for (const [name, listen] of Object.entries(listeners)) {
+  test(`stream sites: over ${name}, with a secret, large deltas both ways, and a broken connection`, { timeout }, async (t) => {
+    const a = await start(t, 'a', { secret })
+    const accepted: Duplex[] = []
+    const dialling = await listen(t, con => {
+      accepted.push(con)
+      con.pipe(a.sync.createServer()).pipe(con)
+    })
+    const b = await start(t, 'b', { ...dialling, secret })
+    const large = (): string => randomBytes(400_000).toString('hex')
+    for (const [{ db }, keys] of [[a, 'ghi'], [b, 'jkl']] as const) {
+      await db.batch([...keys].map(key => ({ type: 'put', key, value: large() })))
+    }
+    await flush(b)
+    t.deepEqual(await keysOf(a, b), ['abghijkl', 'abghijkl'])
+    t.ok(String(await a.db.values().all()) === String(await b.db.values().all()), 'the same values')
+
+    for (const con of accepted.splice(0)) con.destroy()
+    await a.db.del('b')
+    await until(async () => await b.db.get('b') === undefined)
+    t.equal(accepted.length, 1, 'it has dialled again')
+    t.deepEqual(b.sync.stats().links.map(({ site, connected, error }) => [site, connected, error]), [['a', true, null]])
+
+    const c = await start(t, 'c', { ...dialling, secret: `not ${secret}` })
+    t.equal(await c.sync.flush().catch(codeOf), codes.unauthorized)
+    t.deepEqual(await keysOf(a, c), ['aghijkl', 'c'])
+  })
+}
