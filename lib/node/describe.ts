@@ -5,6 +5,8 @@ import type { Founding } from '../core/model/messages.ts'
 import type { View } from '../core/model/view.ts'
 import { holders, isQuorum, majority } from '../core/model/view.ts'
 
+export const BUSY_STORE = 'the database of this node is busy with a write, or hangs'
+
 /** What the links of a node know of the others. */
 export interface Others {
   /** Addresses without a connected peer, and names that lead nowhere, each with its last error. */
@@ -53,6 +55,7 @@ export function describeDelay (core: Core | null, waitingFor: string, others: Ot
 
 /** Why writes pause, for people. Never empty. */
 export function describePause (core: Core | null, waitingFor: string, others: Others): string {
+  if (waitingFor === BUSY_STORE) return waitingFor
   if (core?.observes === true && core.ready) return 'no decision from the coordinator'
   const absent = (core?.knownView?.live ?? [])
     .filter(({ id }) => core?.observes === false && id !== core.self && !core.connected.includes(id))

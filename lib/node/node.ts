@@ -22,7 +22,7 @@ import type { Trace } from '../trace.ts'
 import { toHex } from '../wire/hex.ts'
 import { Changes } from './changes.ts'
 import { beginsWithout, coreConfig } from './core-config.ts'
-import { describePause, describeWaiting } from './describe.ts'
+import { BUSY_STORE, describePause, describeWaiting } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
 import type { LogWatcher } from './log-watcher.ts'
@@ -326,6 +326,7 @@ export class Node {
 
   /** What keeps this node from being ready, for people. */
   get waitingFor (): string {
+    if (this.failure === null && this.#readiness.waitsForStore) return BUSY_STORE
     const reason = this.failure?.message ?? describeWaiting(this.core, this.#settings.minConsensus, this.#links)
     // A pause has lasted too long.
     return reason === '' && this.ready && !this.isAnnouncedReady ? describePause(this.core, '', this.#links) : reason

@@ -10,9 +10,10 @@ const PAUSE_MIN_MS = 10_000
 
 /**
  * What keeps writes from committing on a node. 'cluster': something that holds up all nodes alike, and that a failover
- * ends. 'node': this node cannot take part at the moment. 'final': it stops, or too few members are connected.
+ * ends. 'store': its database does not finish an apply, which a large write can cause on all nodes at once. 'node':
+ * this node cannot take part at the moment. 'final': it stops, or too few members are connected.
  */
-type Obstacle = 'none' | 'cluster' | 'node' | 'final'
+type Obstacle = 'none' | 'cluster' | 'store' | 'node' | 'final'
 
 /** Writes wait on a node that is still ready. */
 export interface WritePause {
@@ -42,6 +43,9 @@ export class Readiness {
   #committedAt = -Infinity
   /** Since when entries have waited without any commit; null if none wait. */
   #pendingSince: number | null = null
+  /** Since when committed entries have waited without any apply, and behind which position; null if none wait. */
+  #unapplied: { readonly since: number, readonly applied: number } | null = null
+  #waitsForStore = false
   #isDue = false
 
   constructor (
@@ -57,6 +61,9 @@ export class Readiness {
 
   get isReady (): boolean { return this.#isReady }
 
+  /** Committed entries wait, and none was applied for more than a moment. */
+  get waitsForStore (): boolean { return this.#waitsForStore }
+
   /** For how long this node has been ready and known that writes wait; null if it is not ready, or they commit. */
   pausedMs ({ awake }: Core): number | null {
     return this.#isReady && this.#blockedSince !== null ? Math.round(awake - this.#blockedSince) : null
@@ -71,6 +78,7 @@ export class Readiness {
     this.#isDue = false
     const { awake } = core
     this.#watchLog(core)
+    this.#watchStore(core)
     const obstacle = isStopping ? 'final' : this.#obstacle(core)
     this.#blockedSince = obstacle === 'none' ? null : this.#blockedSince ?? awake
     this.#apartSince = obstacle === 'node' ? this.#apartSince ?? awake : null
@@ -82,7 +90,7 @@ export class Readiness {
       (this.#isReady &&
         obstacle !== 'final' &&
         awake - (this.#apartSince ?? awake) < this.#momentMs &&
-        awake - (this.#blockedSince ?? awake) < (obstacle === 'cluster' ? this.#pauseMsMax : Infinity))
+        awake - (this.#blockedSince ?? awake) < (obstacle === 'node' ? Infinity : this.#pauseMsMax))
     if (isReady === this.#isReady) return
     this.#isReady = isReady
     this.#tell(isReady)
@@ -99,10 +107,18 @@ export class Readiness {
     this.#pendingSince = isPending ? this.#pendingSince ?? awake : null
   }
 
+  #watchStore ({ awake, applied, applying, committed, end, ready }: Core): void {
+    // A node that is not ready may have other reasons not to begin an apply.
+    if (applied >= (ready ? Math.min(committed, end) : applying)) this.#unapplied = null
+    else if (this.#unapplied?.applied !== applied) this.#unapplied = { since: awake, applied }
+    this.#waitsForStore = awake - (this.#unapplied?.since ?? awake) >= MOMENT_MS
+  }
+
   #obstacle (core: Core): Obstacle {
     if (!core.ready && !areEnough(core)) return 'final'
     const { silent } = this.#peers
     if (holdsData(core) ? !canGoOn(core, silent) : !core.ready) return 'node'
+    if (this.#waitsForStore) return 'store'
     const { awake } = core
     const isStuck = awake - (this.#pendingSince ?? awake) >= MOMENT_MS
     // A member that this node does not hear may still answer the coordinator: then commits show it.

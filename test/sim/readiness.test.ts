@@ -81,3 +81,33 @@ tape('what an observer writes while it is offline waits as long as its options s
   await cluster.until(written)
   t.equal(await cluster.until(a.db.get('x')), 'offline')
 })
+
+for (const [who, names] of [['a single node', ['a']], ['an observer', ['b', 'a']]] as const) {
+  tape(`${who} whose database hangs is not ready, although its log commits`, { timeout }, async (t) => {
+    const cluster = new SimCluster({
+      seed: 1,
+      names: [...names],
+      peers: names.length === 1 ? {} : { b: [] },
+      replicator: { writeTimeoutMs: 600_000 },
+      replicators: names.length === 1 ? {} : { a: { role: 'observer' } }
+    }).start()
+    t.ok(await cluster.run(() => cluster.ready))
+    const a = cluster.machine('a')
+    const { replicator } = a
+    await cluster.until(a.db.put('x', '1'))
+    const said = listen([a])
+    const { applied } = replicator.stats()
+    const written = cluster.machine(names[0]).db.put('x', '2')
+    t.ok(await cluster.run(() => replicator.stats().committed > applied, 1000))
+    a.behaviour.hangs = true
+
+    await cluster.run(() => false, 3000)
+    t.match(replicator.stats().pause?.waitingFor ?? '', /^the database of this node/)
+    t.ok(await cluster.run(() => replicator.status === 'notready', 20_000))
+    t.match(replicator.stats().waitingFor, /^the database of this node/)
+    a.behaviour.hangs = false
+    await cluster.until(written)
+    await cluster.run(() => false, 1000)
+    t.deepEqual([said, replicator.stats().pause, replicator.stats().waitingFor], [['a: notready', 'a: ready'], null, ''])
+  })
+}
