@@ -1,11 +1,12 @@
 /** What the files cost. This decides only their order, and which share a process: a rough figure will do. */
-import { isNamedBy, nameOf } from './tiers.ts'
+import { isInQuickTier, isNamedBy, nameOf } from './tiers.ts'
 
-/** Seconds in the full tier, of a file, or of each other file of a group. The default is 1. */
+/** Seconds in the full tier, of a file, or of each other file of a group. The default is 1, or 4 outside the quick tier. */
 export const seconds: Readonly<Record<string, number>> = {
   browser: 30,
   'browser/board': 120,
   cluster: 30,
+  'cluster/archive': 45,
   'cluster/catch-up': 60,
   'cluster/disks': 120,
   'cluster/faults': 60,
@@ -13,6 +14,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/leaks': 100,
   'cluster/membership': 100,
   'cluster/prompt': 100,
+  'cluster/service': 60,
   'cluster/upgrade': 150,
   fuzz: 10,
   interop: 5,
@@ -50,7 +52,7 @@ const computing = ['property', 'sim', 'tidy', 'transcript']
 
 export function secondsOf (file: string): number {
   const name = nameOf(file)
-  return seconds[name] ?? seconds[name.slice(0, name.indexOf('/'))] ?? 1
+  return seconds[name] ?? seconds[name.slice(0, name.indexOf('/'))] ?? (isInQuickTier(file) ? 1 : 4)
 }
 
 export function isComputeOnly (file: string): boolean {

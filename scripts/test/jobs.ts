@@ -44,7 +44,9 @@ export async function runPool (jobs: readonly Job[], cpus: number, run: (job: Jo
   const running = new Map<Job, Promise<void>>()
   const fits = ({ computes }: Job): boolean => {
     const alike = [...running.keys()].filter(job => job.computes === computes).length
-    return running.size < 2 * cpus && alike < (computes ? cpus : cpus + 1)
+    // Room is kept for jobs that compute only as long as there are any.
+    const waitingMax = queue.some(job => job.computes) ? cpus + 1 : 2 * cpus
+    return running.size < 2 * cpus && alike < (computes ? cpus : waitingMax)
   }
 
   while (queue.length > 0 || running.size > 0) {

@@ -4,6 +4,7 @@
  * compiled form, too.
  */
 import { pathToFileURL } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import tape from 'tape'
 
 // Tape reports a teardown that throws, but never ends a test whose teardown rejects.
@@ -14,6 +15,16 @@ Test.prototype.teardown = function (this: tape.Test, callback) {
     const result = callback()
     return result instanceof Promise ? result.catch((error: unknown) => { this.error(error ?? 'a teardown rejects') }) : result
   })
+}
+
+// Tape's comparison takes a millisecond for each object. It is needed only for what Node.js does not find equal.
+const { deepEqual } = Test.prototype
+for (const name of ['deepEqual', 'deepEquals', 'isEquivalent', 'same'] as const) {
+  Test.prototype[name] = function (this: tape.Test, ...args: Parameters<typeof deepEqual>) {
+    const [actual, expected, message = 'should be deeply equivalent', extra] = args
+    if (args.length >= 2 && isDeepStrictEqual(actual, expected)) this.pass(message, extra)
+    else deepEqual.apply(this, args)
+  }
 }
 
 function enqueue ([first, ...others]: readonly string[]): void {

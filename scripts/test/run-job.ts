@@ -1,4 +1,9 @@
 import { spawn } from 'node:child_process'
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
@@ -53,8 +58,12 @@ interface Run {
 async function runTape ({ files, tier }: Job): Promise<Run> {
   const { args, remove } = await compileJob(files)
   const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier }
+  // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
+  const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
+  const report = join(folder, 'tap')
+  const stdout = openSync(report, 'a')
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
+  const child = spawn(process.execPath, args, { env, stdio: ['ignore', stdout, 'pipe'], detached: true })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 
@@ -62,17 +71,16 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   const timer = setTimeout(() => { timedOut = true; kill() }, timeoutMinutes * 60_000)
 
   try {
-    const stdout = collect(child.stdout)
-    const stderr = collect(child.stderr)
+    const stderr = text(child.stderr as Readable)
     const [code, signal] = await new Promise<[number | null, string | null]>((resolve, reject) => {
       child.on('error', reject)
       child.on('exit', (code, signal) => { resolve([code, signal]) })
     })
-    // What the tests have left running would hold the pipes open.
+    // What the tests have left running would hold the pipe open.
     kill()
 
     return {
-      stdout: await stdout,
+      stdout: readFileSync(report, 'utf8'),
       stderr: await stderr,
       timedOut,
       fault: timedOut
@@ -82,15 +90,10 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   } finally {
     clearTimeout(timer)
     running.delete(child.pid)
+    closeSync(stdout)
+    rmSync(folder, { recursive: true })
     remove()
   }
-}
-
-async function collect (stream: NodeJS.ReadableStream): Promise<string> {
-  let text = ''
-  stream.setEncoding('utf8')
-  for await (const chunk of stream) text += chunk as string
-  return text
 }
 
 function killGroup (pid: number | undefined): void {

@@ -16,6 +16,7 @@ import type { DatabaseReplicator } from '../../index.ts'
 import { archive, branches, restore, s3, verify } from '../../lib/archive/index.ts'
 import type { Archive, Folder } from '../../lib/archive/index.ts'
 import { Random } from '../../lib/sim/index.ts'
+import { bundle } from '../support/cluster/compile.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
 import { credentials, serveBucket } from '../unit/archive/s3-server.ts'
 
@@ -118,7 +119,7 @@ test('whoever archives is killed at any moment, and whoever comes next leaves no
   await writer.replicator.listen({ host: '127.0.0.1', port })
   writer.start()
   const folder = join(writer.directory, 'backup')
-  const args = ['--import', 'tsx', 'test/support/cluster/archiver.ts', folder, join(writer.directory, 'follower'), String(port)]
+  const args = [join(bundle({ archiver: 'test/support/cluster/archiver.ts' }), 'archiver.js'), folder, join(writer.directory, 'follower'), String(port)]
   for (let i = 0; i < 8; i++) {
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     const isLast = i === 7

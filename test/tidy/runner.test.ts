@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'tape'
-import { seconds } from '../../scripts/test/costs.ts'
+import { isComputeOnly, seconds } from '../../scripts/test/costs.ts'
 import type { Job } from '../../scripts/test/jobs.ts'
 import { planJobs, runPool } from '../../scripts/test/jobs.ts'
 import { readTap } from '../../scripts/test/read-tap.ts'
@@ -54,20 +54,21 @@ test('groups and files that are named run in full', { timeout }, async (t) => {
 test('the pool runs each file once, and no more jobs at a time than fit', { timeout }, async (t) => {
   const running = new Set<Job>()
   const started: string[] = []
-  const most = { all: 0, computing: 0, waiting: 0 }
+  const most = { all: 0, computing: 0, waiting: 0, waitingLast: 0 }
   await runPool(planJobs(all), 2, async (job) => {
     running.add(job)
     started.push(...job.files)
     const computing = [...running].filter(({ computes }) => computes).length
     most.all = Math.max(most.all, running.size)
     most.computing = Math.max(most.computing, computing)
-    most.waiting = Math.max(most.waiting, running.size - computing)
+    const phase = all.files.some(file => isComputeOnly(file) && !started.includes(file)) ? 'waiting' : 'waitingLast'
+    most[phase] = Math.max(most[phase], running.size - computing)
     for (let second = 0; second < job.seconds; second++) await nextTurn()
     running.delete(job)
   })
   t.equal(running.size, 0)
   t.same(started.sort(), [...all.files].sort())
-  t.same(most, { all: 4, computing: 2, waiting: 3 })
+  t.same(most, { all: 4, computing: 2, waiting: 3, waitingLast: 4 })
 })
 
 test('a job reports each of its files, also after one that cannot be loaded or torn down', { timeout }, async (t) => {
@@ -77,7 +78,7 @@ test('a job reports each of its files, also after one that cannot be loaded or t
   const files = Object.entries({
     broken: 'throw new Error("planted")',
     empty: '',
-    failing: 'import test from "tape"; test("one", async (t) => { t.pass(); t.fail("no") })',
+    failing: 'import test from "tape"; test("one", async (t) => { t.same([{ a: 1 }], [{ a: 1 }]); t.same([{ a: 1 }], [{ a: "1" }]) })',
     rejecting: `import test from "tape"; test("two", async (t) => {
       t.teardown(async () => { throw new Error("planted") })
       t.teardown(() => { console.error("the next teardown runs") })

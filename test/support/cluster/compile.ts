@@ -14,6 +14,13 @@ export function compile (): { readonly script: string, readonly entry: string } 
   return compiled
 }
 
+let command: string | null = null
+
+/** The same for the executable `quorum-level`. */
+export function compileCommand (): string {
+  return (command ??= join(bundle({ command: 'bin/quorum-level.ts' }), 'command.js'))
+}
+
 /** Compiles programs of this repository, by their names. Gives their folder, which is there as long as this process. */
 export function bundle (entryPoints: Record<string, string>): string {
   const temporary = join(root, '.tmp')
@@ -29,7 +36,8 @@ export function bundle (entryPoints: Record<string, string>): string {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    sourcemap: 'inline'
+    sourcemap: 'inline',
+    sourcesContent: false
   })
   return folder
 }

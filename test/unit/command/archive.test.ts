@@ -15,6 +15,7 @@ import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../index.ts'
 import { archive as keep } from '../../../lib/archive/index.ts'
 import { keyOf } from '../../../lib/command/folder.ts'
+import { compileCommand } from '../../support/cluster/compile.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { listen } from '../archive/s3-server.ts'
 
@@ -30,7 +31,7 @@ test('archive beside a running node, verify, restore', { timeout }, async (t) =>
   await replicator.listen({ host: '127.0.0.1', port })
   await db.put('a', '1')
   const folder = join(directory, 'backup')
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [compileCommand(), 'archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
   let told = ''
   child.stderr.on('data', (data: Buffer) => { told += data.toString() })
   const [first] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]) as [Buffer]
@@ -70,7 +71,7 @@ test('a second one beside the same folder says that it waits', { timeout }, asyn
   const first = keep(replicators[0]!, folder)
   t.teardown(async () => { await first.close() })
   await first.flush()
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', folder, `127.0.0.1:${peers[0]!.port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [compileCommand(), 'archive', folder, `127.0.0.1:${peers[0]!.port}`, '--data', join(directory, 'archived')], { stdio: ['ignore', 'pipe', 'pipe'] })
   const exit = once(child, 'exit')
   let told = ''
   for await (const line of createInterface(child.stderr)) if ((told = line).startsWith('Another')) break
@@ -93,7 +94,7 @@ test('the command fails if its last writes are not stored', { timeout }, async (
   await replicator.listen({ host: '127.0.0.1', port })
   const folder = join(directory, 'backup')
   const args = ['archive', folder, `127.0.0.1:${port}`, '--data', join(directory, 'archived')]
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [compileCommand(), ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   const [told, exit] = [text(child.stderr), once(child, 'exit')]
   await Promise.race([once(child.stdout, 'data'), exit])
   await rm(folder, { recursive: true })
@@ -116,7 +117,7 @@ test('an observer that has stopped ends the command', { timeout }, async (t) => 
   t.teardown(async () => { await replicator.close() })
   await replicator.listen({ host: '127.0.0.1', port })
   const args = ['archive', join(directory, 'backup'), `127.0.0.1:${port}`, '--data', data]
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [compileCommand(), ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   const told = Promise.all([text(child.stdout), text(child.stderr)])
   t.equal((await once(child, 'exit'))[0], 2)
   const [out, err] = await told
@@ -129,7 +130,7 @@ test('stopped before it has reached its cluster, it does not exit with 0', { tim
   t.teardown(async () => { await rm(directory, { recursive: true }) })
   const [port = 0] = await freePorts(1)
   const args = ['archive', join(directory, 'backup'), `127.0.0.1:${port}`, '--data', join(directory, 'archived')]
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
+  const child = spawn(process.execPath, [compileCommand(), ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
   let told = ''
   child.stderr.on('data', chunk => { told += String(chunk) })
   await once(child.stderr, 'data')
@@ -181,7 +182,7 @@ test('what is wrong is told before anything begins', { timeout }, async (t) => {
     t.equal(code, 2)
     t.match(stderr, message)
   }
-  const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', 'archive', join(directory, 'backup'), peer, '--data', data], {
+  const child = spawn(process.execPath, [compileCommand(), 'archive', join(directory, 'backup'), peer, '--data', data], {
     stdio: 'ignore', env: { ...process.env, QUORUM_LEVEL_SECRET: 'short' }
   })
   t.equal((await once(child, 'exit'))[0], 2)

@@ -1,15 +1,19 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'tape'
+import { bundle } from '../../support/cluster/compile.ts'
 
 const timeout = 30_000
+const folder = bundle({ index: 'index.ts', lock: 'lib/lock/index.ts', archive: 'lib/archive/index.ts', ports: 'examples/cluster/free-ports.ts' })
+const urlOf = (name: string): string => JSON.stringify(pathToFileURL(join(folder, `${name}.js`)).href)
 
 /** Runs a program that must end by itself. Resolves with its exit code and what it said. `told`: the errors for which it has no listener. */
 async function run (body: string): Promise<[code: number | null, output: string]> {
   const program = `
     import { MemoryLevel } from 'memory-level'
-    const { Replicator } = await import(${JSON.stringify(new URL('../../../index.ts', import.meta.url).href)})
+    const { Replicator } = await import(${urlOf('index')})
     const db = new MemoryLevel()
     const say = (text) => { process._rawDebug(text) }
     const told = []
@@ -19,7 +23,7 @@ async function run (body: string): Promise<[code: number | null, output: string]
       onTold()
     }
     ${body}`
-  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program], {
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     cwd: fileURLToPath(new URL('../../..', import.meta.url)),
     stdio: ['ignore', 'ignore', 'pipe']
   })
@@ -57,7 +61,7 @@ test('a process ends by itself after close', { timeout }, async (t) => {
 
 test('a process ends by itself after it has used a lock', { timeout }, async (t) => {
   t.deepEqual(await run(`
-    const { acquire } = await import(${JSON.stringify(new URL('../../../lib/lock/index.ts', import.meta.url).href)})
+    const { acquire } = await import(${urlOf('lock')})
     const lock = await acquire(Replicator(db), 'x')
     await lock.release()
     say('released')
@@ -66,7 +70,7 @@ test('a process ends by itself after it has used a lock', { timeout }, async (t)
 
 test('a process that waits for flush() lives while the folder fails', { timeout }, async (t) => {
   t.deepEqual(await run(`
-    const { archive } = await import(${JSON.stringify(new URL('../../../lib/archive/index.ts', import.meta.url).href)})
+    const { archive } = await import(${urlOf('archive')})
     const files = new Map()
     let failures = 2
     const list = async () => { if (failures-- > 0) throw new Error('away'); return [...files.keys()] }
@@ -117,7 +121,7 @@ test('a listener that throws does not stop the node', { timeout }, async (t) => 
 test('a process ends by itself, whatever it was in the middle of when it closed', { timeout: 60_000 }, async (t) => {
   const [code, output] = await run(`
     const { createServer } = await import('node:net')
-    const { freePorts } = await import(${JSON.stringify(new URL('../../../examples/cluster/free-ports.ts', import.meta.url).href)})
+    const { freePorts } = await import(${urlOf('ports')})
     const host = '127.0.0.1'
     const hasty = { minConsensus: 1, writeTimeoutMs: 300, readTimeoutMs: 300 }
     const once = (emitter, name) => new Promise((resolve) => { emitter.once(name, resolve) })
