@@ -22,6 +22,10 @@ try {
     if (typeof Replicator !== 'function') throw new Error('require() gives no Replicator')
     const { SimCluster } = require('${name}/sim')
     if (typeof SimCluster !== 'function') throw new Error('require() gives no SimCluster')
+    const stores = { keyv: 'KeyvStore', 'rate-limit': 'RateLimitStore', session: 'SessionStore' }
+    for (const [entry, store] of Object.entries(stores)) {
+      if (typeof require('${name}/' + entry)[store] !== 'function') throw new Error('require() gives no ' + store)
+    }
   `)
   check(
     'use.mjs',
@@ -121,6 +125,9 @@ function checkTypes (): void {
     import { Replicator, ReplicatorError } from '${name}'
     import { Replicator as Eventual } from '${name}/eventual'
     import { exchange } from '${name}/exchange'
+    import { KeyvStore } from '${name}/keyv'
+    import { RateLimitStore } from '${name}/rate-limit'
+    import { SessionStore } from '${name}/session'
     import { readLog } from '${name}/log'
     import { monitor } from '${name}/monitor'
     import { SimCluster } from '${name}/sim'
@@ -140,6 +147,7 @@ function checkTypes (): void {
     export const eventual = Eventual(classic)
     export const picked = Replicator(classic, { consistency: 'eventual' })
     export const conflicts = [eventual.exchange.conflicts(), picked.exchange.conflicts()]
+    export const stores = [new KeyvStore(overClassic), new RateLimitStore(overClassic), new SessionStore(overSublevel)]
     export const watching = monitor(eventual)
     export const positions = async () => { for await (const { position } of readLog('db')) return position }
     export const makeCluster = (...args: ConstructorParameters<typeof SimCluster>) => new SimCluster(...args)

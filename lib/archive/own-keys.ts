@@ -1,6 +1,6 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import type { OwnSublevel } from '../lock/own-sublevel.ts'
-import { ownSublevel } from '../lock/own-sublevel.ts'
+import type { OwnSublevel } from '../base/own-sublevel.ts'
+import { ownSublevel } from '../base/own-sublevel.ts'
 import { ARCHIVE_SUBLEVEL } from '../store/own-keys.ts'
 
 export type OwnKeys = OwnSublevel<unknown>

@@ -2,8 +2,8 @@ import type { AnyLevel } from '../base/any-level.ts'
 import { rawRange } from '../base/insides.ts'
 import type { HiddenSpace } from '../hidden.ts'
 import { hiddenKey, hiddenRange } from '../hidden.ts'
-import type { OwnSublevel } from './own-sublevel.ts'
-import { ownSublevel } from './own-sublevel.ts'
+import type { OwnSublevel } from '../base/own-sublevel.ts'
+import { ownSublevel } from '../base/own-sublevel.ts'
 
 type News = { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
 

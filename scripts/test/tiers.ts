@@ -3,12 +3,13 @@ import { readFileSync } from 'node:fs'
 
 /** Files, without `test/` and `.test.ts`, and folders. */
 export const fullTierOnly: readonly string[] = [
-  // These need Chromium, root, git history, MinIO or promtool, or are slow throughout.
+  // These need Chromium, root, git history, MinIO, promtool or a download, or are slow throughout.
   'browser',
   'cluster',
   'level',
   'released',
   'interop/prometheus',
+  'unit/adapters/keyv-suite',
   'unit/archive/s3',
   'unit/archive/s3-proxy',
   'unit/exchange/folder-large',

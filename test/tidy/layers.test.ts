@@ -35,6 +35,7 @@ const rooms: Record<string, string[]> = {
   'lib/live/': ['index.ts', 'node:'],
   'lib/live/client/': ['lib/live/format.ts', 'abstract-level'],
   'lib/monitor/': ['index.ts', 'node:'],
+  'lib/adapters/': ['index.ts', 'events'],
   'lib/archive/': ['lib/lock/', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
   'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/life/', 'lib/core/core.ts', 'events', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],

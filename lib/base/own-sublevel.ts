@@ -1,5 +1,5 @@
 import type { AbstractSublevel } from 'abstract-level'
-import type { AnyLevel } from '../base/any-level.ts'
+import type { AnyLevel } from './any-level.ts'
 
 export type OwnSublevel<Value> = AbstractSublevel<AnyLevel, any, string, Value>
 

@@ -1,0 +1,70 @@
+import type { Replicator, Transaction } from '../../index.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { OwnSublevel } from '../base/own-sublevel.ts'
+import { ownSublevel } from '../base/own-sublevel.ts'
+import { assertOptions } from '../base/read-flags.ts'
+
+/** The longest TTL that a put takes. */
+const TTL_MS_MAX = 2 ** 48
+
+/** The sublevel in which an adapter keeps its strings. */
+export class Table {
+  readonly #replicator: Replicator<any>
+  readonly #name: string
+  readonly #timeoutMs: number | undefined
+
+  constructor (replicator: Replicator<any>, name: string, timeoutMs?: number) {
+    if (typeof replicator?.transaction !== 'function') {
+      throw new TypeError("The first argument 'replicator' must be what Replicator() returns")
+    }
+    if (typeof name !== 'string' || !/^[\w.:-]+$/.test(name)) {
+      throw new TypeError("The option 'name' must be a string of ASCII letters, digits and _ . : -")
+    }
+    assertDuration(timeoutMs, 'timeoutMs', 1)
+    this.#replicator = replicator
+    this.#name = name
+    this.#timeoutMs = timeoutMs
+  }
+
+  get db (): OwnSublevel<string> {
+    return ownSublevel(this.#replicator.db, this.#name, 'utf8')
+  }
+
+  /** A second sublevel. No adapter's own name has a `~`. */
+  beside (suffix: string): OwnSublevel<string> {
+    return ownSublevel(this.#replicator.db, `${this.#name}~${suffix}`, 'utf8')
+  }
+
+  transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
+    return this.#replicator.transaction(fn, { timeoutMs: this.#timeoutMs })
+  }
+
+  /** A key counts as absent from its deadline on, although it is deleted only later, and only while writes commit. */
+  async read (tx: Transaction, key: string): Promise<{ value: string, leftMs: number } | undefined> {
+    const { db } = this
+    const [value, leftMs] = await Promise.all([tx.get<string, string>(key, { db }), tx.timeLeft(key, { db })])
+    return value === undefined || leftMs === 0 ? undefined : { value, leftMs: leftMs ?? Infinity }
+  }
+
+  /** `what` is a promise of the adapter that only a cluster can keep. */
+  assertStrong (what: string): void {
+    if (this.#replicator.stats().consistency !== 'eventual') return
+    const message = `With eventual consistency each node decides alone, so ${what}: say consistency: 'strong'`
+    throw new ReplicatorError(codes.notSupported, message)
+  }
+}
+
+/** The nearest TTL that a put takes. */
+export function toTtl (ms: number): number {
+  return Math.min(Math.max(Math.ceil(ms), 1), TTL_MS_MAX)
+}
+
+export function assertKnown (options: object, ...names: string[]): void {
+  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+  assertOptions(options, new Set(names))
+}
+
+export function assertDuration (value: unknown, option: string, min: number): void {
+  if (value === undefined || (typeof value === 'number' && Number.isFinite(value) && value >= min)) return
+  throw new TypeError(`The option '${option}' must be a number of milliseconds, at least ${min}`)
+}

@@ -1,0 +1,67 @@
+/** Keyv's own test suite for storage adapters, and Keyv 6, which needs a newer Node.js than our other packages. */
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Test } from 'tape'
+
+const suite = '@keyv/test-suite@2.1.2'
+/** What the suite imports. It also lists sqlite3 and vitest, some 180 packages, so it is unpacked and not installed. */
+const packages = ['timekeeper@2.3.1', 'bignumber.js@9.3.1', 'json-bigint@1.0.0', 'keyv6@npm:keyv@6.2.0']
+
+type Body = (context: { expect: unknown }) => unknown
+type Part = (runner: object, Keyv: unknown, store: () => unknown) => void
+
+export interface Installed {
+  parts: Record<'keyvApiTests' | 'keyvValueTests' | 'keyvNamespaceTest' | 'keyvIteratorTests', Part>
+  Keyv6: any
+}
+
+/** Installs them once. */
+export async function install (): Promise<Installed> {
+  const folder = resolve('.tmp', [suite, ...packages].join('+').replaceAll(/[/:]/g, '-'))
+  // Written last, so that an interrupted installation is repeated.
+  const index = join(folder, 'index.mjs')
+  if (!existsSync(index)) {
+    rmSync(folder, { recursive: true, force: true })
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(join(folder, 'package.json'), '{ "private": true }\n')
+    const run = (command: string, ...args: string[]): string => execFileSync(command, args, { cwd: folder, encoding: 'utf8' })
+    run('npm', 'install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', ...packages)
+    run('tar', '-xzf', run('npm', 'pack', '--ignore-scripts', '--loglevel=error', suite).trim())
+    writeFileSync(index, "export * as parts from './package/dist/index.js'\nexport { Keyv as Keyv6 } from 'keyv6'\n")
+  }
+  return await import(pathToFileURL(index).href) as Installed
+}
+
+/** Runs a part of the suite with tape's assertions in place of vitest's. Resolves with the number of its cases. */
+export async function runPart (t: Test, part: Part, Keyv: unknown, store: () => unknown): Promise<number> {
+  const [before, after]: [Array<() => unknown>, Array<() => unknown>] = [[], []]
+  const cases: Array<[string, Body]> = []
+  part({
+    beforeEach: (hook: () => unknown) => before.push(hook),
+    afterEach: (hook: () => unknown) => after.push(hook),
+    it: (name: string, body: Body) => cases.push([name, body])
+  }, Keyv, store)
+
+  for (const [name, body] of cases) {
+    let [count, planned] = [0, -1]
+    const expect = (actual: unknown): object => {
+      count++
+      return {
+        toBe: (expected: unknown) => { t.equal(actual, expected, name) },
+        toEqual: (expected: unknown) => { t.deepEqual(actual, expected, name) },
+        toBeTruthy: () => { t.ok(actual, name) },
+        toBeFalsy: () => { t.notOk(actual, name) },
+        toBeNull: () => { t.equal(actual, null, name) },
+        toBeDefined: () => { t.notEqual(actual, undefined, name) },
+        toBeUndefined: () => { t.equal(actual, undefined, name) }
+      }
+    }
+    for (const hook of before) await hook()
+    await body({ expect: Object.assign(expect, { assertions: (number: number) => { planned = number } }) })
+    for (const hook of after) await hook()
+    if (planned !== -1) t.equal(count, planned, `${name}: all assertions`)
+  }
+  return cases.length
+}
