@@ -3,13 +3,14 @@
  * `npm run bench`. `npm run bench -- --help` lists the options, README.md tells how it is done.
  */
 import { rmSync } from 'node:fs'
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { build, scratch } from './build.ts'
 import { entrantNames } from './compare/contenders.ts'
 import { workloads } from './compare/workloads.ts'
 import { optionsHelp, parseOptions, UsageError } from './options.ts'
 import type { BenchOptions } from './options.ts'
+import { drawChart } from './report/chart.ts'
 import { report } from './report/tables.ts'
 import { commit, newResults, readResults, writeResults } from './results.ts'
 import type { Results, Run } from './results.ts'
@@ -96,4 +97,14 @@ function choose (names: readonly string[]): readonly Scenario[] {
 async function show (results: Results, path: string): Promise<void> {
   console.log(report(results, scenarios))
   console.log(`\nresults: ${path}`)
+  const { commit, begun, machine } = results
+  const chart = drawChart(results.runs, `commit ${commit ?? 'unknown'}, ${begun.slice(0, 10)}, ${machine.processors}, three nodes each`)
+  const chartPath = `${path.replace(/\.json$/, '')}.svg`
+  if (chart === null) {
+    // That of an earlier run would pass for this one's.
+    await rm(chartPath, { force: true })
+  } else {
+    await writeFile(chartPath, chart)
+    console.log(`chart: ${chartPath}`)
+  }
 }

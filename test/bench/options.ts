@@ -97,7 +97,9 @@ export function parseOptions (args: string[]): BenchOptions {
   const number = (name: string, byDefault: number): number => values[name] === undefined ? byDefault : toNumber(name, values[name] as string)
   const list = (name: string): string[] | null => values[name] === undefined ? null : [values[name]].flat().join(',').split(',')
   const [rows, others, against] = [list('rows'), list('with'), list('against')]
-  const scenarios = list('only') ?? ((rows ?? others ?? against) === null ? [] : ['compare'])
+  const hasLineup = (rows ?? others ?? against) !== null
+  const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
+  if (hasLineup && !scenarios.includes('compare')) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     // The comparison has its repetitions within a run.
     runs: number('runs', quick || scenarios.join() === 'compare' ? 1 : runsDefault),

@@ -26,6 +26,8 @@ export interface Workload {
   roundsMax?: number
   /** Resolves with why it cannot be measured here, or null. */
   obstacle? (): Promise<string | null>
+  /** Whether a contender of these systems has the feature. Default: yes. */
+  suits? (contender: Contender): Promise<boolean>
   /** Before the first round: its data, and the warm-up of its own code paths. */
   prepare? (contender: Contender, settings: Settings): Promise<void>
   round (contender: Contender, bench: Bench): Promise<Figures>
@@ -52,9 +54,14 @@ async function run (contender: Contender, clients: Clients, spec: LoadSpec, coun
   contender.wrote(sum(await Promise.all(clients.map((client) => client.call('runLoad', spec, Math.ceil(count / clients.length))))))
 }
 
+/** A peer's server compiles nothing, and its client runs the same code at any concurrency: so it gets through its count sooner. */
+async function warm (contender: Contender, clients: Clients, spec: LoadSpec, count: number): Promise<void> {
+  await run(contender, clients, contender.cluster === null ? { ...spec, concurrency: Math.max(16, spec.concurrency) } : spec, count)
+}
+
 /** Once, before all rows. */
 export async function warmUp (contender: Contender, { warmUpWrites }: Settings): Promise<void> {
-  await run(contender, onCoordinator(contender.clients), lone, warmUpWrites)
+  await warm(contender, onCoordinator(contender.clients), lone, warmUpWrites)
 }
 
 async function loadRound (contender: Contender, clients: Clients, spec: LoadSpec, roundMs: number): Promise<Figures> {
@@ -85,7 +92,7 @@ function writes (name: string, title: string, where: (clients: Clients) => Clien
     title,
     systems: where === onCoordinator ? all : symmetric,
     main: 'perSecond',
-    prepare: (contender, { warmUpWrites }) => run(contender, where(contender.clients), spec, warmUpShare * warmUpWrites),
+    prepare: (contender, { warmUpWrites }) => warm(contender, where(contender.clients), spec, warmUpShare * warmUpWrites),
     round: (contender, { settings }) => loadRound(contender, where(contender.clients), spec, settings.roundMs)
   }
 }
@@ -97,7 +104,7 @@ function mixed (name: string, readShare: number): Workload {
   const specOf = ({ mixedKeys }: Settings): LoadSpec => ({ concurrency: 16, valueBytes, mix: { keys: mixedKeys, readShare } })
   return {
     name,
-    title: `${100 * readShare}% reads, c=16 on each node`,
+    title: `${Math.round(100 * readShare)}% reads, c=16 on each node`,
     systems: symmetric,
     main: 'perSecond',
     async prepare (contender, settings) {
@@ -159,6 +166,7 @@ const feed: Workload = {
   title: 'from put() to changes() on another node',
   systems: ['quorum-level'],
   main: 'p50Ms',
+  suits: ({ cluster }) => cluster!.participant.call('hasFeeds'),
   async prepare (contender, { warmUpWrites }) {
     await contender.cluster!.participant.call('followStamps')
     await feedDelays(contender, Math.ceil(warmUpWrites / 5), 0)

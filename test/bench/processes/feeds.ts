@@ -9,6 +9,8 @@ export interface FeedMethods {
   follow (consumers: number): Promise<void>
   /** Resolves with how many changes came. */
   unfollow (): Promise<number>
+  /** The first release has none. */
+  hasFeeds (): boolean
   /** One that follows what `putStamps` writes. */
   followStamps (): Promise<void>
   /** One put after the other, each with the time of its call. Before each, it rests for `restMs` on average. */
@@ -58,6 +60,7 @@ export function feedMethods (db: Level, replicator: DatabaseReplicator<Level>): 
       following = []
       return changed
     },
+    hasFeeds: () => 'changes' in replicator,
     followStamps: () => begin({ gte: stampPrefix, lte: `${stampPrefix}~` }),
     async putStamps (count, restMs) {
       for (let i = 0; i < count; i++) {

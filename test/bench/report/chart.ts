@@ -1,97 +1,73 @@
-/** Lines through points on logarithmic axes, as SVG that can be read in light and dark surroundings. */
+/** The comparison as bars on a logarithmic axis, in SVG that can be read in light and dark surroundings. */
+import { tree } from '../parameters.ts'
+import type { Run } from '../results.ts'
+import { contendersOf, figures, valueOf } from './comparison.ts'
 import { logScale } from './scale.ts'
 
-export interface Series {
-  name: string
-  /** Where others are compared with it. */
-  isReference?: boolean
-  /** In the order in which they are connected. */
-  points: Array<{ x: number, y: number, label: string }>
-}
-
-export interface Chart {
-  title: string
-  subtitle: string
-  xTitle: string
-  yTitle: string
-  /** At most as many as there are colours. */
-  series: readonly Series[]
+interface Bar {
+  label: string
+  /** Above 1 where this tree is better. */
+  factor: number
 }
 
 const width = 760
-const height = 460
-const plot = { left: 64, right: width - 36, top: 96, bottom: height - 52 }
-
-/** More or less: nobody here knows the font. */
-const characterWidth = 6.8
-
-/** They can be told apart by people who see few colours, on light and on dark. */
-const colours = [['#0b62c4', '#6db1ff'], ['#c2410c', '#ff9d57'], ['#6b7280', '#9ca3af'], ['#7e22ce', '#cc99ff']] as const
+const plot = { left: 360, right: width - 48, top: 76 }
+const rowHeight = 20
 
 const style = `
   text { font: 12px system-ui, sans-serif; fill: #1f2328 }
   .title { font-size: 15px; font-weight: 600 }
   .quiet { fill: #59636e }
-  .grid { stroke: #d1d9e0; stroke-width: 1 }
-  .line { fill: none; stroke-width: 2 }
-  .reference { stroke-dasharray: 5 4 }
-  .label { font-size: 11px }
-${colours.map(([light], i) => `  .line.s${i} { stroke: ${light} } .dot.s${i}, .label.s${i} { fill: ${light} }`).join('\n')}
+  .grid { stroke: #d1d9e0 }
+  .better { fill: #0b62c4 }
+  .worse { fill: #c2410c }
   @media (prefers-color-scheme: dark) {
     text { fill: #f0f6fc }
     .quiet { fill: #9198a1 }
     .grid { stroke: #3d444d }
-${colours.map(([, dark], i) => `    .line.s${i} { stroke: ${dark} } .dot.s${i}, .label.s${i} { fill: ${dark} }`).join('\n')}
+    .better { fill: #6db1ff }
+    .worse { fill: #ff9d57 }
   }
 `
 
-export function drawChart ({ title, subtitle, xTitle, yTitle, series }: Chart): string {
-  if (series.length > colours.length) throw new RangeError(`a chart has at most ${colours.length} lines`)
-  const points = series.flatMap(({ points }) => points)
-  const x = logScale(points.map(({ x }) => x), plot.left, plot.right)
-  const y = logScale(points.map(({ y }) => y), plot.bottom, plot.top)
+/** Every figure against etcd and against Redis, whether it is better or worse. */
+export function barsOf (runs: readonly Run[]): Bar[] {
+  return contendersOf(runs).filter((name) => name === 'etcd' || name === 'redis').flatMap((peer) => figures.flatMap((figure) => {
+    const ratio = valueOf(runs, figure, tree, peer)
+    if (ratio === null || !(ratio > 0 && ratio < Infinity)) return []
+    return [{ label: `${figure.title}, against ${peer}`, factor: figure.key === 'perSecond' ? ratio : 1 / ratio }]
+  }))
+}
 
+/** `source` says which run it is. Null if that had neither etcd nor Redis. */
+export function drawChart (runs: readonly Run[], source: string): string | null {
+  const bars = barsOf(runs)
+  if (bars.length === 0) return null
+  const title = 'quorum-level against etcd and Redis: above 1 is better'
+  const x = logScale([1, ...bars.map(({ factor }) => factor)], plot.left, plot.right)
+  const bottom = plot.top + bars.length * rowHeight
   const elements = [
-    text(plot.left, 24, title, 'title'),
-    text(plot.left, 44, subtitle, 'quiet'),
-    ...x.ticks.flatMap((tick) => [line(x(tick), plot.top, x(tick), plot.bottom), text(x(tick), plot.bottom + 18, tick.toLocaleString('en-US'), 'quiet', 'middle')]),
-    ...y.ticks.flatMap((tick) => [line(plot.left, y(tick), plot.right, y(tick)), text(plot.left - 8, y(tick) + 4, String(tick), 'quiet', 'end')]),
-    text((plot.left + plot.right) / 2, height - 12, xTitle, 'quiet', 'middle'),
-    text(16, plot.top - 10, yTitle, 'quiet'),
-    ...series.flatMap((each, i) => drawSeries(each, i, x, y)),
-    ...legend(series)
+    text(16, 24, title, 'title'),
+    text(16, 44, source, 'quiet'),
+    ...x.ticks.flatMap((tick) => [
+      `<line class="grid" x1="${round(x(tick))}" y1="${plot.top}" x2="${round(x(tick))}" y2="${bottom}"/>`,
+      text(x(tick), plot.top - 8, String(tick), 'quiet', 'middle')
+    ]),
+    ...bars.flatMap(({ label, factor }, i) => {
+      const [left, right, top] = [x(Math.min(1, factor)), x(Math.max(1, factor)), plot.top + i * rowHeight]
+      return [
+        text(plot.left - 12, top + 14, label, '', 'end'),
+        `<rect class="${factor < 1 ? 'worse' : 'better'}" x="${round(left)}" y="${top + 4}" width="${round(right - left)}" height="12"/>`,
+        text(right + 6, top + 14, factor.toFixed(2), '')
+      ]
+    })
   ]
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img" aria-label="${escape(title)}">
+  const height = bottom + 16
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img" aria-label="${title}">
 <style>${style}</style>
 ${elements.join('\n')}
 </svg>
 `
-}
-
-function drawSeries ({ points, isReference = false }: Series, i: number, x: (value: number) => number, y: (value: number) => number): string[] {
-  const places = points.map((point) => ({ ...point, x: x(point.x), y: y(point.y) }))
-  return [
-    `<polyline class="line s${i}${isReference ? ' reference' : ''}" points="${places.map(({ x, y }) => `${round(x)},${round(y)}`).join(' ')}"/>`,
-    ...places.map(({ x, y }) => `<circle class="dot s${i}" cx="${round(x)}" cy="${round(y)}" r="3.5"/>`),
-    ...places.map(({ x, y, label }) => text(x - 5, y - 8, label, `label s${i}`, 'end'))
-  ]
-}
-
-/** In one line above the plot. */
-function legend (series: readonly Series[]): string[] {
-  let left = plot.left
-  return series.flatMap(({ name, isReference = false }, i) => {
-    const begin = left
-    left += 58 + name.length * characterWidth
-    return [
-      `<polyline class="line s${i}${isReference ? ' reference' : ''}" points="${begin},64 ${begin + 22},64"/>`,
-      text(begin + 28, 68, name, '')
-    ]
-  })
-}
-
-function line (x1: number, y1: number, x2: number, y2: number): string {
-  return `<line class="grid" x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"/>`
 }
 
 function text (x: number, y: number, content: string, className: string, anchor: 'start' | 'middle' | 'end' = 'start'): string {
@@ -103,5 +79,5 @@ function round (value: number): number {
 }
 
 function escape (content: string): string {
-  return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('"', '&quot;')
+  return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;')
 }

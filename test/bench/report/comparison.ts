@@ -49,7 +49,7 @@ const named = {
 
 export const figures: readonly Figure[] = Object.values(named)
 
-/** Two builds of the same commit can differ by this much. */
+/** A smaller difference is taken for noise. */
 const noise = 0.15
 
 export const comparisonTargets: readonly ComparisonTarget[] = [

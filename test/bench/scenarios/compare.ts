@@ -20,7 +20,11 @@ async function roundAlone (bench: Bench, workload: Workload, contender: Contende
 }
 
 async function measureRow (bench: Bench, workload: Workload, running: readonly Contender[]): Promise<Row[]> {
-  const series = running.filter(({ system }) => workload.systems.includes(system)).map((contender) => ({ contender, rounds: [] as Figures[] }))
+  const series: Array<{ contender: Contender, rounds: Figures[] }> = []
+  for (const contender of running.filter(({ system }) => workload.systems.includes(system))) {
+    if (await workload.suits?.(contender) ?? true) series.push({ contender, rounds: [] })
+    else bench.note(`${workload.name}: ${contender.name} is LEFT OUT: it lacks the feature`)
+  }
   await Promise.all(series.map(({ contender }) => workload.prepare?.(contender, bench.settings)))
   for (let round = 0; round < Math.min(bench.settings.rounds, workload.roundsMax ?? Infinity); round++) {
     if (workload.isSimultaneous === true) {

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import test from 'tape'
-import { drawChart } from '../../bench/report/chart.ts'
+import { barsOf, drawChart } from '../../bench/report/chart.ts'
 import { logScale } from '../../bench/report/scale.ts'
 
 const timeout = 30_000
@@ -27,24 +27,22 @@ test('no value is drawn outside', { timeout }, async (t) => {
   t.pass()
 })
 
-test('a chart has its lines, its points and its words', { timeout }, async (t) => {
-  const points = [{ x: 100, y: 1, label: '1' }, { x: 1000, y: 2, label: '16' }]
-  const svg = drawChart({
-    title: 'a < b',
-    subtitle: '',
-    xTitle: 'x',
-    yTitle: 'y',
-    series: [{ name: 'one', points }, { name: 'two', isReference: true, points }]
-  })
-  t.equal(svg.match(/<circle/g)?.length, 4)
-  t.equal(svg.match(/class="line s1 reference"/g)?.length, 2, 'one in the plot, one in the legend')
-  t.match(svg, />a &lt; b</)
-  t.match(svg, />16</)
-  t.match(svg, /prefers-color-scheme: dark/)
-  t.notOk(/NaN|undefined/.test(svg))
+const runs = [{
+  compare: [
+    { name: 'put-1: tree', values: { perSecond: 300, p99Ms: 8 } },
+    { name: 'put-1: etcd', values: { perSecond: 100, p99Ms: 2 } },
+    { name: 'put-1: 9eaaaaf', values: { perSecond: 200, p99Ms: 2 } }
+  ]
+}]
+
+test('a bar is above 1 for a higher rate, and below 1 for a longer latency', { timeout }, async (t) => {
+  t.same(barsOf(runs), [{ label: 'put, c=1, against etcd', factor: 3 }, { label: 'p99 of put, c=1, against etcd', factor: 0.25 }])
 })
 
-test('there are only so many colours', { timeout }, async (t) => {
-  const series = Array.from({ length: 5 }, (_, i) => ({ name: String(i), points: [{ x: 1, y: 1, label: '' }] }))
-  t.throws(() => drawChart({ title: '', subtitle: '', xTitle: '', yTitle: '', series }), RangeError)
+test('a chart has its bars, and says which run it shows', { timeout }, async (t) => {
+  const svg = drawChart(runs, 'a < b')!
+  t.same(svg.match(/(?<=<rect class=")\w+/g), ['better', 'worse'])
+  t.match(svg, />a &lt; b</)
+  t.notOk(/NaN|undefined/.test(svg))
+  t.equal(drawChart([{}], ''), null, 'without a peer there is none')
 })

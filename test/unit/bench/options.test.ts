@@ -14,14 +14,24 @@ test('defaults, in full and quick', { timeout }, async (t) => {
 })
 
 test('what is said counts more than the defaults', { timeout }, async (t) => {
-  const { runs, scenarios, settings } = parseOptions(['--quick', '--runs', '2', '--only', 'puts,reads', '--window-ms', '70'])
+  const { runs, scenarios, settings } = parseOptions(['--quick', '--runs', '2', '--only', 'limits,reads', '--window-ms', '70'])
   t.equal(runs, 2)
-  t.same(scenarios, ['puts', 'reads'])
+  t.same(scenarios, ['limits', 'reads'])
   t.equal(settings.windowMs, 70)
 })
 
+test('the lineup of the comparison', { timeout }, async (t) => {
+  const lineup = (args: string): unknown => parseOptions(args.split(' ')).lineup
+  t.same(lineup('--only compare'), { rows: [], with: null, against: ['9eaaaaf'] })
+  t.same(lineup('--against a --against b,c'), { rows: [], with: null, against: ['a', 'b', 'c'] })
+  t.same(lineup('--rows put-1,idle --with etcd'), { rows: ['put-1', 'idle'], with: ['etcd'], against: [] })
+  const { scenarios, runs, out } = parseOptions(['--rows', 'idle'])
+  t.same([scenarios, runs], [['compare'], 1], 'it runs alone, and once')
+  t.match(out, /\.tmp/, 'and leaves the committed results alone')
+})
+
 test('what makes no sense is refused', { timeout }, async (t) => {
-  for (const args of [['--runs', '0'], ['--runs', 'x'], ['--window-ms', '1.5'], ['--windowMs', '1'], ['puts']]) {
+  for (const args of [['--runs', '0'], ['--runs', 'x'], ['--window-ms', '1.5'], ['--windowMs', '1'], ['puts'], ['--only', 'reads', '--against', 'HEAD']]) {
     t.throws(() => parseOptions(args), UsageError, args.join(' '))
   }
 })
