@@ -5,11 +5,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { hostname } from 'node:os'
 import { ClassicLevel } from 'classic-level'
+import express from 'express'
 import { Replicator } from 'quorum-level'
 import { archive } from 'quorum-level/archive'
 import { monitor } from 'quorum-level/monitor'
-import { answer } from './answer.ts'
 import { reportRegularly } from './report.ts'
+import { routes } from './routes.ts'
 import { Shop } from './shop.ts'
 
 const {
@@ -18,6 +19,8 @@ const {
   NODES = 'localhost:3000',
   /** Where the others reach this one. */
   HOST = 'localhost',
+  /** The interface to listen on; by default, all. */
+  BIND = '',
   PORT = '3000',
   HTTP_PORT = '8080',
   /** Where the monitors of all nodes are. */
@@ -27,6 +30,8 @@ const {
   SECRET = '',
   /** A folder that all nodes reach; without, there is no backup. */
   BACKUP = '',
+  /** For each client address. */
+  LOGINS_PER_MINUTE = '10',
   REPORT_EVERY_MS = String(24 * 60 * 60_000)
 } = process.env
 
@@ -45,7 +50,8 @@ const replicator = Replicator(db, {
   ...SECRET === '' ? {} : { secret: SECRET },
   logger: { ...console, debug () {} }
 })
-await replicator.listen(Number(PORT))
+const bind = BIND === '' ? {} : { host: BIND }
+await replicator.listen({ ...bind, port: Number(PORT) })
 
 const backup = BACKUP === '' ? undefined : archive(replicator, BACKUP)
 const show = monitor(replicator, {
@@ -54,23 +60,23 @@ const show = monitor(replicator, {
   archive: backup
 })
 const shop = new Shop(replicator)
-const server = createServer((request, response) => { show(request, response, () => { void answer(shop, request, response) }) })
-server.listen(Number(HTTP_PORT))
+// As 'production', Express sends no stack traces.
+const server = createServer(express().set('env', 'production').use(show, routes(shop, SECRET, Number(LOGINS_PER_MINUTE))))
+server.listen({ ...bind, port: Number(HTTP_PORT) })
 await once(server, 'listening')
 
-const ending = new AbortController()
-const reports = reportRegularly(shop, NAME, Number(REPORT_EVERY_MS), ending.signal)
+// A shutdown aborts their signals, and waits for them.
+void replicator.task(signal => reportRegularly(shop, NAME, Number(REPORT_EVERY_MS), signal))
+void replicator.task(signal => shop.welcome(signal))
 
-for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-  process.once(signal, async () => {
-    // Those that are being answered get their answers; what is live goes on elsewhere.
-    server.close()
-    ending.abort()
-    await reports
-    // This stores the last writes in the backup, too.
-    await db.close()
-    server.closeAllConnections()
-    // It rejects if that has failed, which the archive has logged.
-    await backup?.close().catch(() => { process.exitCode = 1 })
-  })
+async function shutDown (): Promise<void> {
+  server.close()
+  // Tasks and live streams end, writes settle, and the backup stores the last of them. Only then does the node stop.
+  await db.close()
+  server.closeAllConnections()
+  // It rejects if the backup lacks writes, which the archive has logged.
+  await backup?.close().catch(() => { process.exitCode = 1 })
 }
+
+let closing: Promise<void> | undefined
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { closing ??= shutDown() })

@@ -1,7 +1,7 @@
-import type { AbstractSublevel } from 'abstract-level'
-import type { Replicator } from 'quorum-level'
-
-type Table<Value> = AbstractSublevel<any, any, string, Value>
+import type { AnyLevel, Replicator } from 'quorum-level'
+import { Indexed } from './indexed.ts'
+import { Queue } from './queue.ts'
+import type { QueueOptions } from './queue.ts'
 
 export interface User {
   name: string
@@ -14,54 +14,66 @@ export interface Report {
   by: string
 }
 
-const SESSION_MS = 30 * 60_000
 const json = { valueEncoding: 'json' }
 
 /** All that the service knows. Each method may be called again if nobody knows whether it was carried out. */
 export class Shop {
   readonly replicator: Replicator
-  readonly users: Table<User>
-  /** To whom a name belongs. */
-  readonly names: Table<string>
-  readonly sessions: Table<string>
-  readonly counters: Table<number>
-  readonly reports: Table<Report>
+  readonly users: AnyLevel<string, User>
+  /** The messages of all users, under `USER/ID`. */
+  readonly inbox: AnyLevel<string, string>
+  readonly counters: AnyLevel<string, number>
+  readonly reports: AnyLevel<string, Report>
+  readonly #byName: Indexed<User>
+  readonly #welcomes: Queue<{ user: string, name: string }>
 
-  constructor (replicator: Replicator) {
+  constructor (replicator: Replicator, jobs: QueueOptions = {}) {
     const { db } = replicator
     this.replicator = replicator
     this.users = db.sublevel<string, User>('users', json)
-    this.names = db.sublevel<string, string>('names', json)
-    this.sessions = db.sublevel<string, string>('sessions', json)
+    this.inbox = db.sublevel<string, string>('inbox', json)
     this.counters = db.sublevel<string, number>('counters', json)
     this.reports = db.sublevel<string, Report>('reports', json)
+    this.#byName = new Indexed(replicator, this.users, 'users-by-name', ({ name }) => [name.toLowerCase()])
+    this.#welcomes = new Queue(replicator, 'welcomes', jobs)
   }
 
   /** False: somebody else has this name. The caller makes the id, so whoever asks again is no second user. */
   async signUp (id: string, name: string): Promise<boolean> {
-    const { users, names, counters } = this
+    const { users, counters } = this
     return await this.replicator.transaction(async tx => {
       const user = await tx.get(id, { db: users })
       if (user !== undefined) return user.name === name
-      if (await tx.get(name, { db: names }) !== undefined) return false
-      tx.put(id, { name }, { db: users })
-      tx.put(name, id, { db: names })
+      if ((await this.#byName.find(tx, name.toLowerCase())).length > 0) return false
+      await this.#byName.put(tx, id, { name })
       tx.put('users', (await tx.get('users', { db: counters }) ?? 0) + 1, { db: counters })
+      this.#welcomes.add(tx, { user: id, name })
       return true
     })
   }
 
-  /** Gives a user a session, which ends by itself. */
-  async logIn (session: string, user: string): Promise<boolean> {
-    if (await this.users.get(user) === undefined) return false
-    await this.sessions.put(session, user, { ttlMs: SESSION_MS })
-    return true
+  /** The id of the user with this name, in any case. */
+  async idOf (name: string): Promise<string | undefined> {
+    const [found] = await this.replicator.transaction(tx => this.#byName.find(tx, name.toLowerCase()))
+    return found?.[0]
   }
 
-  /** Who has this session: on each node, as soon as anybody knows of it. */
-  async userOf (session: string): Promise<User | undefined> {
-    const id = await this.sessions.get(session)
-    return id === undefined ? undefined : await this.users.get(id)
+  /** A worker: welcomes new users until `signal` aborts. */
+  async welcome (signal: AbortSignal): Promise<void> {
+    await this.#welcomes.work(async ({ id, payload: { user, name } }) => {
+      // Send the e-mail here: at least once. What is returned is written exactly once.
+      return tx => tx.put(`${user}/${id}`, `Welcome, ${name}`, { db: this.inbox })
+    }, signal)
+  }
+
+  /** How many names begin with each letter. It reads all users. */
+  async initials (): Promise<Record<string, number>> {
+    const counts: Record<string, number> = {}
+    for await (const { name } of this.users.values()) {
+      const [initial = ''] = name.toUpperCase()
+      counts[initial] = (counts[initial] ?? 0) + 1
+    }
+    return counts
   }
 
   /** Counts a visit, once for each id. */

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import type { Job } from '../../examples/service/queue.ts'
 import { restore } from '../../lib/archive/index.ts'
 import type { Status } from '../../lib/monitor/index.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -27,23 +28,21 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   /** Signs up, logs in, and looks at it on any node; two at a time want the same name. */
   const use = async () => {
     while (!over.signal.aborted) {
-      const [id, session, name] = [randomUUID(), randomUUID(), `user ${number++ >> 1}`]
+      const [id, name] = [randomUUID(), `user ${number++ >> 1}`]
       const { status } = await insist(`/users/${id}`, { name })
       if (status === 200) users.set(id, name)
       else if (status === 409) taken++
       else t.fail(`${status} for a new user`)
-      const logIn = await service.ask('PUT', `/sessions/${session}`, { user: id })
-      if (logIn.status !== (status === 200 ? 200 : 404)) t.fail(`${logIn.status} for a session, and ${status} for its user`)
-      const seen = await service.ask('GET', `/sessions/${session}`)
-      if (seen.body?.name !== (status === 200 ? name : undefined)) t.fail(`a session of ${name} belongs to ${JSON.stringify(seen.body)}`)
+      const { body: { user }, cookie } = await service.ask('POST', '/login', { name })
+      if (user === undefined || (user === id) !== (status === 200)) t.fail(`${name} logs in as ${user}, after ${status} for ${id}`)
+      const seen = await service.ask('GET', '/me', undefined, cookie)
+      if (seen.body.name !== name) t.fail(`a session of ${name} belongs to ${JSON.stringify(seen.body)}`)
       await insist(`/visits/${randomUUID()}`)
       visits++
     }
   }
+  const live = await Follower.start(t, service, '/users')
   const load = Promise.all([use(), use(), use(), use()])
-  const live = new Follower()
-  const left = new AbortController()
-  const following = live.follow(service, left.signal)
 
   const end = performance.now() + seconds * 1000
   let kills = 0
@@ -63,27 +62,26 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   const last = randomUUID()
   t.equal((await service.ask('PUT', `/users/${last}`, { name: 'the last one' })).status, 200)
   users.set(last, 'the last one')
-  while (!live.copy.has(last)) await delay(50)
-  left.abort()
-  await following
+  const followed = await live.entries()
 
   const count = async (name: string) => (await service.ask('GET', `/counters/${name}`)).body
   t.ok(users.size > 1 && taken > 0 && live.connections > 1, 'there was something to see')
-  t.equal(live.repetitions, 0, 'the live list went on where it was, on another node')
+  t.equal(live.replacements, 0, 'the live list went on where it was, on another node')
   t.equal(new Set(users.values()).size, users.size, 'no name was given twice')
   t.equal(await count('users'), users.size, 'as many users as were told so')
   t.equal(await count('visits'), visits, 'each visit counts once')
 
-  const fresh = new Follower()
-  const reading = new AbortController()
-  const rest = fresh.follow(service, reading.signal)
-  while (fresh.copy.size < users.size) await delay(50)
-  reading.abort()
-  await rest
-  const sorted = (map: ReadonlyMap<string, unknown>) => [...map].sort(([a], [b]) => a < b ? -1 : 1)
-  const expected = sorted(users).map(([id, name]) => [id, { name }])
-  t.deepEqual(sorted(fresh.copy), expected, 'the users are those who were told so')
-  t.deepEqual(sorted(live.copy), expected, 'and so says the live list')
+  const expected = [...users].sort(([a], [b]) => a < b ? -1 : 1).map(([id, name]) => [id, { name }])
+  t.deepEqual(await (await Follower.start(t, service, '/users')).entries(), expected, 'the users are those who were told so')
+  t.deepEqual(followed, expected, 'and so says the live list')
+
+  const { cookie } = await service.ask('POST', '/login', { name: 'The Last One' })
+  const inbox = await Follower.start(t, service, '/me/inbox', last, cookie)
+  while ((await inbox.copy.db.keys().all()).length === 0) await delay(50)
+  t.deepEqual((await inbox.entries()).map(([, text]) => text), ['Welcome, the last one'], 'a user sees only their own inbox')
+  await fetch(`${service.urls[(inbox.node + 1) % 3]}/logout`, { method: 'POST', headers: { cookie } })
+  while (inbox.copy.status !== 'failed') await delay(50)
+  t.equal((inbox.copy.error as NodeJS.ErrnoException).code, 'LEVEL_UNAUTHORIZED', 'until they log out on another node')
 
   const { body: reports } = await service.ask('GET', '/reports') as { body: Array<[string, { visits: number, by: string }]> }
   t.ok(reports.length > 0 && reports.every(([, { visits }], i) => visits >= (reports[i - 1]?.[1].visits ?? 0)), `${reports.length} reports, in order`)
@@ -101,4 +99,18 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   await restore({ folder: service.backup, into: restored })
   const kept = await restored.sublevel<string, object>('users', { valueEncoding: 'json' }).iterator().all()
   t.deepEqual(kept, expected, 'and so does the backup')
+  // The jobs of a killed worker may still wait for its lease to end.
+  const welcomed = (await restored.sublevel('inbox').keys().all()).map(key => key.split('/')[0])
+  const jobs = await restored.sublevel<string, Job<{ user: string }>>(['welcomes', 'due'], { valueEncoding: 'json' }).values().all()
+  t.deepEqual([...welcomed, ...jobs.map(({ payload }) => payload.user)].sort(), [...users.keys()].sort(), 'each user has one welcome, or its job')
+})
+
+test('a single node stores its last write in the backup when it is stopped', { timeout }, async (t) => {
+  const service = await Service.start(t, ['db1'])
+  await Follower.start(t, service, '/users')
+  await service.ask('PUT', '/users/17', { name: 'Ann' })
+  t.equal(await service.kill(0, 'SIGTERM'), 0, 'it exits by itself, with a live stream open')
+  const restored = new MemoryLevel<string, string>()
+  await restore({ folder: service.backup, into: restored })
+  t.equal(await restored.sublevel('users').get('17'), '{"name":"Ann"}')
 })

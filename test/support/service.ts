@@ -6,12 +6,13 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { mirror } from '../../lib/live/client/index.ts'
 import { bundle } from './cluster/compile.ts'
 
 let program: string | null = null
-const names = ['db1', 'db2', 'db3'] as const
 
 export class Service {
   readonly directory: string
@@ -20,9 +21,9 @@ export class Service {
   /** What they have printed. */
   output = ''
 
-  static async start (t: Test): Promise<Service> {
+  static async start (t: Test, names = ['db1', 'db2', 'db3']): Promise<Service> {
     const directory = await mkdtemp(join(tmpdir(), 'quorum-level-service-'))
-    const service = new Service(directory, await freePorts(2 * names.length))
+    const service = new Service(directory, names, await freePorts(2 * names.length))
     t.teardown(async () => {
       for (const i of names.keys()) await service.kill(i)
       await rm(directory, { recursive: true, force: true })
@@ -32,7 +33,7 @@ export class Service {
     return service
   }
 
-  private constructor (directory: string, ports: readonly number[]) {
+  private constructor (directory: string, names: readonly string[], ports: readonly number[]) {
     this.directory = directory
     const [own, http] = [ports.slice(0, names.length), ports.slice(names.length)]
     this.urls = http.map((port) => `http://127.0.0.1:${port}`)
@@ -43,11 +44,13 @@ export class Service {
         NODES: own.map((port) => `127.0.0.1:${port}`).join(),
         MONITORS: this.urls.map((url) => `${url}/monitor`).join(),
         HOST: '127.0.0.1',
+        BIND: '127.0.0.1',
         PORT: String(own[i]),
         HTTP_PORT: String(http[i]),
         DATA: join(directory, name),
         SECRET: 'what only the nodes know of',
         BACKUP: this.backup,
+        LOGINS_PER_MINUTE: '1000000',
         REPORT_EVERY_MS: '1000'
       }
     }))
@@ -64,15 +67,16 @@ export class Service {
     for (const stream of [node.child.stdout, node.child.stderr]) stream?.setEncoding('utf8').on('data', (text: string) => { this.output += text })
   }
 
-  /** As a crash, or the way in which a machine stops it. */
-  async kill (i: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+  /** As a crash, or the way in which a machine stops it. Resolves with its exit code, if it has one. */
+  async kill (i: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const node = this.#nodes[i]!
     const { child } = node
-    if (child === null) return
+    if (child === null) return null
     node.child = null
     const exited = child.exitCode === null && child.signalCode === null ? once(child, 'exit') : null
     child.kill(signal)
     await exited
+    return child.exitCode
   }
 
   /** Resolves when a load balancer would send to it. */
@@ -85,62 +89,53 @@ export class Service {
   }
 
   /** Asks any of the nodes, and another one if there is no answer; that is what makes each request count once. */
-  async ask (method: string, path: string, body?: object): Promise<{ status: number, body: any }> {
+  async ask (method: string, path: string, body?: object, cookie = ''): Promise<{ status: number, body: any, cookie: string }> {
     for (;;) {
       const url = this.urls[Math.floor(Math.random() * this.urls.length)]
-      const response = await fetch(url + path, { method, ...body === undefined ? {} : { body: JSON.stringify(body) } }).catch(() => null)
+      const headers = { cookie, 'content-type': 'application/json' }
+      const response = await fetch(url + path, { method, headers, ...body === undefined ? {} : { body: JSON.stringify(body) } }).catch(() => null)
       const answer = response === null || response.status === 503 ? null : await response.text().catch(() => null)
-      if (response !== null && answer !== null) return { status: response.status, body: JSON.parse(answer) }
+      if (response !== null && answer !== null) {
+        return { status: response.status, body: JSON.parse(answer), cookie: response.headers.get('set-cookie')?.split(';')[0] ?? '' }
+      }
       await delay(50)
     }
   }
 }
 
-/** What a page does with an EventSource: keeps a copy, and when the connection ends, goes on where it was, on any node. */
+/** What a page does: keeps a live copy of a stream, from any node. */
 export class Follower {
-  readonly copy = new Map<string, unknown>()
-  #position = ''
+  copy!: Awaited<ReturnType<typeof mirror<string, unknown>>>
   connections = 0
-  /** How often it was given what it had already. */
-  repetitions = 0
-  /** The index of the one that it comes from. */
+  /** How often a complete copy was replaced. */
+  replacements = 0
+  /** The index of the node that it has asked last. */
   node = 0
 
-  async follow (service: Service, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      this.node = this.connections++ % service.urls.length
-      try {
-        const response = await fetch(`${service.urls[this.node]}/users`, { signal, headers: this.#position === '' ? {} : { 'last-event-id': this.#position } })
-        if (!response.ok || response.body === null) throw new Error(response.statusText)
-        let text = ''
-        for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
-          text += chunk
-          for (let end = text.indexOf('\n\n'); end !== -1; end = text.indexOf('\n\n')) {
-            this.#take(text.slice(0, end))
-            text = text.slice(end + 2)
-          }
-        }
-      } catch {
-        if (!signal.aborted) await delay(50)
+  static async start (t: Test, service: Service, path: string, user = '', cookie = ''): Promise<Follower> {
+    const follower = new Follower()
+    const db = new MemoryLevel<string, unknown>({ valueEncoding: 'json' })
+    t.teardown(() => db.close())
+    const copy = follower.copy = await mirror(db, service.urls.map(url => url + path), {
+      user,
+      fetch (url, init) {
+        follower.connections++
+        follower.node = service.urls.indexOf(new URL(url).origin)
+        return fetch(url, { ...init, headers: { ...init.headers, cookie } })
       }
-    }
+    })
+    let wasComplete = false
+    copy.addEventListener('change', () => {
+      if (wasComplete && !copy.complete) follower.replacements++
+      wasComplete = copy.complete
+    })
+    await copy.sync()
+    return follower
   }
 
-  #take (event: string): void {
-    const [, id = '', name, data = ''] = /^id: (.*)\nevent: (.*)\ndata: (.*)$/.exec(event) ?? []
-    if (name === 'entries') {
-      if (this.connections > 1) this.repetitions++
-      const { range: { gt, gte, lt, lte }, entries } = JSON.parse(data)
-      for (const key of [...this.copy.keys()]) {
-        if ((gt === undefined || key > gt) && (gte === undefined || key >= gte) && (lt === undefined || key < lt) && (lte === undefined || key <= lte)) this.copy.delete(key)
-      }
-      for (const [key, value] of entries) this.copy.set(key, value)
-    } else {
-      for (const { type, key, value } of JSON.parse(data)) {
-        if (type === 'put') this.copy.set(key, value)
-        else this.copy.delete(key)
-      }
-    }
-    this.#position = id
+  /** With all that was acknowledged before. */
+  async entries (): Promise<Array<[string, unknown]>> {
+    await this.copy.sync()
+    return await this.copy.db.iterator().all()
   }
 }

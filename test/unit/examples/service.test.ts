@@ -1,12 +1,15 @@
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { readdirSync, readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
+import express from 'express'
+import { Keyv } from 'keyv'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import { answer } from '../../../examples/service/answer.ts'
+import type { Test } from 'tape'
+import { routes } from '../../../examples/service/routes.ts'
 import { Shop } from '../../../examples/service/shop.ts'
 import { Replicator } from '../../../index.ts'
+import { KeyvStore } from '../../../lib/adapters/keyv.ts'
 
 const timeout = 10_000
 const folder = 'examples/service'
@@ -21,40 +24,55 @@ test('the manifests set what the service reads', { timeout }, async (t) => {
   for (const name of set) t.ok(options.includes(name), name)
 })
 
-test('a request that can never succeed is refused for good: clients repeat others', { timeout }, async (t) => {
-  const replicator = Replicator(new MemoryLevel())
-  const shop = new Shop(replicator)
-  const server = createServer((request, response) => { void answer(shop, request, response) }).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  const statusOf = async (path: string): Promise<number> => (await fetch(`http://127.0.0.1:${port}/${path}`, { method: 'PUT' })).status
-  t.equal(await statusOf('visits/1'), 200)
-  t.equal(await statusOf(`visits/${'1'.repeat(200)}`), 400, 'an id that is too long')
-  t.equal(await statusOf('visits/'), 400, 'no id')
-  t.equal(await shop.counters.get('visits'), 1)
-  await replicator.close()
-  t.equal(await statusOf('visits/2'), 503, 'another node may take it')
-  server.closeAllConnections()
-  server.close()
+test('a copy of the folder installs all that it imports, and needs no newer Node.js', { timeout }, async (t) => {
+  const [own, root] = [`${folder}/package.json`, 'package.json'].map(path => JSON.parse(readFileSync(path, 'utf8')))
+  const sources = readdirSync(folder).filter(name => name.endsWith('.ts')).map(name => readFileSync(`${folder}/${name}`, 'utf8'))
+  const imported = new Set([...sources.join('\n').matchAll(/ from '([a-z-]+)['/]/g)].map(([, name]) => name as string))
+  for (const name of [...imported, 'tsx']) t.equal(own.dependencies[name], root.devDependencies[name] ?? `^${root.version}`, name)
+  t.deepEqual(own.engines, root.engines)
 })
 
-test('a page that has seen all users is answered before there is another one', { timeout }, async (t) => {
+async function serve (t: Test) {
   const replicator = Replicator(new MemoryLevel())
   const shop = new Shop(replicator)
-  await shop.signUp('17', 'Ann')
-  const server = createServer((request, response) => { void answer(shop, request, response) }).listen(0, '127.0.0.1')
+  const server = express().set('env', 'test').use(routes(shop, 'secret', 3)).listen(0, '127.0.0.1')
+  t.teardown(async () => {
+    server.close().closeAllConnections()
+    await replicator.close()
+  })
   await once(server, 'listening')
-  const follow = async (headers: Record<string, string>): Promise<ReadableStreamDefaultReader<string> | undefined> => {
-    const { port } = server.address() as AddressInfo
-    const { body } = await fetch(`http://127.0.0.1:${port}/users`, { headers, signal: AbortSignal.timeout(2000) })
-    return body?.pipeThrough(new TextDecoderStream()).getReader()
-  }
-  const first = await (await follow({}))?.read()
-  const [, position = ''] = /^id: (.*)$/m.exec(first?.value ?? '') ?? []
-  const later = await follow({ 'last-event-id': position })
-  await shop.signUp('18', 'Bob')
-  t.match((await later?.read())?.value ?? '', /"key":"18"/)
-  server.closeAllConnections()
-  server.close()
+  const { port } = server.address() as AddressInfo
+  const ask = (method: string, path: string, body: string | null = null, cookie = ''): Promise<Response> =>
+    fetch(`http://127.0.0.1:${port}${path}`, { method, body, headers: { cookie, 'content-type': 'application/json' } })
+  return { replicator, shop, ask, statusOf: async (...args: Parameters<typeof ask>) => (await ask(...args)).status }
+}
+
+test('a request that can never succeed is refused for good: clients repeat others', { timeout }, async (t) => {
+  const { replicator, shop, statusOf } = await serve(t)
+  t.equal(await statusOf('PUT', '/visits/1'), 200)
+  t.equal(await statusOf('PUT', `/visits/${'1'.repeat(200)}`), 400, 'an id that is too long')
+  t.equal(await statusOf('PUT', '/visits/'), 404, 'no id')
+  t.equal(await statusOf('PUT', '/users/17%2F1', '{ "name": "Ann" }'), 400, "an id in the range of another's inbox")
+  for (const body of [null, '{', '{ "name": 1 }']) t.equal(await statusOf('PUT', '/users/17', body), 400, `the body ${body}`)
+  t.equal(await shop.counters.get('visits'), 1)
   await replicator.close()
+  t.equal(await statusOf('PUT', '/visits/2'), 503, 'another node may take it')
+})
+
+test('logins are limited, and a logout ends the session', { timeout }, async (t) => {
+  const { shop, ask, statusOf } = await serve(t)
+  t.deepEqual([await shop.signUp('17', 'Ann'), await shop.signUp('18', 'ANN')], [true, false])
+  const cookie = (await ask('POST', '/login', '{ "name": "ann" }')).headers.get('set-cookie')?.split(';')[0]
+  t.deepEqual(await (await ask('GET', '/me', null, cookie)).json(), { name: 'Ann' })
+  await ask('POST', '/logout', null, cookie)
+  t.deepEqual([await statusOf('GET', '/me', null, cookie), await statusOf('GET', '/me/inbox')], [401, 401])
+  for (const status of [401, 401, 429]) t.equal(await statusOf('POST', '/login', '{ "name": "Bob" }'), status)
+})
+
+test('the count of initials is cached', { timeout }, async (t) => {
+  const { replicator, shop, ask } = await serve(t)
+  await Promise.all(['Ann', 'alf', 'Bob'].map(name => shop.signUp(name, name)))
+  t.deepEqual(await (await ask('GET', '/initials')).json(), { A: 2, B: 1 })
+  await new Keyv(new KeyvStore(replicator)).set('initials', { Z: 1 })
+  t.deepEqual(await (await ask('GET', '/initials')).json(), { Z: 1 })
 })

@@ -49,14 +49,6 @@ test('a transfer', { timeout }, async (t) => {
   t.ok(results.some(({ status }) => status === 'rejected'), 'not more than there is')
 })
 
-test('a queue with several takers', { timeout }, async (t) => {
-  const jobs = Array.from({ length: 20 }, (_, i) => [`jobs/${i + 10}`, i] as const)
-  const { db, value: take } = await run(t, 'queue', 'take', Object.fromEntries(jobs))
-  const taken = await Promise.all(Array.from({ length: 22 }, () => take()))
-  t.deepEqual(taken.filter(job => job !== null).sort((a, b) => a - b), jobs.map(([, job]) => job), 'each job once')
-  t.deepEqual(await db.keys().all(), [])
-})
-
 test('compare and set', { timeout }, async (t) => {
   const { db } = await run(t, 'compare', 'null', { settings: { size: 3 } })
   t.deepEqual(await db.get('settings'), { size: 3, dark: true })
@@ -70,5 +62,5 @@ test('a rate limit', { timeout }, async (t) => {
 
 test('all recipes were run', { timeout }, async (t) => {
   t.deepEqual([...blocks.keys()], [])
-  t.equal([...manual.matchAll(/```js\n/g)].length, 6, 'the five, and the example at the beginning')
+  t.equal([...manual.matchAll(/```js\n/g)].length, 5, 'the four, and the example at the beginning')
 })

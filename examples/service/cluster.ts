@@ -1,0 +1,42 @@
+/** Runs three nodes of the service on this machine, for this machine only. A node that is killed starts again. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+
+const { PORT = '3001', HTTP_PORT = '8081', DATA = './data' } = process.env
+const host = '127.0.0.1'
+const main = fileURLToPath(new URL('main.ts', import.meta.url))
+const nodes = ['a', 'b', 'c'].map((name, i) => ({ name, port: Number(PORT) + i, httpPort: Number(HTTP_PORT) + i }))
+
+const ending = new AbortController()
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { ending.abort() })
+
+await Promise.all(nodes.map(async ({ name, port, httpPort }) => {
+  const env = {
+    ...process.env,
+    NAME: name,
+    NODES: nodes.map(({ port }) => `${host}:${port}`).join(),
+    MONITORS: nodes.map(({ httpPort }) => `http://${host}:${httpPort}/monitor`).join(),
+    HOST: host,
+    BIND: host,
+    PORT: String(port),
+    HTTP_PORT: String(httpPort),
+    DATA: join(DATA, name)
+  }
+  while (!ending.signal.aborted) {
+    const child = spawn(process.execPath, [...process.execArgv, main], { env, stdio: 'inherit' })
+    console.log(`${name} starts at http://${host}:${httpPort}, as process ${child.pid}`)
+    const stop = (): void => { child.kill() }
+    ending.signal.addEventListener('abort', stop)
+    const [code] = await once(child, 'exit') as [number | null]
+    ending.signal.removeEventListener('abort', stop)
+    if (code !== null && code !== 0) {
+      // It has said why, such as a port that is in use.
+      process.exitCode = code
+      ending.abort()
+    }
+    await delay(3000, undefined, { signal: ending.signal }).catch(() => {})
+  }
+}))
