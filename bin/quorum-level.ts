@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /** The command `quorum-level`: see `docs/command.md`. */
-import { run } from '../lib/command/run.ts'
+import { nameIn, run } from '../lib/command/run.ts'
 import { commands } from './commands.ts'
 
 // A backup goes on, whether or not anybody can read how.
-const goesOn = process.argv[2] === 'archive'
+const goesOn = nameIn(process.argv.slice(2)) === 'archive'
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (goesOn) return
   // The reader of the output may have seen enough: `quorum-level log DIR | head`.

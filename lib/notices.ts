@@ -59,6 +59,11 @@ export class Notices {
     this.#once('warn', this.#warnings, text)
   }
 
+  /** A warning that is told each time. */
+  log (text: string): void {
+    this.#tell('warn', text)
+  }
+
   /** An error for which there is no listener. */
   error (error: Error): void {
     const isKnown = error instanceof ReplicatorError

@@ -37,6 +37,12 @@ export class Cluster {
     return node
   }
 
+  /** Starts the monitor of a node, with its admin routes. */
+  async page (name: string): Promise<{ url: string, tokenFile: string }> {
+    const tokenFile = await this.#plan.tokenFile()
+    return { url: await this.node(name).call('page', [tokenFile]), tokenFile }
+  }
+
   async startAll (): Promise<void> {
     await Promise.all(this.nodes.map(async (node) => { await this.#open(node) }))
     // Ports may be new. Not before all are open: a cluster that runs in this folder already keeps its own.

@@ -123,8 +123,8 @@ export interface Calls {
   load (file: string): LoadResult
   /** Tells of all changes from now on, or no longer: that is returned. */
   watch (): boolean
-  /** The URL of a page that shows the cluster, until the node closes. */
-  page (): string
+  /** The URL of a page that shows the cluster, until the node closes. It has the admin routes, too. */
+  page (tokenFile: string): string
   stats (): Stats
   trace (): Traced[]
   digest (): Digest

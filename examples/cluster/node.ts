@@ -3,6 +3,7 @@
  * the messages to and from the prompt, this is all that an application has to do.
  */
 import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { ClassicLevel } from 'classic-level'
@@ -117,10 +118,10 @@ const handlers: Handlers = {
     return opened.watching !== null
   },
 
-  async page () {
+  async page (id, tokenFile) {
     const opened = node()
     if (opened.page === '') {
-      const server = createServer(monitor(opened.replicator)).listen(0, '127.0.0.1')
+      const server = createServer(monitor(opened.replicator, { adminToken: await readFile(tokenFile) })).listen(0, '127.0.0.1')
       await once(server, 'listening')
       opened.replicator.once('closed', () => { server.close().closeAllConnections() })
       opened.page = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`

@@ -34,7 +34,7 @@ const usages: Record<Command['type'], [arguments: string, meaning: string]> = {
   load: ['NODE FILE', 'write the entries of a file, {"key": "...", "value": "..."} each, one after the other or in an array'],
   scan: ['NODE [PREFIX [LIMIT]]', `list entries in key order, at most ${scanLimitDefault} unless told`],
   watch: ['NODE', 'tell what anybody writes, as it arrives there; once more: no longer'],
-  page: ['NODE', 'a page for your browser that shows the cluster, as the node sees it'],
+  page: ['NODE', 'a page for your browser that shows the cluster, as the node sees it; and the address for admin commands'],
   kill: ['NODE', 'end its process with SIGKILL'],
   start: ['NODE', 'start its process again'],
   pause: ['NODE', 'make its process stand still, with SIGSTOP'],

@@ -1,4 +1,5 @@
 /** Which nodes there are and where: chosen at the first start and kept in `cluster.json`, next to the databases. */
+import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -59,6 +60,13 @@ export class Plan {
 
   get isSites (): boolean {
     return this.#options.sites
+  }
+
+  /** The file with the admin token of all nodes, which is made when it is first needed. */
+  async tokenFile (): Promise<string> {
+    const file = join(this.#options.data, 'admin-token')
+    if (!existsSync(file)) await writeFile(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600 })
+    return file
   }
 
   /** One more, which knows nobody but this one. */

@@ -76,7 +76,11 @@ export async function runCommand (
         return ok(`${describeCommand(command)}: ${isWatching ? 'tells what is written from now on' : 'no longer'}`)
       }
 
-      case 'page': return ok(`${describeCommand(command)}: ${await cluster.node(command.node).call('page', [])}`)
+      case 'page': {
+        const { url, tokenFile } = await cluster.page(command.node)
+        const detail = `  in another terminal: npx quorum-level members ${new URL(url).host} --token-file ${quote(tokenFile)}`
+        return { ok: true, detail, text: `${describeCommand(command)}: ${url}` }
+      }
 
       case 'kill':
         if (!cluster.node(command.node).isUp) throw new CallError({ message: 'it is down already' })

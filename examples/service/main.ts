@@ -28,6 +28,8 @@ const {
   DATA = './data',
   /** What all nodes share; without, whoever reaches them can join. */
   SECRET = '',
+  /** Lets `quorum-level get`, `remove` and the like reach this node; without, they cannot. */
+  ADMIN_TOKEN = '',
   /** A folder that all nodes reach; without, there is no backup. */
   BACKUP = '',
   /** For each client address. */
@@ -57,7 +59,8 @@ const backup = BACKUP === '' ? undefined : archive(replicator, BACKUP)
 const show = monitor(replicator, {
   path: '/monitor',
   others: MONITORS.split(','),
-  archive: backup
+  archive: backup,
+  adminToken: ADMIN_TOKEN || undefined
 })
 const shop = new Shop(replicator)
 // As 'production', Express sends no stack traces.

@@ -95,7 +95,8 @@ type Json = string | { base64: string }
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-function toJson (bytes: Uint8Array): Json {
+/** Text if the bytes are UTF-8, else base64. */
+export function toJson (bytes: Uint8Array): Json {
   try {
     return decoder.decode(bytes)
   } catch {

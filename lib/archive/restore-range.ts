@@ -6,23 +6,13 @@ import type { Operation } from '../wire/operations.ts'
 import type { Operations } from './batches.ts'
 import { Batches } from './batches.ts'
 import type { ArchiveFile } from './names.ts'
+import type { RangeTarget, Running } from './range-target.ts'
+import { rangeTargetOf } from './range-target.ts'
 import type { Restored } from './restore.ts'
 import { restoredBy } from './restore.ts'
 import type { Checked, SourceOptions } from './source.ts'
 import { assertFlag, Source, sourceOptions } from './source.ts'
 import { age, toBatch } from './target.ts'
-
-/** The part of a replicator that this uses. */
-interface Running {
-  readonly db: unknown
-  sync (): Promise<void>
-  transaction<Result> (fn: (tx: any) => Promise<Result>): Promise<Result | undefined>
-}
-
-interface Transaction {
-  hasMany (keys: unknown[], options: object): Promise<boolean[]>
-  batch (operations: Operations): unknown
-}
 
 export interface RestoreRangeOptions extends SourceOptions {
   /** The replicator of any node of the running cluster. */
@@ -54,15 +44,22 @@ export interface RestoredRange extends Restored {
 type Put = Extract<Operation, { type: 'put' }>
 
 /** Keys are latin1 strings here, which sort like their bytes. `lt` null: there is no upper bound. */
-interface Span {
+export interface Span {
   readonly gte: string
   readonly lt: string | null
+}
+
+interface SpanOptions extends Pick<RestoreRangeOptions, 'overwrite' | 'dryRun' | 'memoryBytes'> {
+  /** After each file that is checked. */
+  onFile?: (files: number, of: number) => void
+  /** With the number of keys that are compared so far. */
+  onCompared?: (keys: number) => void
 }
 
 const known = new Set([
   ...sourceOptions, 'into', 'db', 'gt', 'gte', 'lt', 'lte', 'overwrite', 'dryRun', 'memoryBytes'
 ])
-const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
+const MEMORY_BYTES = 64 * 2 ** 20
 /** What an entry costs beside its key and its value. */
 const ENTRY_BYTES = 400
 /** So many are compared with the database at once. */
@@ -74,30 +71,35 @@ const COMPARED = 128
  */
 export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
   assertOptions(options, known)
-  const { into, overwrite = false, dryRun = false, memoryBytes = 64 * 2 ** 20 } = options
+  const { into, overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES } = options
   if (typeof into?.transaction !== 'function') throw new TypeError("The option 'into' must be a replicator")
   assertFlag('overwrite', overwrite)
   assertFlag('dryRun', dryRun)
   if (typeof memoryBytes !== 'number' || !(memoryBytes >= 1)) {
     throw new RangeError("The option 'memoryBytes' must be a number, at least 1")
   }
-  const root = into.db as AnyLevel
-  const span = spanOf(root, options)
-  const source = new Source(options)
+  const span = spanOf(into.db as AnyLevel, options)
+  return await restoreSpan(new Source(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
+}
+
+/** `restoreRange()`, once its options are checked. */
+export async function restoreSpan (
+  source: Source, span: Span, into: RangeTarget, options: SpanOptions
+): Promise<RestoredRange> {
+  const { overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES, onFile, onCompared } = options
   const catalog = await source.reader.catalog()
   const wish = await source.wish(catalog)
-  const checked = await source.check(catalog, wish)
-  await into.sync()
+  const checked = await source.check(catalog, wish, onFile)
 
   const counts = { missing: 0, changed: 0, same: 0, written: 0 }
   const batches = new Batches<Operations[number]>({
     async batch (operations) {
-      const written = dryRun ? operations.length : await write(into, operations, overwrite)
+      const written = dryRun ? operations.length : await into.write(operations, overwrite)
       counts.written += written
     }
   })
   for await (const puts of entriesIn(source, checked, span, wish.time ?? checked.time, memoryBytes)) {
-    const values = await root.getMany<Uint8Array, Uint8Array>(puts.map(({ key }) => key), bytes)
+    const values = await into.getMany(puts.map(({ key }) => key))
     for (const [i, put] of puts.entries()) {
       const value = values[i]
       const found = value === undefined ? 'missing' : Buffer.compare(value, put.value) === 0 ? 'same' : 'changed'
@@ -106,23 +108,10 @@ export async function restoreRange (options: RestoreRangeOptions): Promise<Resto
         await batches.add(toBatch(put), put.key.length + put.value.length)
       }
     }
+    onCompared?.(counts.missing + counts.changed + counts.same)
   }
   await batches.flush()
   return { ...restoredBy(checked), ...counts }
-}
-
-/** Resolves with the number of keys written. Without `overwrite`, what the application has written meanwhile stays. */
-async function write (into: Running, operations: Operations, overwrite: boolean): Promise<number> {
-  if (overwrite) {
-    await (into.db as AnyLevel).batch(operations)
-    return operations.length
-  }
-  return await into.transaction(async (tx: Transaction) => {
-    const isThere = await tx.hasMany(operations.map(({ key }) => key), { keyEncoding: 'view' })
-    const missing = operations.filter((operation, i) => isThere[i] !== true)
-    await tx.batch(missing)
-    return missing.length
-  }) ?? 0
 }
 
 /**

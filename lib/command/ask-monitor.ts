@@ -1,11 +1,16 @@
 import { askFor, describeWrong, readUrl, withoutLogin } from '../monitor/ask.ts'
 import { UsageError } from './command.ts'
 
-/** Reads what a person has typed as the URL of a monitor. It may have a user and a password. */
+/** Whether this is a URL, or `HOST:PORT` with or without a login and a path. Else it may be a directory. */
+export function isAddress (text: string): boolean {
+  return /^https?:\/\//i.test(text) || /^([^/\\]*@)?([^\s/\\:@]+|\[[\da-f:.]+\]):\d+(\/|$)/i.test(text)
+}
+
+/** Reads what a person has typed as the address of a monitor: by default HTTP. It may have a user and a password. */
 export function monitorAt (text: string): URL {
-  const url = readUrl(text)
-  if (url === null) throw new UsageError(`A URL is like http://db1:9000, not ${describeWrong(text)}`)
-  return url
+  const url = readUrl(isAddress(text) && !/^https?:\/\//i.test(text) ? `http://${text}` : text)
+  if (url !== null) return url
+  throw new UsageError(`An address is like db1:9000 or https://db1/monitor, not ${describeWrong(text)}`)
 }
 
 /** Gets a file of a monitor, which has these fields, as all versions do. */

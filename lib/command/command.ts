@@ -4,14 +4,18 @@ import type { Output } from './output.ts'
 export interface Option {
   /** What the value is, for people: `'DIR'`. */
   readonly value?: string
+  /** It may be given several times. */
+  readonly many?: true
   readonly what: string
 }
 
 export type Options = Readonly<Record<string, Option>>
 
-/** A flag is true or false; a value that is not given is undefined. */
+/** A flag is true or false; a value that is not given is undefined, or an empty list. */
 export type Given<O extends Options> = {
-  readonly [Name in keyof O]: O[Name] extends { value: string } ? string | undefined : boolean
+  readonly [Name in keyof O]: O[Name] extends { many: true }
+    ? readonly string[]
+    : O[Name] extends { value: string } ? string | undefined : boolean
 }
 
 /** One of `npx quorum-level`. */
@@ -39,6 +43,29 @@ export function command<const O extends Options> (command: Command<O>): Command<
 
 /** The command line is wrong. */
 export class UsageError extends Error {}
+
+/** What became of a change that has failed. `partial`: some of its writes were made, and the others were not. */
+export type Outcome = 'aborted' | 'partial' | 'unknown'
+
+/** An admin command has failed. If it was to change something, `outcome` says whether it has. */
+export class AdminError extends Error {
+  override readonly name = 'AdminError'
+  readonly code: string | undefined
+  readonly outcome: Outcome | undefined
+
+  constructor ({ message, code, outcome }: Pick<Error, 'message'> & Partial<Pick<AdminError, 'code' | 'outcome'>>) {
+    super(message)
+    this.code = code
+    this.outcome = outcome
+  }
+}
+
+/** The value of an option that counts something; undefined if it is not given. */
+export function wholeNumberOf (name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (!/^[1-9]\d{0,14}$/.test(text)) throw new UsageError(`--${name} takes a whole number from 1, not '${text}'`)
+  return Number(text)
+}
 
 /** npm passes on the signal that the terminal has already sent. */
 const ONE_SIGNAL_MS = 500

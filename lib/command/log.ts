@@ -1,6 +1,6 @@
 import type { LogEntry } from '../log.ts'
 import { readLog } from '../log.ts'
-import { command, UsageError } from './command.ts'
+import { command, wholeNumberOf } from './command.ts'
 import { directoryOf } from './database-directory.ts'
 import { printableInLine } from './printable.ts'
 
@@ -20,12 +20,13 @@ export const log = command({
     ['log ./db1 --json | grep users/ann', 'who has changed this key']
   ],
   async run ([directory = ''], options, output) {
-    const first = numberOf('first', options.first) ?? Infinity
-    const last = numberOf('last', options.last) ?? Infinity
+    const first = wholeNumberOf('first', options.first) ?? Infinity
+    const last = wholeNumberOf('last', options.last) ?? Infinity
     const tell = async (entry: LogEntry): Promise<void> => { await output.tell(forPrograms(entry), forPeople(entry)) }
     const kept: LogEntry[] = []
     let count = 0
-    for await (const entry of readLog(directoryOf(directory), { from: numberOf('from', options.from) ?? 1 })) {
+    const from = wholeNumberOf('from', options.from) ?? 1
+    for await (const entry of readLog(directoryOf(directory), { from })) {
       if (last === Infinity) await tell(entry)
       // Many at a time, since each time moves all that are kept.
       else if (kept.push(entry) >= 2 * last) kept.splice(0, last)
@@ -35,12 +36,6 @@ export const log = command({
     return true
   }
 })
-
-function numberOf (name: string, text: string | undefined): number | null {
-  if (text === undefined) return null
-  if (!/^[1-9]\d{0,14}$/.test(text)) throw new UsageError(`--${name} takes a whole number from 1, not '${text}'`)
-  return Number(text)
-}
 
 function forPrograms ({ operations, ...entry }: LogEntry): object {
   if (operations === undefined) return entry

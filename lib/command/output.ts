@@ -1,7 +1,10 @@
 import { once } from 'node:events'
-import { printable, printableInLine } from './printable.ts'
+import { createInterface } from 'node:readline'
+import { printable, printableInLine, printableJson } from './printable.ts'
 
 const BAR_WIDTH = 30
+/** A counter is drawn at most this often. */
+const COUNTER_MS = 100
 
 /** A terminal, or not. */
 type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean, readonly columns?: number }
@@ -10,6 +13,7 @@ type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean, readonly colum
 export interface Streams {
   readonly stdout: Stream
   readonly stderr: Stream
+  readonly stdin?: NodeJS.ReadableStream & { readonly isTTY?: boolean }
 }
 
 /** Prints the results of a command: on standard output, for people, or as JSON for programs. */
@@ -17,13 +21,25 @@ export class Output {
   readonly isJson: boolean
   readonly #out: Stream
   readonly #err: Stream
+  readonly #streams: Streams
   #bar = ''
+  #countedAt = -Infinity
 
-  constructor (isJson: boolean, { stdout, stderr }: Streams) {
+  constructor (isJson: boolean, streams: Streams) {
     this.isJson = isJson
-    this.#out = stdout
-    this.#err = stderr
+    this.#out = streams.stdout
+    this.#err = streams.stderr
+    this.#streams = streams
   }
+
+  /** The results go to a terminal. */
+  get isTerminal (): boolean { return this.#out.isTTY === true }
+
+  /** Standard input. A process opens it when this is first read. */
+  get input (): AsyncIterable<string | Uint8Array> | readonly never[] { return this.#streams.stdin ?? [] }
+
+  /** A person can answer a question. */
+  get isInteractive (): boolean { return this.#streams.stdin?.isTTY === true && this.#err.isTTY === true }
 
   /** How many columns a line may have: as many as the terminal, or any number. */
   get columns (): number {
@@ -34,7 +50,25 @@ export class Output {
   /** `value` is what programs get, on a line of its own. Await it, where there may be many of them. */
   async tell (value: unknown, text: string): Promise<void> {
     this.#show('')
-    if (!this.#out.write(`${this.isJson ? JSON.stringify(value) : printable(text)}\n`)) await once(this.#out, 'drain')
+    await this.write(`${this.isJson ? printableJson(value) : printable(text)}\n`)
+  }
+
+  /** A part of a long result, as it is: the caller has made it printable. Resolves when the reader takes more. */
+  async write (data: string | Uint8Array): Promise<void> {
+    if (this.isTerminal) this.#show('')
+    if (!this.#out.write(data)) await once(this.#out, 'drain')
+  }
+
+  /** Resolves with whether a person answers yes. */
+  async ask (question: string): Promise<boolean> {
+    const { stdin } = this.#streams
+    if (stdin === undefined) return false
+    this.#show('')
+    this.#err.write(`${printable(question)} [y/N] `)
+    const lines = createInterface({ input: stdin, terminal: false })
+    const { value = '' } = await lines[Symbol.asyncIterator]().next()
+    lines.close()
+    return /^y(es)?$/i.test(value.trim())
   }
 
   /** For people, beside the result. */
@@ -54,6 +88,16 @@ export class Output {
       `${printableInLine(what)} [${'#'.repeat(filled)}${'-'.repeat(width - filled)}] ${Math.floor(100 * share)} %`
     )
   }
+
+  /** Like `progress()`, where the total is not known. */
+  count (text: () => string): void {
+    if (this.#err.isTTY !== true || performance.now() - this.#countedAt < COUNTER_MS) return
+    this.#countedAt = performance.now()
+    this.#show(printableInLine(text()).slice(0, (this.#err.columns || Infinity) - 1))
+  }
+
+  /** Takes the bar or the counter away. */
+  end (): void { this.#show('') }
 
   #show (bar: string): void {
     if (bar === this.#bar) return

@@ -1,6 +1,8 @@
+const STEERING = /(?!\n)[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu
+
 /** Names that others have chosen must not steer the terminal, nor have it show what follows backwards. */
 export function printable (text: string): string {
-  return text.replace(/(?!\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, escape)
+  return text.replace(STEERING, escape)
 }
 
 /** In a line, nor may they begin another, which would look like one of ours. */
@@ -8,7 +10,12 @@ export function printableInLine (text: string): string {
   return printable(text).replaceAll('\n', escape)
 }
 
+/** JSON itself escapes only the first 32 control characters. Programs read the same value. */
+export function printableJson (value: unknown): string {
+  return JSON.stringify(value).replace(STEERING, char => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
 function escape (char: string): string {
   const code = char.charCodeAt(0).toString(16)
-  return code.length > 2 ? `\\u${code}` : `\\x${code.padStart(2, '0')}`
+  return code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`
 }

@@ -54,14 +54,14 @@ export const restore = command({
   }
 })
 
-interface Archive {
+export interface Archive {
   readonly folder: Folder
   readonly key: Key | undefined
   readonly branch: string | undefined
 }
 
 /** Reads `--to`, and says how. A checkpoint may be called like a position or a time, and is meant then. */
-async function momentOf (
+export async function momentOf (
   text: string, { folder, key, branch }: Archive, catalog: Catalog, output: Output
 ): Promise<Date | number | string> {
   const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch)
@@ -131,7 +131,7 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
 }
 
 /** The library's messages name its options. */
-function withFlags (message: string): string {
+export function withFlags (message: string): string {
   return message
     .replace(/(?:the option|(?<=with )) ?'(to|branch)'/g, '--$1')
     .replace("set the option 'allowUnencrypted'", 'add --allow-unencrypted')

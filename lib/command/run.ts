@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
-import type { Command, Commands, Option, Options } from './command.ts'
+import type { AdminError, Command, Commands, Given, Option, Options, Outcome } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Streams } from './output.ts'
 import { Output } from './output.ts'
@@ -8,6 +8,12 @@ import { Output } from './output.ts'
 const common: Options = {
   json: { what: 'JSON, one value a line' },
   help: { what: 'this text' }
+}
+
+const outcomes: Readonly<Record<Outcome, string>> = {
+  aborted: 'Nothing was changed.',
+  partial: 'Only a part was done. The command can be repeated.',
+  unknown: 'The outcome is unknown: the change may have been made, or may still be. Check before you go on.'
 }
 
 const HELP = ['--help', '-h', 'help']
@@ -18,6 +24,11 @@ export async function run (commands: Commands, typed: readonly string[], streams
   // As soon as the options are known, they say how the output is wanted.
   let output = new Output(false, streams)
   try {
+    if (typed.length === 0) {
+      // A script whose variable is empty must not take this for success.
+      output.note(await overview(commands))
+      return 2
+    }
     if (HELP.includes(name)) {
       await output.tell(null, await overview(commands))
       return 0
@@ -41,9 +52,20 @@ export async function run (commands: Commands, typed: readonly string[], streams
     output = new Output(json === true, streams)
     return await command.run(words, options, output) ? 0 : 1
   } catch (error) {
-    output.note(`quorum-level: ${messageOf(error as Error)}`)
+    // The `outcome` of any other error is that of one write, not of the command.
+    const { message, code, outcome } = ((error as Error).name === 'AdminError' ? error : {}) as Partial<AdminError>
+    // A script has to know whether it may have changed something.
+    if (outcome !== undefined && output.isJson) await output.tell({ error: { message, code, outcome } }, '')
+    output.note(`quorum-level: ${messageOf(error as Error)}${outcome === undefined ? '' : `\n${outcomes[outcome]}`}`)
     return 2
+  } finally {
+    output.end()
   }
+}
+
+/** The name of the command in a command line. */
+export function nameIn (typed: readonly string[]): string | undefined {
+  return inOrder(typed)[0]
 }
 
 /** Puts the command first: `--json verify DIR` is `verify DIR --json`, and `help verify` is `verify --help`. */
@@ -58,21 +80,30 @@ function read (
   name: string,
   command: Command,
   args: string[]
-): { words: string[], options: Record<string, string | boolean | undefined> } {
+): { words: string[], options: Given<any> } {
   const all = Object.entries<Option>({ ...command.options, ...common })
   const typeOf = ({ value }: Option): 'boolean' | 'string' => (value === undefined ? 'boolean' : 'string')
-  const options = Object.fromEntries(all.map(([name, option]) => [name, { type: typeOf(option) }]))
+  const options = Object.fromEntries(all.map(([name, option]) => [name, { type: typeOf(option), multiple: true }]))
   try {
     const { values, positionals } = parseArgs({
       args,
-      options: { ...options, help: { type: 'boolean', short: 'h' } },
+      options: {
+        ...options,
+        help: { type: 'boolean', short: 'h', multiple: true },
+        ...'yes' in options && { yes: { type: 'boolean', short: 'y', multiple: true } }
+      },
       allowPositionals: true
     })
-    const flags = all.flatMap(([option, { value }]) => (value === undefined ? [[option, false]] : []))
-    return { words: positionals, options: { ...Object.fromEntries(flags), ...values } }
+    const given = all.map(([option, { value, many }]) => {
+      const list = (values as Record<string, unknown[] | undefined>)[option] ?? []
+      return [option, many === true ? list : value === undefined ? list.length > 0 : list.at(-1)]
+    })
+    return { words: positionals, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }
   } catch (error) {
     // What follows its first sentence is about words that begin with a hyphen.
-    throw new UsageError(`${(error as Error).message.split(/\.\s/)[0]}. See 'quorum-level ${name} --help'`)
+    const [message = ''] = (error as Error).message.split(/\.\s/)
+    const hint = /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
+    throw new UsageError(`${message}. ${hint}See 'quorum-level ${name} --help'`)
   }
 }
 

@@ -43,7 +43,7 @@ async function request (url: URL, headers: http.OutgoingHttpHeaders, patienceMs:
   })
 }
 
-function loginOf ({ username, password }: URL): http.OutgoingHttpHeaders {
+export function loginOf ({ username, password }: URL): http.OutgoingHttpHeaders {
   // Some proxies want a password without a name.
   if (username === '' && password === '') return {}
   // A '%' that encodes nothing is one.

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../index.ts'
+import { adminOf } from './admin/index.ts'
 import { askFor, describeWrong, readUrl, withoutLogin } from './ask.ts'
 import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
@@ -39,6 +40,11 @@ export interface MonitorOptions {
   registry?: Registry | undefined
   /** The label `level_database` of all metrics, which tells the databases of one process apart. */
   database?: string | undefined
+  /**
+   * Switches on the admin routes, with which `quorum-level get`, `put`, `remove` and the like reach this node. Whoever
+   * has this token can read and change everything. At least 16 characters. Default: there are no such routes.
+   */
+  adminToken?: string | Uint8Array | undefined
 }
 
 /** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
@@ -57,11 +63,12 @@ const PATIENCE_MS = 1000
 const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
 
 /**
- * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. It
- * changes nothing, and shows neither keys nor values.
+ * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. Without
+ * `adminToken`, it changes nothing, and shows neither keys nor values.
  */
 export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
   const { prefix, urls, archive, registry, database } = readOptions(options)
+  const admin = adminOf(replicator, options.adminToken)
   const source = { replicator, archive, database }
   if (registry !== null) register(registry, source)
   const history = new History(() => statsOf(replicator))
@@ -93,6 +100,9 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
 
   return (request, response, next) => {
     const [place = '', query = ''] = (request.url ?? '').split('?')
+    if (admin !== null && place.startsWith(`${prefix}/admin/`)) {
+      return admin(place.slice(`${prefix}/admin/`.length), request, response)
+    }
     const reply = place.startsWith(prefix) ? replies.get(place.slice(prefix.length) || '/') : undefined
     if (reply === undefined && next !== undefined) return next()
     const answer = async (): Promise<Reply> => {
@@ -117,9 +127,10 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
 }
 
 /** A misspelt option would only be missed at night. */
-function readOptions ({ path = '', others = [], archive, registry, database, ...unknown }: MonitorOptions): {
+function readOptions (options: MonitorOptions): {
   prefix: string, urls: URL[], archive: Archive | null, registry: Registry | null, database: string
 } {
+  const { path = '', others = [], archive, registry, database, adminToken, ...unknown } = options
   const [option] = Object.keys(unknown)
   if (option !== undefined) throw new TypeError(`There is no option '${option}'`)
   if (typeof path !== 'string' || !/^(\/.*)?$/.test(path)) {

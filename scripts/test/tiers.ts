@@ -44,6 +44,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/archive/safe',
   'unit/browser/duplex',
   'unit/check/random-histories',
+  'unit/command/admin-faults',
   'unit/command/archive',
   'unit/command/check',
   'unit/command/directories',

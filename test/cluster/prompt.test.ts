@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type Test } from 'tape'
+import { runCommand } from '../support/run-command.ts'
 import { Prompt, runPrompt } from './run-prompt.ts'
 
 const timeout = 120_000
@@ -90,8 +91,11 @@ test('two sites are cut apart, written to and joined again', { timeout }, async 
 test('a page shows the cluster', { timeout }, async (t) => {
   const prompt = new Prompt(await temporaryFolder(t), patient)
   prompt.send('page b')
+  const hint = await prompt.line(/in another terminal: /)
   const url = (await prompt.line(/^page b: /)).slice('page b: '.length)
   t.ok((await (await fetch(url)).text()).includes('All 3 members are live'), url)
+  const [, words = ''] = hint.split('npx quorum-level ')
+  t.match((await runCommand(words.split(' '))).stdout, /^b +member +live.* \(asked\)/m, 'and takes admin commands')
   t.equal((await prompt.end([])).code, 0, 'and does not keep the processes')
 })
 

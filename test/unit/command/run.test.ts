@@ -7,13 +7,15 @@ import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import test from 'tape'
 import { commands } from '../../../bin/commands.ts'
+import { isAddress, monitorAt } from '../../../lib/command/ask-monitor.ts'
 import { Output } from '../../../lib/command/output.ts'
 import { runCommand } from '../../support/run-command.ts'
 
 const timeout = 20_000
 
 test('help: all commands, and each', { timeout }, async (t) => {
-  const all = await runCommand([])
+  const all = await runCommand(['help'])
+  t.deepEqual(await runCommand([]), { code: 2, stdout: '', stderr: all.stdout }, 'no command is a mistake')
   t.deepEqual([all.code, all.stderr], [0, ''])
   t.equal((await runCommand(['--help'])).stdout, all.stdout)
   for (const name of Object.keys(commands)) {
@@ -34,9 +36,10 @@ test('wrong words and options: one line, and code 2', { timeout }, async (t) => 
     [['status', 'http://a', 'http://b'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
     [['status', 'http://a', '--jsno'], "Unknown option '--jsno'. See 'quorum-level status --help'"],
     [['log', 'db1', '--last', '-5'], "Option '--last' argument is ambiguous. See 'quorum-level log --help'"],
-    [['status', 'db1:9000'], "A URL is like http://db1:9000, not 'db1:9000'"],
+    [['status', 'db1'], "An address is like db1:9000 or https://db1/monitor, not 'db1'"],
+    [['get', 'db1:9000', '-1'], "Unknown option '-1'. Put -- before words that begin with a hyphen. See 'quorum-level get --help'"],
     [['check', 'http://ann:s3/cret@db1:9000'],
-      "A URL is like http://db1:9000, not 'http://…@db1:9000'. In a login, write # as %23, / as %2F and ? as %3F"]
+      "An address is like db1:9000 or https://db1/monitor, not 'http://…@db1:9000'. In a login, write # as %23, / as %2F and ? as %3F"]
   ]
   for (const [words, message] of wrong) {
     t.deepEqual(await runCommand(words), { code: 2, stdout: '', stderr: `quorum-level: ${message}\n` }, words.join(' '))
@@ -52,6 +55,23 @@ test('output: control characters stay text, and a bar makes room', { timeout }, 
   stderr.end()
   t.equal(await text(stdout), 'a\\x1b[31m\\x07b\nc\\u202ed\n')
   t.equal(await text(stderr), `\r\u001b[Kcopying [${'#'.repeat(15)}${'-'.repeat(15)}] 50 %\r\u001b[K`)
+})
+
+test('output: JSON has no control characters either, and the same value', { timeout }, async (t) => {
+  const stdout = new PassThrough()
+  const value = { 'a\u009b': '\u001b\u007f\u0085\u202e\u2066\u2028\u061c' }
+  await new Output(true, { stdout, stderr: new PassThrough() }).tell(value, '')
+  const line = await text(stdout.end())
+  t.match(line, /^[ -~]+\n$/)
+  t.deepEqual(JSON.parse(line), value)
+})
+
+test('an address needs no scheme', { timeout }, async (t) => {
+  const typed = ['localhost:9000', '10.0.0.1:80/monitor', '[::1]:9000', 'ann:pw@db1:9000', 'HTTPS://db1']
+  t.deepEqual(typed.map(text => monitorAt(text).href), [
+    'http://localhost:9000/', 'http://10.0.0.1/monitor', 'http://[::1]:9000/', 'http://ann:pw@db1:9000/', 'https://db1/'
+  ])
+  t.deepEqual(['db1', './db1:9000', 'C:\\data', 'C:/data', '/a/b:1', 's3://bucket'].filter(isAddress), [])
 })
 
 test('output: a bar stays in one line', { timeout }, async (t) => {

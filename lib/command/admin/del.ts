@@ -1,0 +1,84 @@
+import type { Given } from '../command.ts'
+import { command, UsageError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { afterPart, confirm, counted, yesOption } from './confirm.ts'
+import { dataOf } from './data.ts'
+import { boundOptions, Encoding, keyOptions, Keys, rangeFields, shortened } from './keys.ts'
+
+const delOptions = {
+  ...boundOptions,
+  all: { what: 'all keys of the database, or of the sublevel' },
+  ...keyOptions,
+  ...yesOption,
+  ...tokenOption
+} as const
+
+type Options = Given<typeof delOptions>
+
+export const del = command({
+  summary: 'Deletes a key or a range, after it has asked.',
+  notes: `${nodeHelp} The exit code is 1 if there is nothing to delete. A range is deleted in several writes.`,
+  words: 'NODE [KEY]',
+  options: delOptions,
+  examples: [
+    ['del db1:9000 ann --sublevel users', 'one key'],
+    ['del db1:9000 --prefix cache/ --yes', 'a range, without a question']
+  ],
+  async run ([node = '', key], options, output) {
+    const keys = new Keys(options)
+    const bounds = (Object.keys(boundOptions) as Array<keyof typeof boundOptions>).filter(name => name in options)
+    if ([key !== undefined, bounds.length > 0, options.all].filter(Boolean).length !== 1) {
+      throw new UsageError('Give one of these: a key, a range such as --prefix, or --all')
+    }
+    // It would be all keys, and is mostly a variable that is not set.
+    const empty = bounds.find(name => keys.encoding.read(options[name] as string).length === 0)
+    if (empty !== undefined) throw new UsageError(`--${empty} is empty. To delete all keys, say --all`)
+    const client = await Client.forChange(node, options)
+    const deleted = key === undefined
+      ? await deleteRange(client, keys, options, output)
+      : await deleteKey(client, keys, keys.read(key), options, output)
+    if (deleted !== null) await output.tell({ deleted }, `Deleted ${counted(deleted, 'key')}`)
+    return deleted !== null && deleted > 0
+  }
+})
+
+/** Resolves with the number of keys deleted; with null if the answer is no. */
+async function deleteKey (
+  client: Client, keys: Keys, key: Buffer, { yes }: Options, output: Output
+): Promise<number | null> {
+  const old = await dataOf(client).get(key)
+  if (old === null) {
+    output.note(`There is no key ${keys.describe(key)}`)
+    return 0
+  }
+  const value = shortened(new Encoding('value-encoding').show(old.value))
+  if (!await confirm(output, `This deletes ${keys.describe(key)}\n  value: ${value}`, yes)) return null
+  await client.call('del', { key: base64(key) })
+  return 1
+}
+
+async function deleteRange (client: Client, keys: Keys, options: Options, output: Output): Promise<number | null> {
+  const range = keys.range(options)
+  let [count, first, last] = [0, '', '']
+  for await (const entries of dataOf(client).scan({ range, keysOnly: true })) {
+    const [from = '', to = ''] = [entries[0], entries.at(-1)]
+      .map(entry => entry && shortened(keys.encoding.show(keys.local(entry.key))))
+    first ||= from
+    last = to
+    count += entries.length
+    output.count(() => `counting: ${counted(count, 'key')}`)
+  }
+  if (count === 0) {
+    output.note(`There are no keys${keys.describeRange(options)}`)
+    return 0
+  }
+  const plan = `This deletes all keys${keys.describeRange(options)} on ${client.label}: ` +
+    `now ${counted(count, 'key')}\n  first: ${first}\n  last:  ${last}`
+  if (!await confirm(output, plan, options.yes)) return null
+  let done = 0
+  const { deleted } = await client.call('clear', { ...rangeFields(range), all: options.all }, ({ deleted }) => {
+    output.progress('deleting', Math.min(1, (done = deleted) / count))
+  }).catch((error: unknown) => { throw afterPart(error, done, `it deleted ${counted(done, 'key')}`) })
+  return deleted
+}

@@ -1,0 +1,38 @@
+import { command, UsageError } from '../command.ts'
+import { Client, nodeHelp, tokenOption } from './client.ts'
+import { confirm, counted, yesOption } from './confirm.ts'
+import { labelOf, stateOf, votersOf } from './members.ts'
+
+export const remove = command({
+  summary: 'Removes a member from the cluster for good, after it has asked.',
+  notes: `${nodeHelp} MEMBER is the name or id of another member. This needs a majority.`,
+  words: 'NODE MEMBER',
+  options: {
+    force: { what: 'although too few are left for minConsensus; without minConsensus, vouches that it is down' },
+    ...yesOption,
+    ...tokenOption
+  },
+  examples: [['remove db1:9000 db3', 'db3 is dead; a new node may then take its name']],
+  async run ([node = '', text = ''], options, output) {
+    const client = await Client.forChange(node, options)
+    const cluster = await client.call('members', {})
+    const voters = votersOf(cluster)
+    const member = voters.find(({ id }) => id === text) ?? voters.find(({ name }) => name === text && name !== '')
+    if (member === undefined) {
+      const known = voters.map(labelOf).join(', ') || 'none'
+      throw new UsageError(`${labelOf(cluster)} knows no member '${text}'. Its members: ${known}`)
+    }
+    if (member.id === cluster.id) throw new UsageError(`${client.label} is ${labelOf(member)}: ask another member`)
+    const others = voters.filter(other => other !== member)
+    const plan = [
+      `This removes ${labelOf(member)} (${stateOf(member)}) for good. It can return only with an empty database.`,
+      ...member.connected ? ['It is running, and will stop.'] : [],
+      `That leaves ${counted(others.length, 'member')}: ${others.map(labelOf).join(', ')}`
+    ].join('\n')
+    if (!await confirm(output, plan, options.yes)) return false
+    // By its id: a new node may have its name by now.
+    await client.call('remove', { member: member.id, force: options.force })
+    await output.tell({ removed: { id: member.id, name: member.name } }, `Removed ${labelOf(member)}`)
+    return true
+  }
+})

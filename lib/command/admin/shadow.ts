@@ -1,0 +1,77 @@
+/**
+ * Reads a LevelDB directory without opening it. That would take its lock, so that the node could not start meanwhile,
+ * and leave files that belong to whoever ran the command. A shadow in the temporary directory is opened instead.
+ */
+import { constants } from 'node:fs'
+import { access, chmod, copyFile, mkdtemp, readdir, stat, symlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { ClassicLevel } from 'classic-level'
+import { withTemporary } from './temporary.ts'
+
+export type Database = ClassicLevel<Uint8Array, Uint8Array>
+
+const TABLE = /^\d+\.(ldb|sst)$/
+const LOG = /^\d+\.log$/
+const MANIFEST = /^MANIFEST-\d+$/
+
+/** Runs `fn` on what the database in `directory` has now. Rejects if a process has changed its files too much. */
+export async function withShadow<Result> (directory: string, fn: (db: Database) => Promise<Result>): Promise<Result> {
+  const { ClassicLevel } = await import('classic-level').catch(() => {
+    throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
+  })
+  const shadow = await mkdtemp(join(tmpdir(), 'quorum-level-shadow-'))
+  return await withTemporary(shadow, async () => {
+    const inUse = (): never => { throw new Error(`${directory} is in use: ask its node, or stop that first`) }
+    const onMissing = (error: NodeJS.ErrnoException): never => {
+      if (error.code === 'ENOENT') inUse()
+      throw error
+    }
+    const before = await versionOf(directory).catch(onMissing)
+    const linked = await mirror(directory, shadow).catch(onMissing)
+    if (await versionOf(directory).catch(onMissing) !== before) inUse()
+    const options = { keyEncoding: 'view', valueEncoding: 'view', createIfMissing: false }
+    const db: Database = new ClassicLevel(shadow, options)
+    try {
+      await db.open().catch(({ message, cause }: Error) => {
+        const why = (cause as Error | undefined)?.message ?? message
+        throw new Error(`${directory} could not be read: ${why.replaceAll(shadow, directory)}`)
+      })
+      return await fn(db)
+    } finally {
+      await db.close()
+      // A node that has started meanwhile may have deleted a table, and an iterator passes over that.
+      for (const path of linked) await access(path).catch(onMissing)
+    }
+  })
+}
+
+/** Changes whenever the database gets another set of files. */
+async function versionOf (directory: string): Promise<string> {
+  const names = (await readdir(directory)).filter(name => LOG.test(name) || MANIFEST.test(name)).sort()
+  const manifests = names.filter(name => MANIFEST.test(name)).map(name => stat(join(directory, name)))
+  return JSON.stringify([names, (await Promise.all(manifests)).map(({ size }) => size)])
+}
+
+/** Resolves with the tables that the shadow only links to. */
+async function mirror (directory: string, shadow: string): Promise<string[]> {
+  const names = (await readdir(directory))
+    .filter(name => name === 'CURRENT' || [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
+  const logs = names.filter(name => LOG.test(name)).map(name => parseInt(name))
+  // A crash may leave a newer table whose number LevelDB uses again: it would write through the link.
+  const settled = logs.length === 0 ? 0 : Math.min(...logs)
+  const linked: string[] = []
+  for (const name of names) {
+    const [from, to] = [resolve(directory, name), join(shadow, name)]
+    // Windows lets few users make symbolic links.
+    if (TABLE.test(name) && parseInt(name) < settled && process.platform !== 'win32') {
+      await access(from, constants.R_OK)
+      await symlink(from, to)
+      linked.push(from)
+    } else {
+      await copyFile(from, to, constants.COPYFILE_FICLONE)
+      await chmod(to, 0o600)
+    }
+  }
+  return linked
+}
