@@ -1,6 +1,7 @@
 import { resolve, sep } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
 import type { Folder } from '../archive/index.ts'
+import { assertNotOutdated } from '../base/outdated-store.ts'
 import { UsageError } from './command.ts'
 import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
 
@@ -14,6 +15,7 @@ export async function openDatabase (text: string, folder: Folder): Promise<Class
   const { ClassicLevel } = await import('classic-level').catch(() => {
     throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
   })
+  assertNotOutdated(ClassicLevel.prototype)
   const db = new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
   await db.open().catch(({ message, cause }: Error) => {
     throw new Error(`${directory} could not be opened: ${(cause as Error | undefined)?.message ?? message}`)

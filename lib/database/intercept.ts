@@ -2,6 +2,7 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { assertNotOutdated } from '../base/outdated-store.ts'
 import { optionLimits } from '../limits.ts'
 import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
@@ -27,8 +28,7 @@ import type { WriteOptions } from './write-options.ts'
 const wrapped = Symbol.for('quorum-level')
 
 const otherCopy =
-  'The database was made with another copy or version of abstract-level than the one that this package ' +
-  'uses. ' +
+  'The database was made with another copy of abstract-level than the one that this package uses. ' +
   'If this program is bundled, leave abstract-level and quorum-level out of the bundle, like the store. ' +
   'If not, npm ls abstract-level has to show one version, and no second copy'
 
@@ -72,6 +72,7 @@ export interface Interception {
 export function intercept (
   db: AnyLevel, gate: Gate, options: InterceptOptions = {}
 ): Interception {
+  assertNotOutdated(db)
   if (!(db instanceof AbstractLevel)) {
     throw new ReplicatorError(codes.notSupported, otherCopy)
   }
