@@ -211,7 +211,8 @@ async function syncDirectory (directory: string): Promise<void> {
   if (process.platform === 'win32') return
   const handle = await fs.promises.open(directory, 'r')
   try {
-    await handle.sync()
+    // Some network and FUSE file systems have no fsync for directories. Any other error may mean a loss.
+    await unless(['EINVAL', 'ENOTSUP'], handle.sync())
   } catch (error) {
     throw named(error, directory)
   } finally {

@@ -187,6 +187,23 @@ tape('but not for ever, nor what cannot get better, nor elsewhere', timeout, asy
   t.equal(failing(), 1)
 })
 
+tape('a file system without fsync for directories works; any other failure of an fsync counts', timeout, async (t) => {
+  const { files } = await setup(t)
+  const { promises, promises: { open } } = fs
+  t.teardown(() => { Object.assign(promises, { open }) })
+  const cases = [['directory', 'EINVAL', ''], ['directory', 'ENOTSUP', ''], ['directory', 'EIO', 'EIO'], ['file', 'EINVAL', 'EINVAL']]
+  for (const [kind, code, expected] of process.platform === 'win32' ? cases.slice(-1) : cases) {
+    let refused = 0
+    const sync = async (): Promise<never> => { throw Object.assign(new Error(`refusal ${++refused}`), { code }) }
+    promises.open = async (...args) => {
+      const handle = await open(...args)
+      return (await handle.stat()).isDirectory() === (kind === 'directory') ? Object.assign(handle, { sync }) : handle
+    }
+    const outcome = await files.create('a', 10).then(() => files.rename('a', 'b')).then(() => '', (error: NodeJS.ErrnoException) => error.code)
+    t.deepEqual([outcome, refused > 0], [expected, true], `${code} for a ${kind}`)
+  }
+})
+
 // The device is always full, and a link has the name of the next file.
 if (existsSync('/dev/full')) {
   tape('a full disk', timeout, async (t) => {
