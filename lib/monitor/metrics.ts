@@ -1,5 +1,5 @@
 /** The metrics of a node: their names, and how each is read. */
-import type { ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats } from '../../index.ts'
+import type { ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse } from '../../index.ts'
 import type { Disk } from './disk.ts'
 import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
@@ -169,6 +169,17 @@ gauge(
   'time_ahead_seconds',
   'How far the time of the log is ahead of the clocks.',
   ({ timeAheadMs }) => timeAheadMs / 1000
+)
+
+/** For each secret of the cluster and of its exchanges, by its index in the option. */
+const secrets = (read: (use: SecretUse) => number) => (stats: ReplicatorStats): Value[] =>
+  [{ name: '', secrets: stats.secrets }, ...stats.exchanges].flatMap(({ name, secrets }) =>
+    secrets.map((use, secret): Value => [{ exchange: name, secret }, read(use)]))
+gauge('secret_connections', 'Connections that this secret has authenticated.', secrets(use => use.connections))
+gauge(
+  'secret_last_used_timestamp_seconds',
+  'When the last of them was open; 0 if there was none since the start.',
+  secrets(use => (use.lastUsed ?? 0) / 1000)
 )
 
 counter('rejected_writes_total', 'Writes called here that were rejected.', ({ rejectedWrites }) =>

@@ -1,7 +1,11 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { ReplicatorError, ReplicatorOptions } from '../../index.ts'
+import { monitor } from '../../lib/monitor/index.ts'
 import type { LocalNode } from '../support/cluster/in-process.ts'
 import { createMesh, createNode, freeAddresses } from '../support/cluster/in-process.ts'
 
@@ -53,6 +57,18 @@ test('secret: nodes that share one replicate, and nobody else gets in', { timeou
   await fourth.db.put('key 3', '3')
   for (const { db } of nodes) t.equal(await db.get('key 3'), '3')
   t.equal(first.replicator.stats().members.length, 4)
+})
+
+test('secret: the metrics show which one is in use', { timeout }, async (t) => {
+  const [member] = await createMesh(t, 1, { replicator: { secret: [`${secret}.`, secret] } }) as [LocalNode<string, string>]
+  await member.replicator.ready()
+  await (await joiner(t, member, { secret, role: 'observer', minConsensus: undefined })).replicator.ready()
+  const server = createServer(monitor(member.replicator)).listen(0, '127.0.0.1')
+  t.teardown(() => { server.close().closeAllConnections() })
+  await once(server, 'listening')
+  const text = await (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`)).text()
+  const valuesOf = (name: string): number[] => [...text.matchAll(new RegExp(`^quorum_level_secret_${name}\\{.*secret="\\d"\\} (.*)$`, 'gm'))].map(([, value]) => Number(value))
+  t.deepEqual([valuesOf('connections'), valuesOf('last_used_timestamp_seconds').map(Math.sign)], [[0, 1], [0, 1]])
 })
 
 test('secret: it is nowhere to be seen', { timeout }, async (t) => {
