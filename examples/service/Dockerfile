@@ -1,8 +1,13 @@
 FROM node:24-slim
 WORKDIR /shop
-COPY package.json ./
+COPY package*.json ./
 RUN npm install --omit=dev
-COPY *.ts ./
-USER node
+COPY . .
+# The program belongs to root, and the data to the user `node`.
+RUN mkdir /data && chown node:node /data
+ENV DATA=/data/db
+VOLUME /data
+# `node`, as a number: Kubernetes cannot check runAsNonRoot by a name.
+USER 1000:1000
 # Not by way of npm: the process gets the signals itself.
-CMD ["node", "main.ts"]
+CMD ["node", "--import", "tsx", "main.ts"]

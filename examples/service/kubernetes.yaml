@@ -10,9 +10,9 @@ spec:
   selector: { app: shop }
   ports:
     - { name: nodes, port: 3000 }
-    - { name: http, port: 8080 }
+    - { name: monitor, port: 9000 }
 ---
-# For users: only those that are ready.
+# For users: only the pods that are ready, and not the monitor.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,20 +40,25 @@ spec:
   replicas: 3
   # Otherwise, the first one would have to be ready before the second one starts.
   podManagementPolicy: Parallel
+  # With Parallel, a RollingUpdate may stop one pod while another is down, and it ignores the disruption budget.
+  # Roll out by evicting the pods: see docs/operations.md.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: shop }
   template:
     metadata:
       labels: { app: shop }
     spec:
-      # The failure of one machine is that of one node.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: { app: shop }
-      securityContext: { fsGroup: 1000 }
+      # Never two on one machine, whose failure would take the majority. On two machines, the third pod stays pending.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: shop }
+      securityContext: { runAsNonRoot: true, fsGroup: 1000 }
+      # For preStop, the graceful shutdown, and the last writes of the backup.
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: shop:1
@@ -62,16 +67,31 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: HOST, value: $(NAME).shop-nodes }
             - { name: NODES, value: "shop-0.shop-nodes:3000,shop-1.shop-nodes:3000,shop-2.shop-nodes:3000" }
+            - { name: MONITOR_PORT, value: "9000" }
             - { name: DATA, value: /data/db }
             # kubectl create secret generic shop --from-literal=nodes="$(openssl rand -base64 32)"
             - name: SECRET
               valueFrom: { secretKeyRef: { name: shop, key: nodes } }
+            # Only during a rotation of the secret.
+            - name: SECOND_SECRET
+              valueFrom: { secretKeyRef: { name: shop, key: second, optional: true } }
+            # Without this key, there are no admin commands.
+            - name: ADMIN_TOKEN
+              valueFrom: { secretKeyRef: { name: shop, key: admin, optional: true } }
+          # A starting point: measure your own load. No CPU limit, since a throttled node slows all writes.
+          resources:
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { memory: 1Gi }
+          # Requests still arrive for a moment after the pod has begun to terminate.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           livenessProbe:
-            httpGet: { path: /monitor/livez, port: 8080 }
+            httpGet: { path: /monitor/livez, port: 9000 }
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /monitor/readyz, port: 8080 }
+            httpGet: { path: /monitor/readyz, port: 9000 }
             periodSeconds: 2
           volumeMounts:
             - { name: data, mountPath: /data }

@@ -23,11 +23,15 @@ const {
   BIND = '',
   PORT = '3000',
   HTTP_PORT = '8080',
+  /** If it is another than HTTP_PORT, users do not reach the monitor. */
+  MONITOR_PORT = HTTP_PORT,
   /** Where the monitors of all nodes are. */
-  MONITORS = NODES.replaceAll(/([^:,]+):\d+/g, `http://$1:${HTTP_PORT}/monitor`),
+  MONITORS = NODES.replaceAll(/([^:,]+):\d+/g, `http://$1:${MONITOR_PORT}/monitor`),
   DATA = './data',
   /** What all nodes share; without, whoever reaches them can join. */
   SECRET = '',
+  /** During a rotation: a secret that this node accepts from other nodes, too. */
+  SECOND_SECRET = '',
   /** Lets `quorum-level get`, `remove` and the like reach this node; without, they cannot. */
   ADMIN_TOKEN = '',
   /** A folder that all nodes reach; without, there is no backup. */
@@ -37,23 +41,20 @@ const {
   REPORT_EVERY_MS = String(24 * 60 * 60_000)
 } = process.env
 
-const peers = NODES.split(',').map(node => {
-  const [host = '', port = ''] = node.split(':')
-  return { host, port: Number(port) }
-})
+const peers = NODES.split(',')
 const db = new ClassicLevel(DATA)
 const replicator = Replicator(db, {
   name: NAME,
   host: HOST,
-  port: Number(PORT),
+  port: PORT,
   peers,
   // One other node has every write that a user was told of.
   ...peers.length > 1 ? { minConsensus: 1 } : {},
-  ...SECRET === '' ? {} : { secret: SECRET },
+  ...SECRET === '' ? {} : { secret: SECOND_SECRET === '' ? SECRET : [SECRET, SECOND_SECRET] },
   logger: { ...console, debug () {} }
 })
 const bind = BIND === '' ? {} : { host: BIND }
-await replicator.listen({ ...bind, port: Number(PORT) })
+await replicator.listen({ ...bind, port: PORT })
 
 const backup = BACKUP === '' ? undefined : archive(replicator, BACKUP)
 const show = monitor(replicator, {
@@ -64,9 +65,12 @@ const show = monitor(replicator, {
 })
 const shop = new Shop(replicator)
 // As 'production', Express sends no stack traces.
-const server = createServer(express().set('env', 'production').use(show, routes(shop, SECRET, Number(LOGINS_PER_MINUTE))))
+const app = express().set('env', 'production')
+if (MONITOR_PORT === HTTP_PORT) app.use(show)
+const server = createServer(app.use(routes(shop, SECRET, Number(LOGINS_PER_MINUTE))))
 server.listen({ ...bind, port: Number(HTTP_PORT) })
 await once(server, 'listening')
+const internal = MONITOR_PORT === HTTP_PORT ? null : createServer(show).listen({ ...bind, port: Number(MONITOR_PORT) })
 
 // A shutdown aborts their signals, and waits for them.
 void replicator.task(signal => reportRegularly(shop, NAME, Number(REPORT_EVERY_MS), signal))
@@ -77,6 +81,7 @@ async function shutDown (): Promise<void> {
   // Tasks and live streams end, writes settle, and the backup stores the last of them. Only then does the node stop.
   await db.close()
   server.closeAllConnections()
+  internal?.close().closeAllConnections()
   // It rejects if the backup lacks writes, which the archive has logged.
   await backup?.close().catch(() => { process.exitCode = 1 })
 }
