@@ -28,6 +28,7 @@ async function run (job: Job): Promise<void> {
 
   const counts = `${result.passed} passed, ${result.failed} failed`
   console.log(`${job.name.padEnd(48)} ${counts.padEnd(24)} ${format(result.seconds)}`)
+  for (const why of result.skipped) console.log(`  skipped: ${why}`)
   for (const failure of result.failures) console.log(`\n${failure.trimEnd()}\n`)
 }
 

@@ -65,3 +65,8 @@ export function readTap (text: string): Tap {
   }
   return tap
 }
+
+/** The messages of `t.skip()`, which TAP reports as passed. */
+export function skippedIn (text: string): string[] {
+  return [...text.matchAll(/^ok \d+ (.*) # SKIP/gm)].map(([, why = '']) => why)
+}

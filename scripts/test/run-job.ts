@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
-import { readTap } from './read-tap.ts'
+import { readTap, skippedIn } from './read-tap.ts'
 import { takeTurn } from './take-turn.ts'
 
 export interface JobResult {
@@ -17,11 +17,14 @@ export interface JobResult {
   times: FileTime[]
   /** What to print, each in full. */
   failures: string[]
+  skipped: string[]
 }
 
 /** A last resort against a hanging process, also on a busy machine: tests have time-outs of their own. */
 const timeoutMinutes = 30
 
+/** Windows has no process groups: `taskkill` finds what a process has started, as long as that process lives. */
+const hasGroups = process.platform !== 'win32'
 /** The process groups of the jobs. No signal from the terminal reaches them, so they are killed with this process. */
 const running = new Set<number | undefined>()
 process.on('exit', () => { running.forEach(killGroup) })
@@ -44,6 +47,7 @@ export async function runJob (job: Job): Promise<JobResult> {
     failed: tap.failed + (faults.length > 0 ? 1 : 0),
     seconds: (performance.now() - started) / 1000,
     times: tap.times,
+    skipped: skippedIn(run.stdout),
     failures: faults.length > 0 ? [...tap.failures, `not ok ${job.name}: ${faults.join('\n')}`] : tap.failures
   }
 }
@@ -63,7 +67,7 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, args, { env, stdio: ['ignore', stdout, 'pipe'], detached: true })
+  const child = spawn(process.execPath, args, { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 
@@ -77,7 +81,7 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
       child.on('exit', (code, signal) => { resolve([code, signal]) })
     })
     // What the tests have left running would hold the pipe open.
-    kill()
+    if (hasGroups) kill()
 
     return {
       stdout: readFileSync(report, 'utf8'),
@@ -99,7 +103,8 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
 function killGroup (pid: number | undefined): void {
   if (pid === undefined) return
   try {
-    process.kill(-pid, 'SIGKILL')
+    if (hasGroups) process.kill(-pid, 'SIGKILL')
+    else spawnSync('taskkill', ['/pid', String(pid), '/t', '/f'])
   } catch {
     // It has ended.
   }

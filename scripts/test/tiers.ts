@@ -9,6 +9,7 @@ export const fullTierOnly: readonly string[] = [
   'level',
   'released',
   'interop/prometheus',
+  'interop/runtimes',
   'unit/adapters/keyv-suite',
   'unit/archive/s3',
   'unit/archive/s3-proxy',

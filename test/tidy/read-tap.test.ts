@@ -1,5 +1,5 @@
 import test from 'tape'
-import { readTap } from '../../scripts/test/read-tap.ts'
+import { readTap, skippedIn } from '../../scripts/test/read-tap.ts'
 
 const timeout = 5000
 
@@ -11,6 +11,10 @@ test('a complete report', { timeout }, async (t) => {
 test('a failure is kept with its diagnosis and the name of its test', { timeout }, async (t) => {
   const tap = readTap('# one\nok 1 a\nnot ok 2 b\n  ---\n    operator: equal\n  ...\nok 3 c\n\n1..3\n')
   t.same(tap, { passed: 2, failed: 1, failures: ['# one\nnot ok 2 b\n  ---\n    operator: equal\n  ...'], faults: [], times: [] })
+})
+
+test('what is skipped is told', { timeout }, async (t) => {
+  t.same(skippedIn('ok 1 a\nok 2 Bun is missing # SKIP\n\n1..2\n'), ['Bun is missing'])
 })
 
 test('a failure at the very end', { timeout }, async (t) => {

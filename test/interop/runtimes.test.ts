@@ -1,0 +1,49 @@
+/** The program of the README, with the compiled package, on the other runtimes that docs/install.md names. */
+import { execFile, execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import test from 'tape'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+
+const timeout = 600_000
+
+/** Neither may look for packages, or for its own updates. */
+const words: Record<string, string[]> = { Bun: ['--no-install'], Deno: ['run', '--allow-all', '--no-lock', '--cached-only'] }
+
+/** Within the repository, so that the dependencies are found above it. */
+function makeProject (): string {
+  mkdirSync('.tmp', { recursive: true })
+  const project = mkdtempSync(resolve('.tmp', 'runtimes-'))
+  const installed = join(project, 'node_modules', 'quorum-level')
+  // The JavaScript of `npm run build`. Its `dist` may be missing, outdated, or being rebuilt beside this test.
+  const options = ['--project', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--singleThreaded']
+  execFileSync(process.execPath, ['node_modules/@typescript/native/bin/tsc', ...options, '--outDir', join(installed, 'dist')])
+  copyFileSync('package.json', join(installed, 'package.json'))
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ dependencies: { 'memory-level': '*', 'quorum-level': '*' } }))
+  return project
+}
+
+test('the program of the README prints what stands there on each runtime', { timeout }, async (t) => {
+  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('README.md', 'utf8')) ?? []
+  t.ok(code.includes('3001, 3002, 3003') && output !== '', 'there is a program')
+  const programs = JSON.parse(execFileSync(process.execPath, ['scripts/install-runtimes.js'], { encoding: 'utf8' })) as Record<string, string | null>
+  const project = makeProject()
+  t.teardown(() => { rmSync(project, { recursive: true }) })
+  const env = { ...process.env, DENO_DIR: join(project, 'deno'), DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+
+  for (const [name, program] of Object.entries(programs)) {
+    t.ok(readFileSync('docs/install.md', 'utf8').includes(name), `the manual names ${name}`)
+    if (program === null) {
+      const why = `${name} is missing: see test/README.md`
+      if (process.env.REQUIRE_RUNTIMES === undefined) t.skip(why)
+      else t.fail(why)
+      continue
+    }
+    const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(program, args, { cwd: project, env, timeout: 120_000 })).stdout
+    const [runtime = '', version = ''] = name.split(' ')
+    t.equal(/\d[\d.]*/.exec(await run('--version'))?.[0].slice(0, version.length + 1), `${version}.`, `it is ${name}`)
+    writeFileSync(join(project, 'try.mjs'), code.replace('3001, 3002, 3003', (await freePorts(3)).join(', ')))
+    t.equal(await run(...words[runtime] ?? [], 'try.mjs'), output, name)
+  }
+})
