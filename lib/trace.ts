@@ -88,6 +88,8 @@ export interface TraceShapes {
   /** `waitingFor`: what keeps it from being ready; empty if that shows later, as `waiting`. */
   notready: { epoch: number, waitingFor: string }
   waiting: { reason: string } & Repeated
+  /** Writes commit again after they waited for so long, also if the node stayed ready meanwhile. */
+  resume: { ms: number }
   /** As in `stats().lease`. */
   lease: { state: LeaseState }
 

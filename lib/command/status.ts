@@ -1,10 +1,13 @@
-import type { ExchangeReport, Status } from '../monitor/index.ts'
+import type { ExchangeReport, NodeReport, Status } from '../monitor/index.ts'
+import { describeAbsence } from '../monitor/absence.ts'
 import { lastContactIn } from '../monitor/exchanges.ts'
-import { decimal, duration, size } from '../monitor/format.ts'
+import { counted, decimal, duration, sinceOf, size } from '../monitor/format.ts'
+import { isKnownToCoordinate } from '../monitor/report.ts'
 import { askMonitor, monitorAt } from './ask-monitor.ts'
 import { command } from './command.ts'
 import { printableInLine } from './printable.ts'
-import { formatTable } from './table.ts'
+import type { Cell } from './table.ts'
+import { fitTable, wrap } from './table.ts'
 
 export const status = command({
   summary: 'How a cluster is, as one of its monitors sees it.',
@@ -17,48 +20,57 @@ export const status = command({
   async run ([url = ''], options, output) {
     const status = await askMonitor<Status>(monitorAt(url), 'status.json', ['health', 'summary', 'remarks', 'nodes'])
     // Monitors of earlier versions tell of no exchanges.
-    const { health, summary, remarks, nodes, observers, exchanges = [] } = status
-    const rows = nodes.map(({ name, coordinator, state, behind, self }) => [
-      name,
-      // Why it has stopped is told above.
-      coordinator ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
-      behind === 0 ? '-' : decimal(behind),
-      ...(self === null
-        ? ['-', '-', '-', '-', '-']
-        : [
-            decimal(self.waitingWrites),
-            self.p99Ms === 0 ? '-' : duration(self.p99Ms),
-            self.diskSize === 0 ? '-' : size(self.diskFree),
-            size(self.logBytes),
-            self.version
-          ])
-    ])
-    const table = formatTable(
+    const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
+    const table = fitTable(
       ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version'],
-      rows,
+      nodes.map(rowOf),
       output.columns
     )
     const stopped = nodes.filter(({ state }) => state.startsWith('stopped: '))
     const told = [
-      ...[summary, ...remarks].map(({ text }) => text),
+      summary.text,
+      ...blockedSince == null ? [] : [`Since ${sinceOf(blockedSince, at)}`],
+      ...nodes.flatMap(({ name, connected, absence }) => {
+        return absence == null ? [] : `${name}: ${describeAbsence(absence, connected, at)}`
+      }),
+      ...remarks.map(({ text }) => text),
       ...stopped.map(({ name, state }) => `${name} has ${state}`)
-    ].map(printableInLine).join('\n')
+    ].flatMap(text => wrap(printableInLine(text), output.columns, '  ')).join('\n')
     await output.tell(status, [
       told,
       table,
-      ...observers.length === 0 ? [] : [`${observers.length} observers`],
+      ...observers.length === 0 ? [] : [counted(observers.length, 'observer')],
       ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, output.columns)]
     ].join('\n\n'))
     return health === 'good'
   }
 })
 
+function rowOf (node: NodeReport): Cell[] {
+  const { name, state, behind, self } = node
+  return [
+    name,
+    // Why it has stopped is told above.
+    isKnownToCoordinate(node) ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
+    behind === 0 ? null : decimal(behind),
+    ...(self === null
+      ? [null, null, null, null, null]
+      : [
+          decimal(self.waitingWrites),
+          self.p99Ms === 0 ? null : duration(self.p99Ms),
+          self.diskSize === 0 ? null : size(self.diskFree),
+          size(self.logBytes),
+          self.version
+        ])
+  ]
+}
+
 function exchangeTable (exchanges: readonly ExchangeReport[], columns: number): string {
   const rows = exchanges.map(exchange => {
     const { name, node, site, state, lagMs, linkCount, connectedCount, conflicts, errors } = exchange
-    const [links, lag] = [`${connectedCount} of ${linkCount}`, linkCount === 0 ? '-' : duration(lagMs)]
+    const [links, lag] = [`${connectedCount} of ${linkCount}`, linkCount === 0 ? null : duration(lagMs)]
     return [name, node, site, links, lag, lastContactIn(exchange), conflicts, errors, state]
   })
   const head = ['exchange', 'node', 'site', 'links', 'lag', 'last contact', 'conflicts', 'errors', 'state']
-  return formatTable(head, rows, columns)
+  return fitTable(head, rows, columns)
 }

@@ -3,6 +3,7 @@ import * as http from 'node:http'
 import * as https from 'node:https'
 import { unescape } from 'node:querystring'
 import { text } from 'node:stream/consumers'
+import { duration } from './format.ts'
 
 /**
  * Asks a monitor for one of its files, and rejects with why that did not work, in a few words. The URL may have a user
@@ -38,6 +39,7 @@ async function request (url: URL, headers: http.OutgoingHttpHeaders, patienceMs:
       .on('socket', socket => { socket.setKeepAlive(true, 10_000) })
       .on('error', reject)
   }).catch(({ message, code, cause }: NodeJS.ErrnoException) => {
+    if ((cause as Error | undefined)?.name === 'TimeoutError') throw new Error(`timeout after ${duration(patienceMs)}`)
     // Where a name has several addresses, there is only a code.
     throw new Error((cause as Error | undefined)?.message || message || code)
   })

@@ -3,8 +3,13 @@ export function decimal (value: number): string {
   return value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })
 }
 
+/** `1 write`, `2 writes`. */
+export function counted (count: number, noun: string): string {
+  return `${decimal(count)} ${noun}${count === 1 ? '' : 's'}`
+}
+
 export function duration (ms: number): string {
-  if (ms < 1000) return `${decimal(ms)} ms`
+  if (ms < 999.5) return `${decimal(ms)} ms`
   if (ms < 120_000) return `${decimal(ms / 1000)} s`
   return ms < 7_200_000 ? `${decimal(ms / 60_000)} min` : `${decimal(ms / 3_600_000)} h`
 }
@@ -20,4 +25,10 @@ const units = [[1e12, 'TB'], [1e9, 'GB'], [1e6, 'MB'], [1e3, 'kB']] as const
 export function timeOf (at: number, now = at): string {
   const [day = '', time = ''] = new Date(at).toISOString().split('T')
   return `${new Date(now).toISOString().startsWith(day) ? '' : `${day} `}${time.slice(0, 8)}`
+}
+
+/** A moment in the past, and how long ago it was. `isExact`: otherwise it may have been earlier. */
+export function sinceOf (at: number, now: number, isExact = true): string {
+  const ago = duration(Math.max(0, now - at))
+  return isExact ? `${timeOf(at, now)} UTC (${ago})` : `${timeOf(at, now)} UTC or earlier (over ${ago})`
 }

@@ -1,4 +1,5 @@
 import type { Latency, ReplicatorStats } from '../../index.ts'
+import { missingMembers } from './absence.ts'
 
 const SAMPLE_MS = 5000
 const SAMPLES_MAX = 121
@@ -17,6 +18,8 @@ export interface Moment {
 interface Sample {
   readonly at: number
   readonly committed: number
+  /** It got the writes of the cluster as they were made. */
+  readonly isCurrent: boolean
   readonly write: Latency
 }
 
@@ -24,6 +27,7 @@ interface Sample {
 export class History {
   readonly #stats: () => ReplicatorStats
   readonly #samples: Sample[] = []
+  #missing = new Map<string, number>()
   #timer: NodeJS.Timeout | null = null
 
   constructor (stats: () => ReplicatorStats) {
@@ -53,9 +57,17 @@ export class History {
     return first === undefined || last === undefined || first === last ? null : between(first, last)
   }
 
+  /** When this member was first seen missing, if it has been in each sample since. */
+  missingSince (id: string): number | null {
+    return this.#missing.get(id) ?? null
+  }
+
   #sample (): void {
-    const { committed, latency: { write } } = this.#stats()
-    this.#samples.push({ at: Date.now(), committed, write })
+    const stats = this.#stats()
+    const { committed, status, sync, latency: { write } } = stats
+    const at = Date.now()
+    this.#missing = new Map(missingMembers(stats).map(id => [id, this.#missing.get(id) ?? at]))
+    this.#samples.push({ at, committed, isCurrent: status === 'ready' && sync === null, write })
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
   }
 }
@@ -63,25 +75,33 @@ export class History {
 function between (from: Sample, to: Sample): Moment {
   const seconds = (to.at - from.at) / 1000
   const writes = to.committed - from.committed
+  // What a node fetches after an absence was written earlier.
+  const isLate = !from.isCurrent && writes > 0
   return {
     at: to.at,
     // After a restart, a node learns again what is committed, and counts anew.
-    writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 ? null : writes / seconds,
+    writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 || isLate ? null : writes / seconds,
     medianMs: quantile(from.write, to.write, 0.5),
     p99Ms: quantile(from.write, to.write, 0.99)
   }
 }
 
-/** Between two bounds, durations count as if they were evenly spread. Beyond the last one, it is that. */
+/**
+ * Between two bounds, durations count as if they were evenly spread. Beyond the last bound, only their sum is known:
+ * then it is the least that their mean can be.
+ */
 function quantile (from: Latency, to: Latency, share: number): number | null {
-  const wanted = (to.count - from.count) * share
-  if (wanted <= 0) return null
-  let [below, belowMs] = [0, 0]
+  const [all, sumMs] = [to.count - from.count, to.sumMs - from.sumMs]
+  const wanted = all * share
+  if (wanted <= 0 || sumMs < 0) return null
+  let [below, belowMs, belowSumMs] = [0, 0, 0]
   for (const [i, [ms, count]] of to.atMost.entries()) {
     const here = count - (from.atMost[i]?.[1] ?? 0)
-    if (here >= wanted) return belowMs + (ms - belowMs) * (wanted - below) / (here - below)
+    // No write took longer than all together, which tells more than its bucket if it is the only slow one.
+    if (here >= wanted) return Math.min(sumMs, belowMs + (ms - belowMs) * (wanted - below) / (here - below))
+    belowSumMs += (here - below) * ms
     below = here
     belowMs = ms
   }
-  return belowMs
+  return Math.max(belowMs, (sumMs - belowSumMs) / (all - below))
 }

@@ -12,6 +12,7 @@ import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
 import { describeSelf, readSelf, statsOf } from './self.ts'
 
+export type { Absence } from './absence.ts'
 export type { ExchangeReport } from './exchange-report.ts'
 export type { OwnExchange, OwnLink } from './exchanges.ts'
 export type { Health, Remark } from './health.ts'

@@ -1,17 +1,22 @@
 import { createHash } from 'node:crypto'
+import { describeAbsence } from './absence.ts'
+import { latencyChart, rateChart } from './chart.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import type { OwnLink } from './exchanges.ts'
 import { lastContactIn } from './exchanges.ts'
-import { decimal, duration, size, timeOf } from './format.ts'
+import { counted, decimal, duration, sinceOf, size, timeOf } from './format.ts'
 import type { Health, Remark } from './health.ts'
-import type { Moment } from './history.ts'
 import { Html, html } from './html.ts'
 import type { NodeReport, Status } from './report.ts'
+import { isKnownToCoordinate } from './report.ts'
 import type { Self } from './self.ts'
+import type { Told } from './words.ts'
 
-const WINDOW_MS = 600_000
+const HEADLINE_MAX = 80
 const OBSERVERS_SHOWN = 20
 const EVENTS_SHOWN = 20
+/** With those that are folded away. */
+const EVENTS_MAX = 200
 
 const style = `
 :root { color-scheme: light dark; --text: #1d2329; --soft: #5d6873; --back: #f4f5f7; --card: #fff; --line: #d9dde2;
@@ -39,15 +44,19 @@ dd { text-align: right; font-variant-numeric: tabular-nums }
 header p { overflow-wrap: anywhere }
 progress { width: 100%; accent-color: var(--fair) }
 .charts { grid-template-columns: repeat(auto-fit, minmax(min(100%, 24rem), 1fr)) }
-figcaption, .axis { display: flex; flex-wrap: wrap; justify-content: space-between; gap: 0 1rem;
+figcaption { display: flex; flex-wrap: wrap; justify-content: space-between; gap: 0 1rem;
   font-variant-numeric: tabular-nums }
-.axis { font-size: .75rem; color: var(--soft) }
-svg { width: 100%; height: 7rem; display: block; border-bottom: 1px solid var(--line); margin-top: .4rem }
-path { fill: none; stroke: var(--one); stroke-width: 2; vector-effect: non-scaling-stroke; stroke-linejoin: round }
-path + path { stroke: var(--two) } .one, .two { white-space: nowrap; color: var(--one) } .two { color: var(--two) }
+.plot { padding: .9rem .3rem 1.3rem 3.3rem }
+svg { overflow: visible } .plot > svg { width: 100%; height: 7.5rem; display: block }
+line { stroke: var(--line) } text { fill: var(--soft); font-size: .72rem }
+path { fill: none; stroke: var(--one); stroke-width: 2; vector-effect: non-scaling-stroke; stroke-linejoin: round;
+  stroke-linecap: round }
+path + path { stroke: var(--two) } .one, .two { white-space: nowrap; color: var(--one) }
+.two { color: var(--two); margin-left: .6rem }
 ol { list-style: none; padding: 0; font-size: .9rem }
 li { display: flex; gap: 1rem; padding: .25rem 0; border-top: 1px solid var(--line); overflow-wrap: anywhere }
-time { color: var(--soft); font-variant-numeric: tabular-nums; white-space: nowrap } a { color: inherit }
+.when { color: var(--soft); font-variant-numeric: tabular-nums; white-space: nowrap } a { color: inherit }
+summary { color: var(--soft); font-size: .9rem; padding: .25rem 0; cursor: pointer }
 `
 
 /**
@@ -95,7 +104,8 @@ export const policy = `default-src 'none'; style-src ${hash(style)}; script-src 
 const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
 export function page (status: Status): string {
-  const { at, name, health, summary, remarks, nodes, exchanges, observers, history, events } = status
+  const { at, name, health, summary, blockedSince, remarks, nodes, exchanges, observers, history, events } = status
+  const latest = events.slice(-EVENTS_MAX).reverse()
   return html`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -105,22 +115,26 @@ export function page (status: Status): string {
 <style>${new Html(style)}</style>
 <p id="lost" role="alert" hidden>This node does not answer any more. This is how it was.</p>
 <main>
-<header><h1>${remark(summary)}</h1>${remarks.map(one => html`<p>${remark(one)}</p>`)}
+<header>${headline(summary)}
+<p>${blockedSince == null ? null : `Since ${sinceOf(blockedSince, at)}`}</p>
+${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <p class="soft">As ${name} sees it, ${timeOf(at)} UTC</p></header>
-<section><h2>Members</h2><div class="cards">${nodes.map(card)}</div>
-${observers.length === 0 ? null : html`<p>${observers.length} connected observers: ${namesOf(observers)}</p>`}
+<section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
+${observers.length === 0
+  ? null
+  : html`<p>${counted(observers.length, 'connected observer')}: ${namesOf(observers)}</p>`}
 </section>
 ${exchanges.length === 0
   ? null
   : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}
-<section><h2>The last ten minutes</h2><div class="cards charts">
-${chart('Writes per second', at, history, rates, decimal)}
-${chart(`Writes on ${name} took`, at, history, latencies, duration)}
+<section><h2>The last ten minutes (UTC)</h2><div class="cards charts">
+${rateChart(name, at, history)}
+${latencyChart(name, at, history)}
 </div></section>
-<section><h2>What ${name} has seen last</h2><ol>${events.slice(-EVENTS_SHOWN).reverse().map(told => {
-  const time = html`<time datetime="${new Date(told.at).toISOString()}">${timeOf(told.at, at)}</time>`
-  return html`<li>${time}<span>${told.text}</span></li>`
-})}</ol></section>
+<section><h2>What ${name} has seen last (UTC)</h2>${eventList(latest.slice(0, EVENTS_SHOWN), at)}${
+  latest.length <= EVENTS_SHOWN
+    ? null
+    : html`<details><summary>Earlier events</summary>${eventList(latest.slice(EVENTS_SHOWN), at)}</details>`}</section>
 </main>
 <script>${new Html(script)}</script>
 `.markup
@@ -130,17 +144,35 @@ function namesOf (observers: readonly string[]): string {
   return `${observers.slice(0, OBSERVERS_SHOWN).join(', ')}${observers.length > OBSERVERS_SHOWN ? ', …' : ''}`
 }
 
+/** A failover takes less than a second, so times have milliseconds. */
+function eventList (events: readonly Told[], now: number): Html {
+  return html`<ol>${events.map(({ at, text }) => {
+    const iso = new Date(at).toISOString()
+    return html`<li><span class="when"><time datetime="${iso}">${timeOf(at, now)}</time><small>${
+      iso.slice(-5, -1)}</small></span><span>${text}</span></li>`
+  })}</ol>`
+}
+
+/** A long reason goes below the heading. */
+function headline ({ health, text }: Remark): Html {
+  const end = text.length > HEADLINE_MAX ? text.indexOf(': ') : -1
+  const [heading, reason] = end === -1 ? [text, ''] : [text.slice(0, end + 1), text.slice(end + 2)]
+  return html`<h1>${remark({ health, text: heading })}</h1><p>${reason}</p>`
+}
+
 function remark ({ health, text }: Remark): Html {
   return html`<span class="${health}">${signs[health]}</span> ${text}`
 }
 
-function card ({ name, role, coordinator, health, state, live, connected, behind, self, url }: NodeReport): Html {
-  const tags = [coordinator ? 'coordinator' : '', role === 'witness' ? 'witness' : ''].filter(tag => tag !== '')
+function card (node: NodeReport, now: number): Html {
+  const { name, role, health, state, live, connected, absence, behind, self, url } = node
+  const tags = [...isKnownToCoordinate(node) ? ['coordinator'] : [], ...role === 'witness' ? ['witness'] : []]
   return html`<article data-node="${name}"><h3><span class="${health}">${signs[health]}</span>
 ${url === '' ? name : html`<a href="${url}">${name}</a>`} ${tags.map(tag => html`<span class="tag">${tag}</span>`)}</h3>
 <p class="${health === 'good' ? 'soft' : health}">${state}</p>
+<p>${absence == null ? null : describeAbsence(absence, connected, now)}</p>
 ${self !== null && self.sync !== '' ? html`<progress max="1" value="${self.syncDone}"></progress>` : null}
-<dl>${behind > 0 ? fact('lacks', `${decimal(behind)} writes`) : null}${
+<dl>${behind > 0 ? fact('lacks', counted(behind, 'write')) : null}${
   self !== null && (live || connected) ? facts(self) : null}</dl></article>`
 }
 
@@ -149,7 +181,7 @@ function facts (self: Self): Html[] {
   const free = diskSize === 0 ? 'keeps up' : `${size(diskFree)} free`
   const disk = diskBusyMs >= 1000 ? `busy for ${duration(diskBusyMs)}` : free
   return [
-    fact('writes that wait', waitingWrites === 0 ? 'none' : `${decimal(waitingWrites)}, ${size(waitingBytes)}`),
+    fact('waiting', waitingWrites === 0 ? 'no writes' : `${counted(waitingWrites, 'write')} (${size(waitingBytes)})`),
     fact('99 % of writes took', p99Ms === 0 ? '–' : duration(p99Ms)),
     fact('disk', disk),
     fact('log', size(logBytes)),
@@ -182,41 +214,4 @@ function linkLine (link: OwnLink): Html {
 
 function fact (name: string, value: string): Html {
   return html`<dt>${name}</dt><dd>${value}</dd>`
-}
-
-type Line = [name: string, valueOf: (moment: Moment) => number | null]
-
-const rates: readonly Line[] = [['in the cluster', ({ writesPerSecond }) => writesPerSecond]]
-const latencies: readonly Line[] = [['median', ({ medianMs }) => medianMs], ['99 %', ({ p99Ms }) => p99Ms]]
-
-/** Lines over the last ten minutes, which are broken where nothing is known. */
-function chart (
-  title: string,
-  at: number,
-  history: readonly Moment[],
-  lines: readonly Line[],
-  format: (value: number) => string
-): Html {
-  const shown = history.filter(moment => at - moment.at <= WINDOW_MS)
-  const peak = Math.max(0, ...lines.flatMap(([, valueOf]) => shown.map(moment => valueOf(moment) ?? 0)))
-  const paths = lines.map(([, valueOf]) => {
-    let isOn = false
-    return shown.map(moment => {
-      const value = valueOf(moment)
-      const command = isOn ? 'L' : 'M'
-      isOn = value !== null
-      if (value === null) return ''
-      const [x, y] = [600 * (1 - (at - moment.at) / WINDOW_MS), 98 - 94 * value / (peak || 1)]
-      return `${command}${x.toFixed(1)} ${y.toFixed(1)}`
-    }).join('')
-  })
-  const last = shown.at(-1)
-  const now = lines.map(([name, valueOf], i) => {
-    const value = last === undefined ? null : valueOf(last)
-    return html` <span class="${i === 0 ? 'one' : 'two'}">${name} ${value === null ? '–' : format(value)}</span>`
-  })
-  return html`<figure><figcaption><b>${title}</b><span>${now}</span></figcaption>
-<svg viewBox="0 0 600 100" preserveAspectRatio="none" role="img" aria-label="${title}, at most ${format(peak)}">${
-  paths.map(path => html`<path d="${path}"/>`)}</svg>
-<p class="axis"><span>10 min ago</span><span>at most ${format(peak)}</span><span>now</span></p></figure>`
 }

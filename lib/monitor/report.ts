@@ -1,7 +1,9 @@
 import type { PeerStats, ReplicatorStats } from '../../index.ts'
+import type { Absence } from './absence.ts'
+import { absenceOf, missingMembers } from './absence.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import { remarksOnExchanges, reportExchanges } from './exchange-report.ts'
-import { decimal, duration, size } from './format.ts'
+import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { Self, Watched } from './self.ts'
@@ -21,6 +23,8 @@ export interface NodeReport {
   /** It holds every write, as the cluster has agreed. */
   live: boolean
   connected: boolean
+  /** Since when it has not been connected, or not live; null if it is both. Earlier versions do not tell. */
+  absence?: Absence | null
   /** How many positions of the log it lacks, for all that is known here. */
   behind: number
   /** Its own report; null if this node cannot ask it. */
@@ -42,6 +46,8 @@ export interface Status {
   health: Health
   /** How the cluster is. */
   summary: Remark
+  /** Since when the node that was asked has not been ready, or writes there have paused; else null. */
+  blockedSince?: number | null
   /** What else a person should know. */
   remarks: Remark[]
   nodes: NodeReport[]
@@ -72,6 +78,8 @@ export function report (replicator: Watched, own: Self, history: History, answer
   const names = new Map(events.flatMap(event => event.event === 'up' ? [[event.peer, event.name] as const] : []))
   for (const peer of [...peers, { id, name }]) names.set(peer.id, peer.name)
   const nameOf = (id: string): string => names.get(id) || id.slice(0, 8)
+  const at = Date.now()
+  const missing = missingMembers(stats)
 
   const nodes = stats.members.map((member): NodeReport => {
     const peer = peers.find(({ id }) => id === member)
@@ -89,7 +97,8 @@ export function report (replicator: Watched, own: Self, history: History, answer
       name: nameOf(member),
       coordinator: stats.coordinator?.id === member,
       ...node,
-      ...stateOf(node, peer, stats.role !== 'observer'),
+      ...stateOf(node, peer, stats),
+      absence: missing.includes(member) ? absenceOf(member, node, events, history.missingSince(member) ?? at) : null,
       // A live one has all that is acknowledged; how much of it is in its data, only the coordinator hears in time.
       behind:
         node.live || node.role === 'witness'
@@ -116,13 +125,14 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...answers.filter(answer => id !== '' || !('self' in answer)).flatMap(remarksOnSilence)
   ]
   return {
-    at: Date.now(),
+    at,
     id,
     name: nameOf(id),
     health:
       (['bad', 'fair'] as const).find(health => [summary, ...remarks].some(remark => remark.health === health)) ??
       'good',
     summary,
+    blockedSince: stats.status !== 'ready' ? stats.statusSince : stats.pause === null ? null : at - stats.pause.ms,
     remarks,
     nodes,
     exchanges,
@@ -133,25 +143,30 @@ export function report (replicator: Watched, own: Self, history: History, answer
   }
 }
 
-/** `isHeard`: it sends heartbeats to this node, which an observer does not get. */
+/** `own`: the stats of this node. */
 function stateOf (
   { role, live, connected, self }: Pick<NodeReport, 'role' | 'live' | 'connected' | 'self'>,
   peer: PeerStats | undefined,
-  isHeard: boolean
+  own: ReplicatorStats
 ): Pick<NodeReport, 'health' | 'state'> {
   if (self?.status === 'failed') return { health: 'bad', state: `stopped: ${self.why}` }
   if (self?.status === 'closed') return { health: 'bad', state: 'closed' }
+  // A node that is not ready may be cut off, and then does not hear who is live by now.
+  const isOutdated = own.status !== 'ready'
   if (!connected) {
-    return live
+    return live && (!isOutdated || self?.status === 'ready')
       ? { health: 'fair', state: 'live, not connected with this node' }
       : { health: 'bad', state: 'not connected' }
   }
   if (live && role === 'member' && self?.status === 'notready') {
-    return { health: 'fair', state: `live, but writes there wait: ${self.why}` }
+    // The summary says why they wait on this node.
+    const because = self.id === own.id ? '' : `: ${self.why}`
+    return { health: 'fair', state: `${isOutdated ? '' : 'live, but '}writes there wait${because}` }
   }
   if (live && self !== null && self.pause !== '') return { health: 'fair', state: 'live, but writes there pause' }
   const silentMs = peer?.heardMs ?? 0
-  if (isHeard && silentMs > SILENCE_MAX_MS && (live || role === 'witness')) {
+  // An observer gets no heartbeats.
+  if (own.role !== 'observer' && silentMs > SILENCE_MAX_MS && (live || role === 'witness')) {
     return { health: 'fair', state: `${live ? 'live, but ' : ''}silent for ${duration(silentMs)}` }
   }
   if (live) return { health: 'good', state: 'live' }
@@ -160,6 +175,11 @@ function stateOf (
     return { health: 'fair', state: `catching up, ${Math.floor(100 * self.syncDone)} %` }
   }
   return { health: 'fair', state: (peer === undefined ? self?.why : peer.why) || 'not live' }
+}
+
+/** A coordinator that cannot be reached may have been replaced. */
+export function isKnownToCoordinate ({ coordinator, health }: NodeReport): boolean {
+  return coordinator && health !== 'bad'
 }
 
 function summarize (
@@ -243,7 +263,8 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
   return [...archives.values()].map(({ folder, behindMs, behindEntries, error }) => {
     const running = all.some(other => other.folder === folder && other.running)
     const isBehind = behindEntries > 0 || behindMs > 0
-    const state = isBehind ? `is ${duration(behindMs)} and ${decimal(behindEntries)} writes behind` : 'has everything'
+    const lag = `${duration(behindMs)} and ${counted(behindEntries, 'write')}`
+    const state = isBehind ? `is ${lag} behind` : 'has everything'
     if (error !== '') {
       return { health: 'fair', text: `The archive ${folder} ${isBehind ? `${state}, and ` : ''}waits: ${error}` }
     }

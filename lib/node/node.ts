@@ -148,7 +148,7 @@ export class Node {
       debug('%s is %s', this.standing.label, ready ? 'ready' : 'not ready')
       if (ready) events.onReady()
       else events.onNotReady()
-    })
+    }, ms => { trace.record('resume', { ms }) })
     this.changes = new Changes(this, env, 3 * settings.writeTimeoutMs, input => {
       this.input(input)
     })

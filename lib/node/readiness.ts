@@ -35,6 +35,7 @@ export class Readiness {
   readonly #momentMs: number
   readonly #pauseMsMax: number
   readonly #tell: (ready: boolean) => void
+  readonly #onResume: (ms: number) => void
   #isReady = false
   /** Since when there has been any obstacle, and one of this node; null if there is none. */
   #blockedSince: number | null = null
@@ -46,17 +47,21 @@ export class Readiness {
   /** Since when committed entries have waited without any apply, and behind which position; null if none wait. */
   #unapplied: { readonly since: number, readonly applied: number } | null = null
   #waitsForStore = false
+  /** Since when writes have waited, which may be before an obstacle showed. The wait after a start is no pause. */
+  #waitingSince: number | null = null
   #isDue = false
 
   constructor (
     peers: { readonly silent: readonly MemberId[] },
     failureTimeoutMs: number,
-    tell: (ready: boolean) => void
+    tell: (ready: boolean) => void,
+    onResume: (ms: number) => void
   ) {
     this.#peers = peers
     this.#momentMs = Math.min(MOMENT_MS, failureTimeoutMs)
     this.#pauseMsMax = Math.max(PAUSE_MIN_MS, PAUSE_TIMEOUTS * failureTimeoutMs)
     this.#tell = tell
+    this.#onResume = onResume
   }
 
   get isReady (): boolean { return this.#isReady }
@@ -74,12 +79,14 @@ export class Readiness {
 
   /** After each turn of inputs. While writes commit, it only compares a few values. */
   update (core: Core, isStopping: boolean): void {
-    if (!this.#isDue && this.#isReady && this.#blockedSince === null && core.ready && !isStopping) return
+    const isFlowing = this.#blockedSince === null && this.#waitingSince === null
+    if (!this.#isDue && this.#isReady && isFlowing && core.ready && !isStopping) return
     this.#isDue = false
     const { awake } = core
     this.#watchLog(core)
     this.#watchStore(core)
     const obstacle = isStopping ? 'final' : this.#obstacle(core)
+    this.#timePause(obstacle !== 'none', core)
     this.#blockedSince = obstacle === 'none' ? null : this.#blockedSince ?? awake
     this.#apartSince = obstacle === 'node' ? this.#apartSince ?? awake : null
 
@@ -94,6 +101,17 @@ export class Readiness {
     if (isReady === this.#isReady) return
     this.#isReady = isReady
     this.#tell(isReady)
+  }
+
+  /** A pause ends with a commit: a new view may still have to wait for old leases. */
+  #timePause (isBlocked: boolean, { awake, submissions }: Core): void {
+    const isIdle = this.#pendingSince === null && submissions.undecided + submissions.queued === 0
+    if (isBlocked) {
+      if (this.#isReady) this.#waitingSince ??= this.#pendingSince ?? awake
+    } else if (this.#waitingSince !== null && (isIdle || this.#committedAt === awake)) {
+      this.#onResume(Math.round(awake - this.#waitingSince))
+      this.#waitingSince = null
+    }
   }
 
   #watchLog ({ awake, committed, end, observes, submissions }: Core): void {

@@ -128,9 +128,11 @@ test('the status page', { timeout }, async (t) => {
   const berlin = cluster.machine('berlin')
   await cluster.until(berlin.db.put('after', 'the failover'))
   await cluster.run(() => berlin.replicator.stats().pause === null)
+  mock.timers.tick(Date.UTC(2026, 0, 1) + Math.ceil(cluster.world.now) - Date.now())
   await page.getByRole('heading', { name: '1 of 3 members is live; writes go on' }).waitFor()
   await shows(page, 'lisbon', 'catching up')
   await shows(page, 'oslo', 'not connected')
+  await shows(page, 'oslo', 'missing since')
 
   if (SCREENSHOTS !== undefined) mkdirSync(SCREENSHOTS, { recursive: true })
   for (const [name, colorScheme, width] of [['light', 'light', 1100], ['dark', 'dark', 1100], ['narrow', 'light', 390]] as const) {

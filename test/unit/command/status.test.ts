@@ -2,10 +2,14 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { PassThrough } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
+import { commands } from '../../../bin/commands.ts'
 import { Replicator } from '../../../index.ts'
+import { run } from '../../../lib/command/run.ts'
+import type { NodeReport, Status } from '../../../lib/monitor/index.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
 import { runCommand } from '../../support/run-command.ts'
 
@@ -36,6 +40,30 @@ test('the status of a cluster', { timeout }, async (t) => {
   const closed = await runCommand(['status', url])
   t.equal(closed.code, 1, 'not all is well')
   t.ok(closed.stdout.startsWith('berlin\\x0alive is closed\n'), closed.stdout)
+})
+
+test('it fits a terminal of any width, and loses nothing', { timeout }, async (t) => {
+  const replicator = Replicator(new MemoryLevel(), { name: 'berlin' })
+  t.teardown(async () => { await replicator.close() })
+  await replicator.ready()
+  const well = await (await fetch(`${await serve(t, monitor(replicator))}/status.json`)).json() as Status
+  const [node] = well.nodes as [NodeReport]
+  const absence = { since: well.at - 180_000, isExact: true }
+  const state = 'live, but writes there wait: minConsensus asks for 3 peers'
+  for (const name of ['db2', 'orders-2.orders.production.svc.cluster.local', '東京'.repeat(12)]) {
+    const nodes = [node, { ...node, name, state }, { ...node, name: 'db3', state: 'not connected', connected: false, absence, self: null }]
+    const remarks = [{ health: 'fair', text: `No answer from the monitor at http://${name}:9000/: connect ECONNREFUSED 127.0.0.1:9000` }]
+    const url = await serve(t, (request, response) => { response.end(JSON.stringify({ ...well, nodes, remarks })) })
+    for (const columns of [120, 80, 60, 40, 20]) {
+      const stdout = Object.assign(new PassThrough(), { columns })
+      await run(commands, ['status', url], { stdout, stderr: stdout })
+      const text = String(stdout.read())
+      t.deepEqual(text.split('\n').filter(line => line.replace(/[東京]/g, 'xx').length > columns), [], `${name} in ${columns} columns`)
+      const joined = text.replace(/\s/g, '')
+      const lost = [name, ...state.split(' '), 'db3:missingsince', '(3min)', String(node.self?.version)].filter(word => !joined.includes(word))
+      t.deepEqual(lost, [])
+    }
+  }
 })
 
 test('what does not answer, and what is no monitor', { timeout }, async (t) => {
