@@ -19,10 +19,13 @@ interface Peer {
 /** What this node knows of the others: who is connected, and what they said last. */
 export class Peers {
   readonly #peers = new Map<MemberId, Peer>()
+  /** Null after a change. Most steps of the core ask for it. */
+  #connected: readonly MemberId[] | null = null
 
   /** Without observers: there may be many, and nothing depends on them. */
   get connected (): MemberId[] {
-    return [...this.#peers].filter(([, { up, observer }]) => up && !observer).map(([id]) => id).sort()
+    this.#connected ??= [...this.#peers].filter(([, { up, observer }]) => up && !observer).map(([id]) => id).sort()
+    return this.#connected.slice()
   }
 
   get observers (): MemberId[] {
@@ -36,16 +39,19 @@ export class Peers {
   /** `level`: the newest that both sides know. */
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
     this.#peers.set(id, { start, up: true, observer, level, wanted: 0, schema: firstSchema, status: null })
+    this.#connected = null
   }
 
   onDown (id: MemberId): void {
     const peer = this.#peers.get(id)
     if (peer !== undefined) peer.up = false
+    this.#connected = null
   }
 
   /** Nothing is expected of this peer any more. */
   forget (id: MemberId): void {
     this.#peers.delete(id)
+    this.#connected = null
   }
 
   onStatus (id: MemberId, status: StatusMessage): void {
@@ -84,10 +90,12 @@ export class Peers {
 
   /** What all that are connected have said last, in the order of their ids. */
   get statuses (): Array<[MemberId, StatusMessage]> {
-    return this.connected.flatMap(id => {
+    const statuses: Array<[MemberId, StatusMessage]> = []
+    for (const id of this.connected) {
       const status = this.status(id)
-      return status === null ? [] : [[id, status]]
-    })
+      if (status !== null) statuses.push([id, status])
+    }
+    return statuses
   }
 
   /** Those of them that ask to become members of the cluster of this view; not of the one whose place it took. */
