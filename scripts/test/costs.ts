@@ -23,7 +23,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'level/intercept-waiting': 30,
   'level/replicator-classic': 35,
   'level/trio-classic': 150,
-  'level/trio-memory': 120,
+  'level/trio-memory': 60,
   property: 25,
   'property/core-chaos': 90,
   released: 10,

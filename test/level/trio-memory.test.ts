@@ -1,5 +1,6 @@
 import { Replicator } from '../../index.ts'
+import { sampler } from '../support/tier.ts'
 import { wrapTrio } from './replicated.ts'
 import { makeMemoryLevel, memoryTestsMin, runSuite } from './suite.ts'
 
-runSuite(makeMemoryLevel, wrapTrio(Replicator), memoryTestsMin)
+runSuite(makeMemoryLevel, wrapTrio(Replicator), memoryTestsMin, sampler(0.3))

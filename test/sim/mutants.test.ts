@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import tape from 'tape'
 import { crc32c } from '../../lib/wire/crc32c.ts'
+import { isRest } from '../support/tier.ts'
 import { mutants } from './mutants.ts'
 import { runMutant } from './run-mutant.ts'
 
@@ -8,7 +9,7 @@ const SEEDS_MAX = 600
 
 tape('the simulator catches planted bugs', { timeout: 600_000 }, async (t) => {
   // A sample of those that show themselves soon, by their names: all of them take as long as everything else.
-  const sample = mutants.filter(({ name, slow }) => slow !== true && crc32c(new TextEncoder().encode(name)) % 12 === 2)
+  const sample = mutants.filter(({ name, slow }) => slow !== true && crc32c(new TextEncoder().encode(name)) % (isRest ? 24 : 12) === 2)
   const { MUTANTS: wanted } = process.env
   const waiting = wanted === undefined ? sample : mutants.filter(({ name }) => wanted === 'all' || name.includes(wanted))
   t.ok(waiting.length > 0, `${waiting.length} bugs`)

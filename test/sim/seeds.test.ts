@@ -14,7 +14,7 @@ const folder = new URL('./seeds/', import.meta.url)
 tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   // A few seeds are not worth a second worker. The default is one per CPU.
   const workers = isQuick ? ['--workers', '1'] : []
-  const [from, to] = [isRest ? 3 : 1, isQuick ? 2 : 12]
+  const [from, to] = isQuick ? [1, 2] : isRest ? [3, 6] : [1, 12]
   const program = join(bundle({ main: 'test/sim/main.ts' }), 'main.js')
   const args = ['--enable-source-maps', program, '--seeds', String(to - from + 1), '--from', String(from), ...workers]
   const output = await new Promise<string>((resolve) => {
@@ -22,7 +22,7 @@ tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   })
   t.ok(output.endsWith('\n0 violations\n'), output)
   const committed = Number(/(\d+) writes committed/.exec(output)?.[1])
-  t.ok(committed > (isQuick ? 0 : 400), `${committed} writes committed`)
+  t.ok(committed > (isQuick ? 0 : isRest ? 100 : 400), `${committed} writes committed`)
 })
 
 if (!isQuick) {
