@@ -1,4 +1,4 @@
-import type { ReplicaDigest, ReplicatorStats, TraceEvent } from '../../index.ts'
+import type { PeerStats, ReplicaDigest, ReplicatorStats, TraceEvent } from '../../index.ts'
 import { diskOf } from './disk.ts'
 import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
@@ -8,7 +8,7 @@ import { like } from './like.ts'
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
   readonly db: object
-  stats (): Omit<ReplicatorStats, Newer> & Partial<Pick<ReplicatorStats, Newer>>
+  stats (): Lacking<Omit<ReplicatorStats, 'peers'>, Newer> & { peers: Array<Lacking<PeerStats, 'secret'>> }
   trace (): TraceEvent[]
   digest (): Promise<ReplicaDigest>
   on (event: 'ready' | 'closed', listener: () => void): unknown
@@ -16,9 +16,12 @@ export interface Watched {
 
 /** Fields that a program's own wrapper of a replicator may lack. */
 type Newer = 'consistency' | 'pause' | 'exchanges' | 'secrets'
+type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
-  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...replicator.stats() }
+  const stats = replicator.stats()
+  const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...stats, peers }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */

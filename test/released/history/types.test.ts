@@ -29,6 +29,11 @@ for (const release of releases) {
     // One of them names all options that there are, and expects a value to be refused that has a meaning now.
     const options = join(programs, 'test/types/options.ts')
     write(options, readFileSync(options, 'utf8').replace('Required<ReplicatorOptions>', 'ReplicatorOptions').replace('// @ts-expect-error only strong\n', ''))
+    // Addresses and ports may be strings now.
+    for (const path of [options, join(programs, 'test/types/replicator.ts')]) {
+      const refusals = /^\/\/ @ts-expect-error (a string is not an address|an address is an object here|a port is a number)\n(?=.*[:']300\d')/gm
+      write(path, readFileSync(path, 'utf8').replace(refusals, ''))
+    }
 
     // Where they import an entry point, by its name or by its file, they get that of this version.
     const paths: Record<string, string[]> = { released: [join(source, 'index.ts')] }
