@@ -196,6 +196,11 @@ export class Runner {
       assertComplete: () => {
         this.assertState()
       },
+      unapplied: () => {
+        const { requests, core } = this.#run.node
+        requests.reads.onRead()
+        return core?.unapplied ?? []
+      },
       write: (body, key, level, owns) => this.closed
         ? refuse(this.#env, closedError('replicator', 'aborted'))
         : writes.write(this.node, body, key, level, owns),
@@ -383,6 +388,7 @@ export class Runner {
         this.#emit('view', viewInfo(view))
       },
       onApplied: () => { if (this.#program.hears('change')) this.#emit('change') },
+      hearsChanges: () => this.#program.hears('change'),
       onSync: (progress) => { this.#emit('sync', { ...progress }) },
       ...this.connectionEvents,
       onError: (error) => {

@@ -19,8 +19,9 @@ export class LatencyCounter {
   add (ms: number): void {
     this.#count++
     this.#sumMs += ms
-    const i = BOUNDS.findIndex(bound => ms <= bound)
-    if (i !== -1) this.#counts[i] = this.#counts[i] as number + 1
+    let i = 0
+    while (i < BOUNDS.length && ms > (BOUNDS[i] as number)) i++
+    if (i < BOUNDS.length) this.#counts[i] = this.#counts[i] as number + 1
   }
 
   get latency (): Latency {

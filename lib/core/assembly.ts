@@ -3,6 +3,7 @@ import { Application } from './log/application.ts'
 import { CatchUp } from './catch-up/catch-up.ts'
 import type { CoreConfig, Recovered } from './model/config.ts'
 import { Copying } from './catch-up/copying.ts'
+import { Deferral } from './log/deferral.ts'
 import { Durability } from './members/durability.ts'
 import { Health } from './members/health.ts'
 import { Heartbeats } from './members/heartbeats.ts'
@@ -36,6 +37,7 @@ export interface Parts {
   readonly clock: LogClock
   readonly log: Log
   readonly application: Application
+  readonly deferral: Deferral
   readonly copying: Copying
   readonly heartbeats: Heartbeats
   readonly catchUp: CatchUp
@@ -82,6 +84,7 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
   const agreement = new Agreement(host, { ...data, role }, config)
   return {
     ...data,
+    deferral: new Deferral(data, config.deferredBytesMax),
     source: new Source(host, data),
     readIndexes: new ReadIndexes(host, data),
     relay: new Relay(host, data),

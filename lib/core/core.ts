@@ -6,7 +6,7 @@ import type { Progress } from './catch-up/catch-up.ts'
 import type { CoreConfig, Recovered } from './model/config.ts'
 import { Delivery } from './delivery.ts'
 import type { Effect, Input, Persist } from './model/effects.ts'
-import type { LogName, MemberId } from './model/entry.ts'
+import type { Group, LogName, MemberId } from './model/entry.ts'
 import type { LeaseState } from './members/heartbeats.ts'
 import type { Host } from './model/host.ts'
 import type { Lineage } from './model/lineage.ts'
@@ -35,6 +35,7 @@ export class Core implements Host {
   #now: number
   #wall: number
   #wasFit = true
+  #ready: boolean
 
   /** `now` and `wall`: the clocks, as for `step`. */
   constructor (config: CoreConfig, recovered: Recovered, unresolved: number, now: number, wall: number) {
@@ -45,6 +46,7 @@ export class Core implements Host {
     this.#wall = wall
     this.#parts = assemble(this, config, recovered, unresolved)
     this.#delivery = new Delivery(this, this.#parts)
+    this.#ready = this.#isReady()
   }
 
   /** `now`: this node's monotonic clock; `wall`: its wall clock; both in milliseconds. */
@@ -54,12 +56,8 @@ export class Core implements Host {
     this.#wall = wall
     this.#parts.pace.onTime(this.#now - before)
     if (this.#parts.standing.stopped) {
-      if (input.type === 'write') {
-        this.emit({
-          type: 'settle',
-          ticket: input.ticket,
-          settlement: { outcome: 'aborted', why: 'closed', transaction: null }
-        })
+      for (const { ticket } of input.type === 'writes' ? input.calls : []) {
+        this.emit({ type: 'settle', ticket, settlement: { outcome: 'aborted', why: 'closed', transaction: null } })
       }
     } else {
       try {
@@ -108,6 +106,8 @@ export class Core implements Host {
   get base (): LogName { return this.#parts.log.base }
   get committed (): number { return this.#parts.log.committed }
   get applied (): number { return this.#parts.application.applied }
+  get visible (): number { return this.#parts.application.visible }
+  get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
   get table (): OriginTable { return this.#parts.application.table }
   hasKey (key: string): boolean { return this.#parts.application.hasKey(key) }
   get applying (): number { return this.#parts.application.at }
@@ -153,17 +153,13 @@ export class Core implements Host {
   readable (now: number, wall: number): boolean { return this.#parts.standing.readable(now, wall) }
 
   /** Readable, in a view with its coordinator, and with enough live members connected. */
-  get ready (): boolean {
-    const { standing, role, observer, peers } = this.#parts
-    if (standing.stopped) return false
-    if (observer !== null) return observer.ready
-    // A witness has no data to read: it is ready while it has its coordinator.
-    const { knownView } = this
-    if (this.#config.witness) {
-      return knownView?.members.includes(this.self) === true && peers.isUp(knownView.coordinator)
-    }
-    return role.isInView && standing.isCurrent
-  }
+  get ready (): boolean { return this.#ready }
+
+  /** What the last input `demand` said. */
+  get isDemanded (): boolean { return this.#parts.deferral.isDemanded }
+
+  /** The input `flush` would have something to do. */
+  get needsFlush (): boolean { return this.#parts.role.coordinator?.needsFlush === true }
 
   /** This node is the founder that writes its data into the log, and it can begin. */
   get mustSeed (): boolean {
@@ -237,8 +233,11 @@ export class Core implements Host {
         role.coordinator?.onLoaded(input.to, input.from, input.groups)
         source.onLoaded(input.to, input.from, input.groups)
         break
-      case 'write':
-        submissions.add(input.ticket, input.write, input.seed, input.deadline)
+      case 'writes':
+        submissions.add(input.calls)
+        break
+      case 'demand':
+        this.#parts.deferral.isDemanded = input.isOn
         break
       case 'sync':
         observer?.onSync(input.number)
@@ -272,6 +271,7 @@ export class Core implements Host {
         submissions.rejectAll('unreachable')
         break
       case 'tick':
+        this.#parts.deferral.onTick()
         this.#onTick(input.receiving)
         break
       case 'flush':
@@ -281,6 +281,7 @@ export class Core implements Host {
         submissions.rejectAll(input.why)
         role.leave()
         standing.stopped = true
+        this.#ready = false
         heartbeats.onStop()
         // So the others need not wait for a time-out.
         agreement.announce()
@@ -335,18 +336,19 @@ export class Core implements Host {
     const { application, pace, submissions, log, catchUp, role } = this.#parts
     assert(through === application.at, 'one apply at a time')
     pace.onBusy(false)
+    const { visible } = application
     const groups = application.done(log.tail)
-    for (const group of groups) {
-      group.entries.forEach((entry, i) => {
-        submissions.onApplied(group.first + i, entry)
-      })
-    }
+    for (const group of groups) if (group.first > visible) this.#onVisible(group)
     log.onApplied(groups)
     const { id } = submissions
     if (id !== 0 && application.table.get(id) === undefined) submissions.onForgotten()
     submissions.pump()
     catchUp.onApplied()
     role.participant?.acknowledge()
+  }
+
+  readonly #onVisible = ({ first, entries }: Group): void => {
+    for (const entry of entries) this.#parts.submissions.onVisible(first++, entry)
   }
 
   // What follows from the state.
@@ -367,7 +369,7 @@ export class Core implements Host {
   /** After each input: what follows from the new state, whichever part has changed it. */
   #refresh (): void {
     const { standing, ownViews, copying, agreement, role, catchUp, source, readIndexes, observer } = this.#parts
-    const { submissions, ownership, application, log } = this.#parts
+    const { submissions, ownership, application, deferral, log } = this.#parts
     if (standing.stopped) return
     if (ownViews.heir !== null && copying.atRest) this.#follow(ownViews.heir)
     if (ownViews.forgetDone()) agreement.onWish()
@@ -381,7 +383,7 @@ export class Core implements Host {
     readIndexes.answer()
     this.#applyNext()
     observer?.refresh()
-    submissions.tellAssured(application.applied)
+    submissions.tellAssured(application.visible)
     log.intact ||= role.coordinator?.allFollow ?? role.participant?.caughtUp ?? false
 
     const { fit } = standing
@@ -389,17 +391,42 @@ export class Core implements Host {
       this.#wasFit = fit
       agreement.announce()
     }
-    submissions.onReady(this.ready)
+    this.#ready = this.#isReady()
+    submissions.onReady(this.#ready && !deferral.holdsWrites)
+  }
+
+  #isReady (): boolean {
+    const { standing, role, observer, peers } = this.#parts
+    if (standing.stopped) return false
+    if (observer !== null) return observer.ready
+    // A witness has no data to read: it is ready while it has its coordinator.
+    const { knownView } = this
+    if (this.#config.witness) {
+      return knownView?.members.includes(this.self) === true && peers.isUp(knownView.coordinator)
+    }
+    return role.isInView && standing.isCurrent
   }
 
   #applyNext (): void {
-    const { copying, log, catchUp, application, pace } = this.#parts
-    if (!copying.atRest) return
+    const { copying, log, catchUp, application, deferral, submissions, pace } = this.#parts
     // Never before the append is durable: an apply that survived its log entries would leave a hole in the log.
     const through = Math.min(log.committed, log.durableEnd, catchUp.applyLimit ?? Infinity)
-    const apply = application.next(log.tail, through, this.#now)
+    if (through <= application.at) return
+    if (this.#mayDefer()) {
+      deferral.reveal(through, this.#onVisible)
+      submissions.pump()
+      if (deferral.defers(through)) return
+    }
+    const apply = copying.atRest ? application.next(log.tail, through, this.#now) : null
     if (apply === null) return
     pace.onBusy(true, application.size)
     this.emit(apply)
+  }
+
+  /** Only in the steady state of a cluster. The directory of a single node has all its writes, even after a kill. */
+  #mayDefer (): boolean {
+    const { deferral, ownViews, ownership, source } = this.#parts
+    const live = ownViews.installedView?.live.length ?? 0
+    return deferral.isOpen && this.#ready && live > 1 && !this.observes && !ownership.some && !source.isAsked
   }
 }

@@ -1,3 +1,4 @@
+import type { Group } from '../core/model/entry.ts'
 import type { ByteRange } from '../store/keys.ts'
 import type { TransactionView } from './transaction-view.ts'
 
@@ -13,8 +14,10 @@ export interface Gate {
   readonly passes: boolean
   /** Throws while the data are half of a copy: for what cannot wait until they are whole. */
   assertComplete (): void
+  /** For a read that cannot wait: the groups that it has to see on top of the storage. */
+  unapplied (): readonly Group[]
   /**
-   * Submits one write (see `encodeOperations`). Resolves when it has committed and is applied here. Rejects with a
+   * Submits one write (see `encodeOperations`). Resolves when it has committed and is visible here. Rejects with a
    * ReplicatorError that has an `outcome`. `key`: its `idempotencyKey`, empty if none. `level`: the first at which
    * nodes can read it. `owns`: some of its keys are ephemeral.
    */

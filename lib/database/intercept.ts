@@ -22,6 +22,7 @@ import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
 import { registerKeys, TransactedKeys } from './transacted-keys.ts'
+import { Unapplied } from './unapplied.ts'
 import type { WriteOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
@@ -91,13 +92,15 @@ export function intercept (
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
     writeBytesMax: options.writeBytesMax ?? optionLimits.writeBytesMax.value
   })
-  const ranges = new RangeReads({ gate, store, submission, rootPrefix, native: ownKinds(root), toData })
+  const unapplied = new Unapplied(gate)
+  const ranges = new RangeReads({ gate, store, submission, unapplied, rootPrefix, native: ownKinds(root), toData })
   const view = { db: level, prefix: new Uint8Array(0), rootPrefix }
   const points = pointReads(
     level,
     pick(level, ['_get', '_getSync', '_getMany', '_has', '_hasMany']),
     gate,
     store,
+    unapplied,
     localLength,
     toData
   )
@@ -117,7 +120,8 @@ export function intercept (
   const onClosing = (): void => { gate.onClosing() }
 
   const replacements: Partial<PrivateLevel> = {
-    async _open (options: object) {
+    async _open (options: { multithreading?: boolean }) {
+      store.isShared ||= options.multithreading === true
       try {
         await gate.onStoreOpening()
         await original._open.call(level, options)
@@ -147,6 +151,7 @@ export function intercept (
       gate.assertComplete()
       const snapshot = original._snapshot.call(level, options)
       store.onSnapshot(snapshot)
+      unapplied.pin(snapshot)
       return snapshot
     },
     _put: (key: Data, value: Data, options: WriteOptions) => submission.writeOne('put', key, value, options),

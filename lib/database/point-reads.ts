@@ -5,7 +5,7 @@ import { copyData, toBytes } from './formats.ts'
 import { GatheredReads } from './gathered-reads.ts'
 import { isReservedAt, stripPrefix } from './ranges.ts'
 import type { ToData, TransactionStep } from './transaction-view.ts'
-import { stepOf } from './transaction-view.ts'
+import type { Unapplied } from './unapplied.ts'
 import { assertWhole } from './whole.ts'
 
 export type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
@@ -19,6 +19,7 @@ export function pointReads (
   original: PointApi,
   gate: Gate,
   store: RawStore,
+  unapplied: Unapplied,
   offset: number,
   toData: ToData
 ): PointApi {
@@ -125,7 +126,7 @@ export function pointReads (
     _get (key: Data, options: PrivateOptions) {
       if (typeof key !== 'string' && isReservedAt(key, offset)) return Promise.resolve(undefined)
       if (options.snapshot != null) {
-        const step = stepOf(options)
+        const step = unapplied.stepOf(options)
         if (step === null) return original._get.call(db, key, options)
         return transactedOne(
           key,
@@ -149,7 +150,7 @@ export function pointReads (
     _has (key: Data, options: PrivateOptions) {
       if (typeof key !== 'string' && isReservedAt(key, offset)) return Promise.resolve(false)
       if (options.snapshot != null) {
-        const step = stepOf(options)
+        const step = unapplied.stepOf(options)
         if (step === null) return original._has.call(db, key, options)
         return transactedOne(key, step, options, value => value !== null, lookUps)
       }
@@ -167,17 +168,19 @@ export function pointReads (
     _getSync (key: Data, options: PrivateOptions) {
       if (typeof key !== 'string' && isReservedAt(key, offset)) return undefined
       if (options.snapshot == null) gate.assertComplete()
-      return original._getSync.call(db, key, options)
+      const written = unapplied.overlayOf(options)?.get(canonical(key))
+      if (written === undefined) return original._getSync.call(db, key, options)
+      return written.type === 'put' ? toData(written.value, options.valueEncoding) : undefined
     },
 
     _getMany (keys: Data[], options: PrivateOptions) {
-      const step = stepOf(options)
+      const step = unapplied.stepOf(options)
       if (step !== null) return getTransacted(keys, step, options)
       return many<Data | undefined>(keys, options, undefined, keys => getMany(keys, options))
     },
 
     _hasMany (keys: Data[], options: PrivateOptions) {
-      const step = stepOf(options)
+      const step = unapplied.stepOf(options)
       if (step !== null) return hasTransacted(keys, step, options)
       return many<boolean>(keys, options, false, keys => hasMany(keys, options))
     }

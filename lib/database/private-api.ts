@@ -60,6 +60,7 @@ export interface PrivateIterator {
 export interface PrivateChainedBatch {
   _put (key: Data, value: Data, options: object): void
   _del (key: Data, options: object): void
+  _clear (): void
   _write (options: object): Promise<void>
 }
 

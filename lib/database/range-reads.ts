@@ -16,6 +16,7 @@ import type { ToData, TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from './replica-iterator.ts'
 import { compareBytes } from '../wire/bytes.ts'
+import type { Unapplied } from './unapplied.ts'
 import { Draft } from './submission.ts'
 import { assertNone, isAnySet, lifetimeOptions } from './write-options.ts'
 
@@ -38,6 +39,7 @@ export interface RangeReadsOptions {
   gate: Gate
   store: RawStore
   submission: Submission
+  unapplied: Unapplied
   /** Leads from the root database to the wrapped one. */
   rootPrefix: Uint8Array
   /** Which kinds of iterators the root makes by methods of its own. The others are made of `_iterator`. */
@@ -50,6 +52,7 @@ export class RangeReads {
   readonly #gate: Gate
   readonly #store: RawStore
   readonly #submission: Submission
+  readonly #unapplied: Unapplied
   readonly #rootPrefix: Uint8Array
   readonly #native: Readonly<Record<Kind, boolean>>
   readonly #toData: ToData
@@ -59,6 +62,7 @@ export class RangeReads {
     this.#gate = options.gate
     this.#store = options.store
     this.#submission = options.submission
+    this.#unapplied = options.unapplied
     this.#rootPrefix = options.rootPrefix
     this.#native = options.native
     this.#toData = options.toData
@@ -69,7 +73,7 @@ export class RangeReads {
    * unless it has to wait.
    */
   iterateRoot (view: View, kind: Kind, original: PrivateLevel[Kind], options: PrivateRangeOptions): PrivateIterator {
-    const step = stepOf(options)
+    const step = this.#unapplied.stepOf(options)
     if (step !== null) return this.#transacted(view, kind, step, options)
     const wait = this.#wait(view, options)
 
@@ -87,7 +91,7 @@ export class RangeReads {
 
   /** An iterator of a sublevel. Always one of ours, because the prefix must be added and removed. */
   iterateSublevel (view: View, kind: Kind, options: PrivateRangeOptions): PrivateIterator {
-    const step = stepOf(options)
+    const step = this.#unapplied.stepOf(options)
     if (step !== null) return this.#transacted(view, kind, step, options)
     return this.#replicaIterator(view, kind, this.#wait(view, options), options)
   }
@@ -126,7 +130,11 @@ export class RangeReads {
       bytes = 0
     }
 
-    for await (const keys of this.#store.keys(range, { reverse, limit, snapshot: snapshot ?? null }, clearKeysMax)) {
+    const step = this.#unapplied.stepOf(options)
+    const chunks = step === null
+      ? this.#store.keys(range, { reverse, limit, snapshot: snapshot ?? null }, clearKeysMax)
+      : this.#mergedKeys(view, step, options)
+    for await (const keys of chunks) {
       for (const key of keys) {
         if (batch.length > 0 && (batch.length === clearKeysMax || bytes + key.length > bytesMax)) await submit()
         batch.push({ type: 'del', key })
@@ -139,19 +147,23 @@ export class RangeReads {
 
   /** In a transaction: all at once, with the others of its writes. */
   async #clearIn (step: TransactionStep, view: View, options: PrivateRangeOptions): Promise<void> {
+    for await (const keys of this.#mergedKeys(view, step, options)) step.write(keys.map(key => ({ type: 'del', key })))
+    step.enter()
+    return await step.view.settled
+  }
+
+  async * #mergedKeys (view: View, step: TransactionStep, options: PrivateRangeOptions): AsyncGenerator<Uint8Array[]> {
     const keys = this.#merged(view, step, options, key => key)
     try {
       for (let left = options.limit < 0 ? Infinity : options.limit; left > 0;) {
         const chunk = (await keys.nextv(Math.min(left, clearKeysMax))) as Uint8Array[]
         if (chunk.length === 0) break
-        step.write(chunk.map(key => ({ type: 'del', key })))
+        yield chunk
         left -= chunk.length
       }
     } finally {
       await keys.close()
     }
-    step.enter()
-    return await step.view.settled
   }
 
   /** What a transaction sees of a range, with its own writes. */

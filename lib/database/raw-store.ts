@@ -1,4 +1,4 @@
-import { AbstractChainedBatch, AbstractIterator } from 'abstract-level'
+import { AbstractIterator } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import { realEnvironment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
@@ -7,14 +7,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
-import type {
-  Data,
-  PrivateChainedBatch,
-  PrivateIterator,
-  PrivateLevel,
-  PrivateOperation,
-  PrivateRangeOptions
-} from './private-api.ts'
+import type { PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { Store } from '../store/store.ts'
 import { RESERVED } from '../store/keys.ts'
 import type { Batches } from './batches.ts'
@@ -25,6 +18,7 @@ import type { Noted } from './key-index.ts'
 import { KeyIndex } from './key-index.ts'
 import { rootRange } from './ranges.ts'
 import { halfOpen } from './read-tracker.ts'
+import { Chains, StoreBatch } from './store-batch.ts'
 import { assertWhole } from './whole.ts'
 
 /** The methods of the root database as they were before the interception. */
@@ -35,9 +29,6 @@ export type RawApi = Pick<
 
 // Where abstract-level's iterators look for the encodings with which they decode. Not in its public types.
 const { keyEncoding, valueEncoding } = AbstractIterator as unknown as { keyEncoding: symbol, valueEncoding: symbol }
-
-/** That of a chained batch which only gathers operations, for a batch as a whole. */
-const { _put: noPut } = AbstractChainedBatch.prototype as unknown as PrivateChainedBatch
 
 // A hint for stores that read ahead in bytes, without which classic-level gives few entries at a time.
 const highWaterMarkBytes = 256 * 1024
@@ -75,10 +66,12 @@ export class RawStore implements Store {
   readonly #prefix: Uint8Array
   readonly #native: NativeFormat
   readonly #batches: Batches
+  readonly #chains: Chains
   readonly #settle: Settle
   readonly #formats: { keyEncoding: 'buffer' | 'view', valueEncoding: 'buffer' | 'view' }
   readonly snapshots: boolean
   readonly flushes: boolean
+  isShared: boolean
   /** `'released'`: nobody tells any more when the storage opens and closes. */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
@@ -94,6 +87,8 @@ export class RawStore implements Store {
     this.#batches = batchesOf(root)
     this.snapshots = (root as unknown as AbstractLevel<unknown>).supports.implicitSnapshots
     this.flushes = (root as unknown as AbstractLevel<unknown>).supports.additionalMethods['compactRange'] === true
+    this.isShared = prefix.length > 0
+    this.#chains = new Chains(root, raw, native.format, this.flushes)
     this.#formats = Object.freeze({ keyEncoding: native.format, valueEncoding: native.format })
   }
 
@@ -116,29 +111,20 @@ export class RawStore implements Store {
   }
 
   async #write (operations: Iterable<Operation>, sync: boolean, noted: Noted | null): Promise<void> {
-    const batch: PrivateOperation[] = []
-    let chained: PrivateChainedBatch | null = null
+    const batch = new StoreBatch(this.#chains)
+    const { keep } = this.#native
     for (const op of operations) {
       if (noted !== null) this.#index.note(noted, op)
-      batch.push(this.#toNative(op))
-      if (batch.length % PIECE !== 0) continue
-      chained ??= this.#chain()
-      if (chained === null) continue
-      move(batch, chained)
-      await nextTurnOf(realEnvironment)
+      batch.add(keep(this.#rootKey(op.key)), op.type === 'put' ? keep(op.value) : null)
+      if (batch.count % PIECE === 0 && batch.chain()) await nextTurnOf(realEnvironment)
     }
-
-    if (chained !== null) {
-      move(batch, chained)
-      this.assertUsable()
-    } else if (batch.length === 0) {
-      // Some stores cannot take an empty batch; none syncs for one.
-      return
-    }
+    // Some stores cannot take an empty batch; none syncs for one.
+    if (batch.count === 0) return
+    this.assertUsable()
     this.#assertSound()
 
     const { underWay } = this.#batches
-    const write = chained === null ? this.#raw._batch(batch, { sync }) : chained._write({ sync })
+    const write = batch.write(sync)
     underWay.add(write)
     try {
       await write
@@ -149,6 +135,7 @@ export class RawStore implements Store {
     } finally {
       underWay.delete(write)
     }
+    batch.release()
     if (underWay.size > 0) await Promise.allSettled(underWay)
     this.#assertSound()
   }
@@ -271,6 +258,7 @@ export class RawStore implements Store {
   async end (): Promise<void> {
     if (this.#state === 'open') this.#state = 'closed'
     this.#index.clear()
+    this.#chains.spare = null
     await Promise.allSettled([...this.#iterators].map(iterator => iterator.close()))
     this.#iterators.clear()
   }
@@ -290,22 +278,6 @@ export class RawStore implements Store {
 
   assertUsable (): void {
     if (!this.usable) throw new ReplicatorError(codes.closed, 'The database is not open')
-  }
-
-  #toNative (op: Operation): PrivateOperation {
-    const { format, keep } = this.#native
-    const key = this.#prefix.length === 0 ? keep(op.key) : keep(concat(this.#prefix, op.key))
-    return op.type === 'put'
-      ? { type: 'put', key, value: keep(op.value), keyEncoding: format, valueEncoding: format } as PrivateOperation
-      : { type: 'del', key, keyEncoding: format } as PrivateOperation
-  }
-
-  /** A batch to which operations can be added in several turns. Null if the storage takes them all at once. */
-  #chain (): PrivateChainedBatch | null {
-    const batch = this.#raw._chainedBatch()
-    // It is not the user's, and does not end when the database begins to close.
-    this.#root.detachResource(batch)
-    return batch._put === noPut ? null : batch
   }
 
   #assertSound (): void {
@@ -349,12 +321,5 @@ async function nextOf (iterator: PrivateIterator, size: number): Promise<unknown
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'LEVEL_ITERATOR_NOT_OPEN') throw error
     throw new ReplicatorError(codes.closed, 'The database is closed', { cause: error })
-  }
-}
-
-function move (operations: PrivateOperation[], batch: PrivateChainedBatch): void {
-  for (const op of operations.splice(0)) {
-    if (op.type === 'put') batch._put(op.key, op.value as Data, op)
-    else batch._del(op.key, op)
   }
 }

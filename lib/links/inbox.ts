@@ -1,4 +1,4 @@
-import { isHidden, isReserved } from '../store/keys.ts'
+import { isHidden, isReserved, RESERVED } from '../store/keys.ts'
 import { isGoing } from '../store/layout.ts'
 import { ByteWriter, WireError } from '../wire/bytes.ts'
 import type { FlowMessage } from '../wire/flow-messages.ts'
@@ -6,7 +6,7 @@ import { flow, FLOW_VERSION } from '../wire/flow-messages.ts'
 import type { WireMessage } from '../wire/messages.ts'
 import { readMessages } from '../wire/messages.ts'
 import type { Group } from '../core/model/entry.ts'
-import { touches } from '../core/model/operations.ts'
+import { Operations } from '../core/model/operations.ts'
 import type { Outbox } from './outbox.ts'
 
 const KEPT_BYTES_MIN = 64 * 1024
@@ -115,7 +115,12 @@ function refuseGroup (group: Group): void {
 }
 
 function refuseReserved (body: Uint8Array): void {
-  if (touches(body, isLocal)) throw new WireError('an operation on a reserved key')
+  const operations = new Operations(body)
+  while (operations.next()) {
+    // The first byte spares nearly every key a view.
+    const isSuspect = body[operations.keyStart] === RESERVED[0]
+    if (isSuspect && isLocal(operations.key)) throw new WireError('an operation on a reserved key')
+  }
 }
 
 function refuseKey (key: Uint8Array): void {

@@ -5,6 +5,7 @@ import { codes } from '../base/errors.ts'
 import { fixedLimits } from '../limits.ts'
 import type { Session } from '../net/network.ts'
 import { FLOW_VERSION } from '../wire/flow-messages.ts'
+import { scratchSlab } from '../wire/slab.ts'
 import { SendWindow } from './send-window.ts'
 
 /** Frames end here, so that a vote never waits behind more than this in the same frame. */
@@ -112,7 +113,7 @@ export class Outbox {
       const sendsData = (this.#rest !== null || this.#bulk.length > 0) && window?.isOpen !== false
       if (!sendsData && this.#urgent.length === 0) return
       if (sendsData && window?.probe(this.#now()) === true) this.#send(frameOf({ type: 'mark' }))
-      const writer = new ByteWriter(1024)
+      const writer = new ByteWriter(sendsData ? 512 : 64, scratchSlab)
       this.#fill(writer, this.#urgent)
       if (sendsData && window !== null) this.#sendData(writer, window)
       else {
@@ -162,7 +163,8 @@ export class Outbox {
       if (message.type === 'relay') this.#relayedBytes -= relayBytes(message)
       writeMessage(writer, message)
     }
-    messages.splice(0, used)
+    if (used === messages.length) messages.length = 0
+    else messages.splice(0, used)
   }
 }
 

@@ -7,9 +7,11 @@ import { WireError } from '../wire/bytes.ts'
 import { FrameDecoder, frameHeaderBytes, writeFrameHeader } from '../wire/frame.ts'
 import { decodeRpcFrame, encodeRpcHeader, isReply, methods, rpcHeaderBytesMax, rpcPayload } from '../wire/rpc-frame.ts'
 import type { Method, RpcFrame } from '../wire/rpc-frame.ts'
+import { scratchSlab } from '../wire/slab.ts'
 import { explainFailure, recognise } from './diagnosis.ts'
 import { tagBytes } from './seal.ts'
 import type { Seals } from './seal.ts'
+import { isSocket } from './transport.ts'
 
 /** Answers the calls of the other side: first the handshake, then the session. */
 export interface LinkHandler {
@@ -38,6 +40,7 @@ const copyBytesMax = 1024
 const lingerMs = 1000
 
 const noBytes = new Uint8Array(0)
+const resolved = Promise.resolve()
 
 /**
  * One connection: calls of rpc-stream, as frames, on a stream of bytes.
@@ -260,7 +263,9 @@ export class RpcLink {
     const header = encodeRpcHeader(frame)
     const tag = this.#seals === null ? noBytes : this.#seals.sending.tag(header, payload)
     const isCopied = payload.length <= copyBytesMax
-    const head = new Uint8Array(frameHeaderBytes + header.length + (isCopied ? payload.length + tag.length : 0))
+    const length = frameHeaderBytes + header.length + (isCopied ? payload.length + tag.length : 0)
+    // Other streams may transfer or clone all of the memory below a chunk, with what was meant for other peers.
+    const head = isSocket(this.#stream) ? scratchSlab.take(length) : new Uint8Array(length)
     writeFrameHeader(head, header.length + payload.length + tag.length)
     head.set(header, frameHeaderBytes)
     if (isCopied) {
@@ -286,10 +291,13 @@ export class RpcLink {
     if (this.#corked) return
     this.#corked = true
     this.#stream.cork?.()
-    queueMicrotask(() => {
-      this.#corked = false
-      this.#stream.uncork?.()
-    })
+    // Cheaper than queueMicrotask(), which makes an async resource each time.
+    void resolved.then(this.#uncork)
+  }
+
+  readonly #uncork = (): void => {
+    this.#corked = false
+    this.#stream.uncork?.()
   }
 
   #onDrain (): void {

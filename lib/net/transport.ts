@@ -12,6 +12,11 @@ export function setNoDelay (stream: Duplex): void {
   socket.setNoDelay?.(true)
 }
 
+/** A socket of Node.js, with TLS or without. */
+export function isSocket (stream: Duplex): boolean {
+  return 'resetAndDestroy' in stream
+}
+
 export function isConnecting (stream: Duplex): boolean {
   return (stream as Duplex & { connecting?: boolean }).connecting === true
 }

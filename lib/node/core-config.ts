@@ -10,11 +10,11 @@ export function beginsWithout ({ founders, minConsensus, discovery }: Settings):
 
 /**
  * The configuration of the core: the user's settings, and limits that are no options. `freshCluster`: the id of a
- * cluster that this node founds. `compares`: see `CoreConfig`.
+ * cluster that this node founds. `compares`: see `CoreConfig`. `defers`: it may defer applies.
  */
 export function coreConfig (
   settings: Settings,
-  own: { readonly id: MemberId, readonly start: number, readonly freshCluster: string, readonly compares: boolean }
+  own: Pick<CoreConfig, 'start' | 'freshCluster' | 'compares'> & { readonly id: MemberId, readonly defers?: boolean }
 ): CoreConfig {
   const isObserver = settings.role === 'observer'
   return {
@@ -45,6 +45,7 @@ export function coreConfig (
     groupBytesMax: fixedLimits.groupBytes.value,
     tailBytesMax: fixedLimits.tailBytes.value,
     applyBytesMax: fixedLimits.applyBytes.value,
+    deferredBytesMax: own.defers === true ? fixedLimits.deferredBytes.value : 0,
     windowWrites: isObserver ? fixedLimits.observerWindowWrites.value : fixedLimits.windowWrites.value,
     windowBytes: isObserver ? fixedLimits.observerWindowBytes.value : fixedLimits.windowBytes.value,
     registersLate: isObserver,

@@ -12,6 +12,8 @@ export interface NodeEvents extends Omit<
   onNotReady(): void
   /** Something is applied. */
   onApplied(): void
+  /** The program listens for that. */
+  hearsChanges(): boolean
   /** This node has learned of a newer view. */
   onView(view: View): void
   onSync(progress: Progress): void

@@ -1,7 +1,7 @@
 import createDebug from 'debug'
 import type { Progress } from '../core/catch-up/catch-up.ts'
 import { Core } from '../core/core.ts'
-import type { Input } from '../core/model/effects.ts'
+import type { Input, WriteCall } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { View } from '../core/model/view.ts'
 import type { Context } from '../base/context.ts'
@@ -101,7 +101,7 @@ export class Node {
     this.#context = context
     this.#events = events
     this.#life = life
-    this.#settling = new Conditions(env, () => { this.#armTimer() })
+    this.#settling = new Conditions(env, () => { this.onWaiting() })
     this.standing = new Standing(settings, env)
     this.session = new OwnerSession(env, () => this.standing.ownedMs, () => { this.#armTimer() })
     this.#tracer = new Tracer(trace)
@@ -193,7 +193,8 @@ export class Node {
       identity: { id, start }
     } = disk
     const freshCluster = toHex(this.#env.randomBytes(16))
-    const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots })
+    const defers = disk.logPlace === 'files' && this.#store.isShared !== true
+    const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots, defers })
     const core = new Core(config, found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall())
     this.standing.core = core
     // Do not tell of a view that was recovered from the disk.
@@ -213,11 +214,15 @@ export class Node {
   }
 
   /**
-   * While the node is ready, waits until earlier writes have settled and the log is applied, for as long as a write may
-   * take. `isBusy`: more to wait for.
+   * Waits until all that is visible is applied and, while the node is ready, until earlier writes have settled and the
+   * whole log is applied; for as long as a write may take. `isBusy`: more to wait for.
    */
   settle (isBusy = (): boolean => false): Promise<unknown> {
-    const isDone = (): boolean => this.stopped || this.core?.ready !== true || (this.#isAtRest && !isBusy())
+    const isDone = (): boolean => {
+      const { core } = this
+      if (this.stopped || core === null) return true
+      return core.ready ? this.#isAtRest && !isBusy() : core.applied === core.visible
+    }
     return this.#settling.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 
@@ -318,6 +323,9 @@ export class Node {
     return ms === null ? null : { ms, waitingFor: describePause(this.core, this.waitingFor, this.#links) }
   }
 
+  /** Writes of this turn, which the core has not got yet. */
+  get gathered (): number { return this.#steps.gathered }
+
   get traffic (): Links['traffic'] { return this.#links.traffic }
 
   get disk (): DiskPace { return this.#tracer.disk(this.#env.now()) }
@@ -346,7 +354,7 @@ export class Node {
   watch (watcher: LogWatcher | null): void {
     this.#effects.watcher = watcher
     if (this.stopped) watcher?.onStopped(this.stopError)
-    this.#armTimer()
+    this.onWaiting()
   }
 
   /** Groups of the log, beginning with the one that starts at or after a position, that take about so many bytes. */
@@ -364,8 +372,24 @@ export class Node {
   /** Gives an input to the core. What follows serves all callers, so it leaves the async context of this one. */
   input (input: Input): void { this.#context(() => { this.#steps.take(input) }) }
 
+  write (call: WriteCall): void { this.#steps.write(call) }
+
   /** A caller waits from now on. */
-  onWaiting (): void { this.#armTimer() }
+  onWaiting (): void {
+    this.#demand()
+    this.#armTimer()
+  }
+
+  /** Tells the core whether something here reads or follows the data. */
+  #demand (): void {
+    const isOn =
+      this.requests.wantData ||
+      this.#effects.watcher !== null ||
+      this.#settling.size > 0 ||
+      this.#settings.reads === 'local' ||
+      this.#events.hearsChanges()
+    if (!this.stopped && this.core?.isDemanded === !isOn) this.input({ type: 'demand', isOn })
+  }
 
   /** Something is written, or read. */
   #onDisk (input: Input): void {
@@ -402,7 +426,7 @@ export class Node {
     this.#readiness.update(core, this.stopping)
     this.#settling.check()
     if (core.mustSeed) this.#seeding.begin()
-    this.#armTimer()
+    this.onWaiting()
   }
 
   /** A node ticks until it stops. One that is alone and idle does so slowly, and lets its process end. */

@@ -18,6 +18,8 @@ interface ReadsHost {
 
 /** The position of a read is not known until the node is readable. */
 const UNKNOWN = Infinity
+/** For so many ticks after a read, more are expected. */
+const RECENT_TICKS = 20
 
 /** Reads that wait until this node is readable, and then until the writes to their keys are applied. */
 export class Reads {
@@ -27,6 +29,7 @@ export class Reads {
   readonly #options: { readonly timeoutMs: number }
   /** How often the log had been cut when the positions were computed; null while some are not known. */
   #cuts: number | null = null
+  #quietTicks = RECENT_TICKS
 
   constructor (host: ReadsHost, env: Environment, timeoutMs: number) {
     this.#host = host
@@ -35,8 +38,17 @@ export class Reads {
     this.queue = new Positions(env, () => { host.onWaiting() })
   }
 
+  get areRecent (): boolean { return this.#quietTicks < RECENT_TICKS }
+
+  onRead (): void {
+    const isFirst = !this.areRecent
+    this.#quietTicks = 0
+    if (isFirst) this.#host.onWaiting()
+  }
+
   /** Null if the read may be served now; else resolves in the turn in which it may. */
   wait (positionOf: (core: Core) => number, isRough = false): Promise<void> | null {
+    this.onRead()
     const core = this.#readableCore
     const position = core === null ? UNKNOWN : positionOf(core)
     if (core !== null && position <= core.applied) return null
@@ -59,6 +71,7 @@ export class Reads {
 
   /** Later writes do not concern a read, so a rough position can only come closer. */
   onTick (): void {
+    if (this.areRecent) this.#quietTicks++
     const core = this.queue.size === 0 ? null : this.#readableCore
     if (core === null || this.#cuts !== core.cuts) return
     this.queue.reposition((read, position) => read.isRough ? Math.min(position, read.positionOf(core)) : position)

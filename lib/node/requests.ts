@@ -1,5 +1,5 @@
 import type { Core } from '../core/core.ts'
-import type { Input } from '../core/model/effects.ts'
+import type { Input, WriteCall } from '../core/model/effects.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import type { ReadSet } from '../core/model/read-set.ts'
@@ -35,6 +35,7 @@ interface RequestHost extends Refusing {
   /** The peers without which nothing commits, if these have failed for good. */
   readonly hopeless: readonly string[] | null
   input (input: Input): void
+  write (call: WriteCall): void
   /** A caller waits from now on. */
   onWaiting (): void
 }
@@ -71,6 +72,9 @@ export class Requests {
     return this.callers.size + this.reads.queue.size + this.#asking.size + this.#syncs.size + this.#conditions.size
   }
 
+  /** Callers here wait for data, or have read not long ago. */
+  get wantData (): boolean { return this.reads.areRecent || this.size > this.callers.size }
+
   /** Something may have been applied, or have become readable. */
   onChange (core: Core): void {
     this.reads.onChange()
@@ -94,7 +98,7 @@ export class Requests {
   write (body: Uint8Array, key: string, owns = false): Promise<void> {
     // No caller asks whether it had happened before.
     return this.submit(
-      { body, kind: 'write', key, ...this.#session(owns) },
+      owns ? { body, kind: 'write', key, ...this.#session(owns) } : { body, kind: 'write', key },
       this.#env.now() + this.#settings.writeTimeoutMs
     ) as Promise<unknown> as Promise<void>
   }
@@ -120,9 +124,9 @@ export class Requests {
     if (refusal !== null && !isCounted) return refuse(this.#env, refusal)
     if (refusal !== null) return nextTurnOf(this.#env).then(() => this.callers.refuse(refusal))
     const settled = this.callers.add(bytes, isCounted, ticket => {
-      this.#host.input({ type: 'write', ticket, write, seed, deadline: deadline ?? Number.MAX_SAFE_INTEGER })
+      this.#host.write({ ticket, write, seed, deadline: deadline ?? Number.MAX_SAFE_INTEGER })
     })
-    this.#host.onWaiting()
+    if (this.callers.size === 1) this.#host.onWaiting()
     return settled
   }
 

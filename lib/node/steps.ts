@@ -1,5 +1,5 @@
 import type { Core } from '../core/core.ts'
-import type { Input } from '../core/model/effects.ts'
+import type { Input, WriteCall } from '../core/model/effects.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Links } from '../links/links.ts'
@@ -31,6 +31,9 @@ export class Steps {
   readonly #links: Links
   readonly #tracer: Tracer
   readonly #inputs: Input[] = []
+  /** Writes that were called since the last input. */
+  #calls: WriteCall[] = []
+  #hasSent = false
   #running = false
   #turnScheduled = false
 
@@ -50,8 +53,20 @@ export class Steps {
     this.#tracer = tracer
   }
 
+  get gathered (): number { return this.#calls.length }
+
+  /** All writes of a turn are one input. */
+  write (call: WriteCall): void {
+    this.#calls.push(call)
+    this.scheduleTurn()
+  }
+
   /** Gives an input to the core. Inputs that come before there is one wait for it. */
   take (input: Input): void {
+    if (this.#calls.length > 0) {
+      this.#inputs.push({ type: 'writes', calls: this.#calls })
+      this.#calls = []
+    }
     this.#inputs.push(input)
     const { core } = this.#standing
     // Executing an effect may lead to the next input.
@@ -62,31 +77,48 @@ export class Steps {
     this.#inputs.length = 0
     this.#running = false
     this.#host.observe()
-    this.scheduleTurn()
+    if (this.#turnScheduled) return
+    if (core.needsFlush) this.scheduleTurn()
+    // These come alone: no other message would join their frames in this turn.
+    else if (this.#hasSent && (input.type === 'persisted' || input.type === 'tick')) this.#send()
+    else if (this.#hasSent) this.scheduleTurn()
   }
 
   /** Sends what there is to tell. `last`: nothing more will follow. */
   flush (last: boolean): void {
     this.take({ type: 'flush', last })
-    this.#links.flush()
+    this.#send()
   }
 
   /** One flush for all that happened in this turn of the event loop. */
   scheduleTurn (): void {
     if (this.#turnScheduled) return
     this.#turnScheduled = true
-    this.#env.nextTurn(() => {
-      if (!this.#host.stopped) this.take({ type: 'flush', last: false })
-      this.#turnScheduled = false
-      this.#links.flush()
-    })
+    this.#env.nextTurn(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    const isNeeded = this.#calls.length > 0 || (!this.#host.stopped && this.#standing.core?.needsFlush === true)
+    if (isNeeded) this.take({ type: 'flush', last: false })
+    this.#turnScheduled = false
+    this.#send()
+    // A listener has written.
+    if (this.#calls.length > 0) this.scheduleTurn()
+  }
+
+  #send (): void {
+    this.#hasSent = false
+    this.#links.flush()
   }
 
   #step (core: Core, input: Input): void {
     const now = this.#env.now()
     this.#tracer.onInput(input, now)
     try {
-      for (const effect of core.step(input, now, this.#env.wall())) this.#effects.execute(effect)
+      for (const effect of core.step(input, now, this.#env.wall())) {
+        this.#hasSent ||= effect.type === 'send'
+        this.#effects.execute(effect)
+      }
       // Nobody is left, unless something went wrong before.
       if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', input.why, this.#host)
     } catch (error) {

@@ -3,12 +3,13 @@ import type { Group, LogName, Stamp } from '../core/model/entry.ts'
 import { entryBytes, lastPosition } from '../core/model/entry.ts'
 import { keyRowOf } from '../core/model/idempotency.ts'
 import { noLineage, noStamp } from '../core/model/lineage.ts'
+import { Operations } from '../core/model/operations.ts'
 import type { OriginRow } from '../core/model/origins.ts'
 import type { Part } from '../core/model/part.ts'
 import { isInPart } from '../core/model/part.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
-import { operationsOf } from '../wire/operations.ts'
+import { operationAt } from '../wire/operations.ts'
 import type { Ends } from './going.ts'
 import { GoingKeys } from './going.ts'
 import type { AppliedState } from './layout.ts'
@@ -106,7 +107,9 @@ export class Applier {
     // A store that cannot be flushed syncs each batch.
     const sync = this.#sync && (this.copying || !this.#store.flushes)
     const durable = this.#sync && this.#store.flushes ? this.#state.durable : position
-    const state = { position, epoch, seeded, durable, ...lineage.lines.length === 0 ? {} : { stamp: lineage.stamp } }
+    const stateWith = (durable: number): AppliedState => lineage.lines.length === 0
+      ? { position, epoch, seeded, durable }
+      : { position, epoch, seeded, durable, stamp: lineage.stamp }
 
     const operations: Operation[] = []
     for (const [id, { row }] of this.#rows) operations.push(rowOperation(id, row))
@@ -115,14 +118,14 @@ export class Applier {
     if (groups.some(({ entries }) => entries[0]?.kind === 'line')) {
       operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
     }
-    operations.push({ type: 'put', key: appliedKey, value: encodeApplied(state) })
+    operations.push({ type: 'put', key: appliedKey, value: encodeApplied(stateWith(durable)) })
     await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced), { sync })
     this.#going.onStored(lineage.stamp.age)
 
     this.#noted = durable
     this.#lineage = lineage
     // The flush that went on meanwhile may have ended.
-    this.#state = { ...state, durable: Math.max(durable, this.#state.durable) }
+    this.#state = stateWith(Math.max(durable, this.#state.durable))
     if (durable === position) this.#rows.clear()
     for (const group of groups) {
       // Others change no data, but the log has to keep them as long as they are not durable.
@@ -256,13 +259,14 @@ function * changesOf (
   others: readonly Operation[] = [],
   before: readonly Operation[] = []
 ): Generator<Operation> {
-  yield * before
+  if (before.length > 0) yield * before
   const ends: Ends = new Map()
   for (const group of groups) {
     let position = group.first
     for (const entry of group.entries) {
       if (entry.kind === 'write') {
-        for (const op of operationsOf(entry.body)) {
+        for (const operations = new Operations(entry.body); operations.next();) {
+          const op = operationAt(operations)
           if (!isInPart(part, op.key)) continue
           yield op
           if (going.some || 'lasts' in op) yield * going.follow(op, entry.origin, group.stamp?.age ?? 0, ends)
@@ -274,7 +278,7 @@ function * changesOf (
       position++
     }
   }
-  yield * others
+  for (const op of others) yield op
 }
 
 function rowOperation (id: number, row: OriginRow | null): Operation {

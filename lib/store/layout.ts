@@ -5,13 +5,14 @@ import { NEWEST_LEVEL } from '../core/model/level.ts'
 import type { Lineage } from '../core/model/lineage.ts'
 import type { OriginRow } from '../core/model/origins.ts'
 import type { View, Vow } from '../core/model/view.ts'
-import { ByteReader, ByteWriter } from '../wire/bytes.ts'
+import { ByteReader, ByteWriter, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError, readKey } from '../wire/group.ts'
 import { fromHex, toHex } from '../wire/hex.ts'
 import type { Address } from '../wire/identity.ts'
 import { readHistory, readNonce, writeHistory, writeNonce } from '../wire/identity.ts'
 import { readAddresses, readLineage, readRow, writeAddresses, writeLineage, writeRow } from '../wire/message-parts.ts'
+import { scratchSlab } from '../wire/slab.ts'
 import {
   readId,
   readIds,
@@ -162,14 +163,10 @@ function concatBytes (...parts: Uint8Array[]): Uint8Array {
 }
 
 function key (kind: number, number?: number): Uint8Array {
-  const bytes = new Uint8Array(RESERVED.length + 1 + (number === undefined ? 0 : 8))
+  const bytes = number === undefined ? new Uint8Array(RESERVED.length + 1) : scratchSlab.take(RESERVED.length + 9)
   bytes.set(RESERVED)
   bytes[RESERVED.length] = kind
-  if (number !== undefined) {
-    const view = new DataView(bytes.buffer, RESERVED.length + 1)
-    view.setUint32(0, Math.floor(number / 0x100000000))
-    view.setUint32(4, number % 0x100000000)
-  }
+  if (number !== undefined) setU64(bytes, RESERVED.length + 1, number)
   return bytes
 }
 
@@ -400,12 +397,12 @@ export function decodeMark (record: Uint8Array): void {
 
 /** `format`: the level that gave this record its form. */
 function encodeState (write: (writer: ByteWriter) => void, format = 1): Uint8Array {
-  const writer = new ByteWriter(64)
+  const writer = new ByteWriter(64, scratchSlab)
   writer.u8(format)
   writer.u32(0)
   write(writer)
-  const record = writer.finish().slice()
-  new DataView(record.buffer).setUint32(1, crc32c(record.subarray(5)))
+  const record = writer.finish()
+  setU32(record, 1, crc32c(record, 0, 5))
   return record
 }
 
@@ -415,7 +412,7 @@ function decodeState<T> (record: Uint8Array, read: (reader: ByteReader, format: 
   const format = reader.u8()
   if (format > newest) throw new FormatError(`state format ${format} is newer than ${newest}`)
   if (format === 0) reader.fail('unknown state format')
-  if (reader.u32() !== crc32c(record.subarray(5))) reader.fail('checksum mismatch')
+  if (reader.u32() !== crc32c(record, 0, 5)) reader.fail('checksum mismatch')
   const state = read(reader, format)
   reader.end()
   return state

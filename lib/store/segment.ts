@@ -1,8 +1,9 @@
 import type { Group, LogName } from '../core/model/entry.ts'
-import { ByteReader, ByteWriter, WireError, compareBytes } from '../wire/bytes.ts'
+import { ByteReader, ByteWriter, WireError, compareBytes, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError } from '../wire/group.ts'
 import { fromHex, toHex } from '../wire/hex.ts'
+import { scratchSlab } from '../wire/slab.ts'
 import type { Files } from './files.ts'
 
 /** The version of the layout of a segment. A higher one was written by a later release. */
@@ -84,7 +85,7 @@ export function parseName (name: string): { sequence: number, kind: FileKind } |
 export function makeSegment (header: SegmentHeader): Segment {
   const common = new Uint8Array(16 + SALT_BYTES)
   common.set(fromHex(header.id))
-  writePosition(new DataView(common.buffer), 8, header.sequence)
+  setU64(common, 8, header.sequence)
   common.set(header.salt, 16)
   return { ...header, name: fileName(header.sequence, 'log'), seed: crc32c(common) }
 }
@@ -163,22 +164,21 @@ export function encodeBlockHeader (
   groups: readonly Group[],
   records: readonly Uint8Array[]
 ): Uint8Array {
-  const header = new Uint8Array(BLOCK_BYTES + RECORD_BYTES * records.length)
-  const view = new DataView(header.buffer)
+  const header = scratchSlab.take(BLOCK_BYTES + RECORD_BYTES * records.length)
   header.set(segment.salt)
-  view.setUint32(12, offset)
-  view.setUint32(16, blockBytes(records))
-  view.setUint32(20, records.length)
-  writePosition(view, 24, (groups[0] as Group).first)
+  setU32(header, 12, offset)
+  setU32(header, 16, blockBytes(records))
+  setU32(header, 20, records.length)
+  setU64(header, 24, (groups[0] as Group).first)
 
   let at = BLOCK_BYTES
   for (let i = 0; i < records.length; i++, at += RECORD_BYTES) {
     const record = records[i] as Uint8Array
-    view.setUint32(at, (groups[i] as Group).entries.length)
-    view.setUint32(at + 4, record.length)
+    setU32(header, at, (groups[i] as Group).entries.length)
+    setU32(header, at + 4, record.length)
     for (let j = 0; j < PREFIX_BYTES; j++) header[at + 8 + j] = record[j] as number
   }
-  view.setUint32(8, crc32c(header.subarray(12), segment.seed))
+  setU32(header, 8, crc32c(header, segment.seed, 12))
   return header
 }
 
@@ -295,11 +295,6 @@ function indexOfSalt (bytes: Uint8Array, salt: Uint8Array, from: number): number
 
 function viewOf (bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}
-
-function writePosition (view: DataView, at: number, position: number): void {
-  view.setUint32(at, Math.floor(position / 0x100000000))
-  view.setUint32(at + 4, position % 0x100000000)
 }
 
 function readPosition (view: DataView, at: number): number {

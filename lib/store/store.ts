@@ -24,6 +24,8 @@ export interface Store {
   getMany (keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>>
   /** Whether each `entries()` and `keys()` reads from one snapshot, taken in the turn in which iterating begins. */
   readonly snapshots: boolean
+  /** Its data can be read past the replicator: through a parent database, or from another thread. */
+  readonly isShared?: boolean
   /** About how many bytes the user's entries after a key take; 0 if the store cannot tell. */
   sizeAfter (key: Uint8Array): Promise<number>
   /** In key order, in chunks of at most `size` entries, from one snapshot where the store has them. */

@@ -2,8 +2,11 @@ import fs from 'node:fs'
 import path from 'node:path'
 import type { Files, WritableFile } from './files.ts'
 
-/** Zeros are written so many bytes at a time. */
-const ZEROS_BYTES = 1 << 20
+/**
+ * Zeros are written so many bytes at a time. Linux caches a file in folios as large as the writes that made them, and
+ * goes through a whole folio for each small write into it.
+ */
+const ZEROS_BYTES = 32_768
 /** Chunks up to this size are copied together: a call for each of them, or a vector of them, takes longer than that. */
 const SMALL_BYTES = 16_384
 /** So much is copied into a buffer that is kept. */

@@ -1,3 +1,5 @@
+import type { Slab } from './slab.ts'
+
 export { compareBytes } from '../core/model/compare-bytes.ts'
 
 /** Thrown by every decoder on bytes that are not a whole, valid encoding. */
@@ -8,13 +10,26 @@ export class WireError extends Error {
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
+/** Big-endian. A DataView would cost more to make than it saves. */
+export function setU32 (bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
+}
+
+export function setU64 (bytes: Uint8Array, at: number, value: number): void {
+  setU32(bytes, at, Math.floor(value / 0x100000000))
+  setU32(bytes, at + 4, value % 0x100000000)
+}
+
 /** Writes integers, byte strings and texts one after the other into a buffer that grows as needed. */
 export class ByteWriter {
   #buffer: Uint8Array
   #length = 0
 
-  constructor (sizeHint = 64) {
-    this.#buffer = new Uint8Array(sizeHint)
+  constructor (sizeHint = 64, slab?: Slab) {
+    this.#buffer = slab === undefined ? new Uint8Array(sizeHint) : slab.take(sizeHint)
   }
 
   get length (): number {
@@ -33,13 +48,8 @@ export class ByteWriter {
   /** Big-endian. */
   u32 (value: number): void {
     this.#reserve(4)
-    const b = this.#buffer
-    let at = this.#length
-    b[at++] = value >>> 24
-    b[at++] = value >>> 16
-    b[at++] = value >>> 8
-    b[at++] = value
-    this.#length = at
+    setU32(this.#buffer, this.#length, value)
+    this.#length += 4
   }
 
   /** A non-negative safe integer, 7 bits a byte, least significant first. */
@@ -75,7 +85,7 @@ export class ByteWriter {
   }
 
   text (text: string): void {
-    if (!this.#shortText(text)) this.bytes(encoder.encode(text))
+    if (!(text.length > 0x7f ? this.#longText(text) : this.#shortText(text))) this.bytes(encoder.encode(text))
   }
 
   data (data: Uint8Array | string): void {
@@ -91,7 +101,6 @@ export class ByteWriter {
   /** Short ASCII text, as most keys are: faster than by the encoder. Returns false if it is something else. */
   #shortText (text: string): boolean {
     const { length } = text
-    if (length > 0x7f) return false
     this.#reserve(length + 1)
     const start = this.#length + 1
     for (let i = 0; i < length; i++) {
@@ -102,6 +111,17 @@ export class ByteWriter {
     this.#buffer[this.#length] = length
     this.#length = start + length
     return true
+  }
+
+  /** The same for longer ASCII text: it is encoded in its place. */
+  #longText (text: string): boolean {
+    const { length } = text
+    const before = this.#length
+    this.varint(length)
+    this.#reserve(length)
+    const { read } = encoder.encodeInto(text, this.#buffer.subarray(this.#length, this.#length + length))
+    this.#length = read === length ? this.#length + length : before
+    return read === length
   }
 
   #reserve (size: number): void {

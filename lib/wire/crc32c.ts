@@ -22,10 +22,13 @@ const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [
   Uint32Array
 ]
 
-/** The checksum of `bytes`, an unsigned 32-bit integer. Pass the checksum of what came before to go on from there. */
-export function crc32c (bytes: Uint8Array, previous = 0): number {
+/**
+ * The checksum of `bytes` from `start` on, an unsigned 32-bit integer. Pass the checksum of what came before to go on
+ * from there.
+ */
+export function crc32c (bytes: Uint8Array, previous = 0, start = 0): number {
   let crc = ~previous
-  let i = 0
+  let i = start
 
   for (const end = bytes.length - 7; i < end; i += 8) {
     const low =

@@ -1,4 +1,4 @@
-import { WireError } from './bytes.ts'
+import { setU32, WireError } from './bytes.ts'
 
 /** A frame is its length (u32, big-endian) and that many bytes, at least one. */
 export const frameHeaderBytes = 4
@@ -8,10 +8,7 @@ const mergeBytesMax = 64 * 1024
 
 /** Writes the header of a frame of `length` bytes to the begin of `target`. */
 export function writeFrameHeader (target: Uint8Array, length: number): void {
-  target[0] = length >>> 24
-  target[1] = length >>> 16
-  target[2] = length >>> 8
-  target[3] = length
+  setU32(target, 0, length)
 }
 
 /**

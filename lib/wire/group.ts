@@ -1,9 +1,10 @@
 import type { Entry, Group, SkipReason, Stamp } from '../core/model/entry.ts'
 import { groupBytes, skipReasons } from '../core/model/entry.ts'
-import { ByteReader, ByteWriter, WireError } from './bytes.ts'
+import { ByteReader, ByteWriter, setU32, WireError } from './bytes.ts'
 import { crc32c } from './crc32c.ts'
 import { fromHex, toHex } from './hex.ts'
 import { checkOperations } from './operations.ts'
+import { entrySlab } from './slab.ts'
 
 /** The newest format of records: those of level 1 have no stamp. A higher one was written by a later release. */
 export const RECORD_FORMAT = 2
@@ -37,7 +38,7 @@ export const KEY_BYTES_MAX = 128
 export function encodeGroup (group: Group): Uint8Array {
   if (group.record !== undefined) return group.record
 
-  const writer = new ByteWriter(groupBytes(group) + 16)
+  const writer = new ByteWriter(groupBytes(group) + 16, entrySlab)
   writer.u8(group.stamp === undefined ? 1 : 2)
   writer.u32(0)
   writer.varint(group.epoch)
@@ -50,8 +51,7 @@ export function encodeGroup (group: Group): Uint8Array {
   for (const entry of group.entries) encodeEntry(writer, entry)
 
   const record = writer.finish()
-  const checksum = crc32c(record.subarray(5))
-  new DataView(record.buffer, record.byteOffset).setUint32(1, checksum)
+  setU32(record, 1, crc32c(record, 0, 5))
   group.record = record
   return record
 }
@@ -96,7 +96,7 @@ export function decodeGroup (record: Uint8Array, whole?: ByteReader): Group {
   const entries: Entry[] = []
   for (let i = 0; i < count; i++) entries.push(decodeEntry(reader, stamp !== undefined))
   reader.end()
-  return { epoch, first, entries, ...stamp === undefined ? {} : { stamp }, record }
+  return stamp === undefined ? { epoch, first, entries, record } : { epoch, first, entries, stamp, record }
 }
 
 interface Header {
@@ -110,15 +110,15 @@ function readHeader (reader: ByteReader, record: Uint8Array): Header {
   const format = reader.u8()
   if (format > RECORD_FORMAT) throw new FormatError(`record format ${format} is newer than ${RECORD_FORMAT}`)
   if (format === 0) reader.fail('unknown record format')
-  if (reader.u32() !== crc32c(record.subarray(5))) reader.fail('checksum mismatch')
+  if (reader.u32() !== crc32c(record, 0, 5)) reader.fail('checksum mismatch')
 
   const epoch = reader.varint()
   const first = reader.varint()
-  const stamp = format === 1 ? {} : { stamp: { time: reader.varint(), age: reader.varint() } }
+  const stamp = format === 1 ? undefined : { time: reader.varint(), age: reader.varint() }
   const count = reader.count(2)
   if (epoch === 0 || first === 0 || count === 0) reader.fail('empty group')
   if (first + count > Number.MAX_SAFE_INTEGER) reader.fail('position too large')
-  return { epoch, first, count, ...stamp }
+  return stamp === undefined ? { epoch, first, count } : { epoch, first, count, stamp }
 }
 
 /** `isStamped`: in a group that has a stamp there may be more kinds. */

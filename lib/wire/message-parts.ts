@@ -358,7 +358,7 @@ export function readWrites (reader: ByteReader): SubmittedWrite[] {
     const body = reader.bytes()
     const count = checkOperations(body, reader)
     if (kind === 'seeded' && count > 0) reader.fail('a mark with operations')
-    writes.push({ body, kind, key, ...reads, ...owns })
+    writes.push(code === SPECIAL ? { body, kind, key, ...reads, ...owns } : { body, kind, key })
   }
   return writes
 }

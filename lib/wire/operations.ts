@@ -1,5 +1,6 @@
 import { Operations } from '../core/model/operations.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
+import { entrySlab } from './slab.ts'
 
 /** One change of one key. Keys and values are bytes as the store keeps them. */
 export type Operation =
@@ -31,7 +32,7 @@ export class OperationsWriter {
 
   /** `size`: about how many bytes each of the expected operations takes. */
   constructor (expected = 0, size = 0) {
-    this.#writer = new ByteWriter(16 + expected * (4 + size))
+    this.#writer = new ByteWriter(16 + expected * Math.ceil(4 + size), entrySlab)
     this.#expected = expected
     if (expected > 0) this.#writer.varint(expected)
   }
@@ -57,7 +58,7 @@ export class OperationsWriter {
   /** The writer must not be used afterwards. */
   finish (): Uint8Array {
     if (this.#expected > 0) return this.#writer.finish()
-    const whole = new ByteWriter(this.length + 8)
+    const whole = new ByteWriter(this.length + 8, entrySlab)
     whole.varint(this.count)
     whole.raw(this.#writer.finish())
     return whole.finish()
@@ -96,12 +97,16 @@ export function checkOperations (body: Uint8Array, whole?: ByteReader): number {
 /** The operations of a body that was checked, as views on it. */
 export function * operationsOf (body: Uint8Array): Generator<Operation> {
   const operations = new Operations(body)
-  while (operations.next()) {
-    const { isPut, key, ttlMs, isOwned } = operations
-    const lasts = ttlMs > 0 ? ttlMs : isOwned ? 'owned' : null
-    if (!isPut) yield { type: 'del', key }
-    else yield { type: 'put', key, value: operations.value, ...lasts === null ? {} : { lasts } }
-  }
+  while (operations.next()) yield operationAt(operations)
+}
+
+/** The one that they are at. */
+export function operationAt (operations: Operations): Operation {
+  const { isPut, key, ttlMs, isOwned } = operations
+  if (!isPut) return { type: 'del', key }
+  const { value } = operations
+  if (ttlMs === 0 && !isOwned) return { type: 'put', key, value }
+  return { type: 'put', key, value, lasts: isOwned ? 'owned' : ttlMs }
 }
 
 /** The inverse of `encodeOperations`. Throws a WireError on anything but a whole, valid encoding. */

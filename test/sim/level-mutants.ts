@@ -10,8 +10,8 @@ export const levelMutants: readonly Mutant[] = [
   {
     name: 'what is new is used as soon as the coordinator knows it',
     file: 'lib/core/commit/intake.ts',
-    find: 'entries, ...level > 1 ? { stamp:',
-    replace: 'entries, ...(this.#host as unknown as { level: number }).level > 1 ? { stamp:',
+    find: 'append(level > 1 ?',
+    replace: 'append((this.#host as unknown as { level: number }).level > 1 ?',
     focus: upgrading
   },
   {

@@ -1,4 +1,5 @@
 import { afterRestarts, changingWith, flushing, leftBehind, withinALease } from './focuses.ts'
+import { deferralMutants } from './deferral-mutants.ts'
 import { doubtMutants } from './doubt-mutants.ts'
 import { exchangeMutants } from './exchange-mutants.ts'
 import { feedMutants } from './feed-mutants.ts'
@@ -55,6 +56,7 @@ const untoldByOthers: Edit = {
 
 /** Each was a hole in a draft of the protocol, or is known from comparable systems. */
 export const mutants: readonly Mutant[] = [
+  ...deferralMutants,
   ...doubtMutants,
   ...feedMutants,
   ...foundingMutants,
@@ -210,8 +212,8 @@ export const mutants: readonly Mutant[] = [
     name: 'resolve although too few members have it',
     slow: true,
     file: 'lib/core/client/submissions.ts',
-    find: 'const position = Math.min(this.#assured, applied)',
-    replace: 'const position = applied',
+    find: 'const position = Math.min(this.#assured, visible)',
+    replace: 'const position = visible',
     focus: { ...withinALease, minConsensus: [2, 0, 0], thinkMs: 1, writeTimeoutMs: 10_000, keys: 5, operations: 1000 },
     from: 264
   },

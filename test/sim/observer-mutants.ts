@@ -103,7 +103,7 @@ export const observerMutants: readonly Mutant[] = [
     name: 'an observer never asks for an id',
     slow: true,
     file: 'lib/core/client/submissions.ts',
-    find: 'if (this.#id === 0 && this.#limits.registersLate && this.queued === 1) this.#register()',
+    find: 'if (this.#id === 0 && this.#limits.registersLate && isFirst) this.#register()',
     replace: '',
     with: [{
       file: 'lib/core/client/submissions.ts',

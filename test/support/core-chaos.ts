@@ -43,7 +43,8 @@ export function coreChaos (seed: number, steps = 1000): { differences: string[],
     originsMax: random.pick([changes > 0 ? 12 : names.length + 1, 16]),
     windowWrites: random.pick([1, 3, 100]),
     groupBytesMax: random.pick([1, 100, 1000]),
-    tailBytesMax: random.pick([1, 500, 100_000])
+    tailBytesMax: random.pick([1, 500, 100_000]),
+    deferredBytesMax: seed % 3 === 0 ? 500 : 0
   })
   for (const node of cluster.nodes) {
     node.rate = 1 + (2 * random.next() - 1) * 0.05

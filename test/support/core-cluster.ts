@@ -30,6 +30,7 @@ export interface ClusterOptions {
   windowWrites?: number
   groupBytesMax?: number
   tailBytesMax?: number
+  deferredBytesMax?: number
   /** The newest level that nodes know, and by name, where they differ. Default: the newest of all. */
   level?: number
   levels?: Record<string, number>
@@ -246,6 +247,7 @@ export class CoreCluster {
       groupBytesMax: this.#options.groupBytesMax ?? 1000,
       tailBytesMax: this.#options.tailBytesMax ?? 100_000,
       applyBytesMax: 1000,
+      deferredBytesMax: this.#options.deferredBytesMax ?? 0,
       windowWrites: this.#options.windowWrites ?? 100,
       windowBytes: 100_000,
       submitBytesMax: 50,
@@ -380,7 +382,8 @@ export class CoreCluster {
     const ticket = this.writes.push(record)
     this.#say(`${name} writes ${key}=${value}${under === '' ? '' : ` under ${under}`}`)
     this.#input(this.node(name), {
-      type: 'write', ticket, write: { body, kind: 'write', key: under, ...sessionMs === undefined ? {} : { sessionMs } }, seed: false, deadline: this.#clock(this.node(name)) + timeout
+      type: 'writes',
+      calls: [{ ticket, write: { body, kind: 'write', key: under, ...sessionMs === undefined ? {} : { sessionMs } }, seed: false, deadline: this.#clock(this.node(name)) + timeout }]
     })
     return record
   }
@@ -405,7 +408,7 @@ export class CoreCluster {
   /** Ends the data that a founder brings along. */
   seeded (name: string): void {
     const body = encodeOperations([])
-    this.#input(this.node(name), { type: 'write', ticket: 0, write: { body, kind: 'seeded' }, seed: true, deadline: Infinity })
+    this.#input(this.node(name), { type: 'writes', calls: [{ ticket: 0, write: { body, kind: 'seeded' }, seed: true, deadline: Infinity }] })
   }
 
   tick (milliseconds: number): void {

@@ -111,6 +111,9 @@ export class Source {
     this.serve()
   }
 
+  /** A request waits for an apply. */
+  get isAsked (): boolean { return this.#waiting.size > 0 }
+
   /** Serves waiting peers, if it is possible now. Called before each apply. */
   serve (): void {
     this.#unpark()

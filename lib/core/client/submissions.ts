@@ -1,5 +1,5 @@
 import type { CoreConfig, SubmissionLimits } from '../model/config.ts'
-import type { Rejection, Settlement } from '../model/effects.ts'
+import type { Rejection, Settlement, WriteCall } from '../model/effects.ts'
 import type { Entry, MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { SubmittedWrite } from '../model/messages.ts'
@@ -30,7 +30,7 @@ export class Submissions {
   /** Submitted, by number, in order. */
   readonly #undecided = new Map<number, Submission>()
   #undecidedBytes = 0
-  /** Applied here, and not yet known to be held by enough members; by position, in order. */
+  /** Visible here, and not yet known to be held by enough members; by position, in order. */
   #unassured: Array<{ readonly position: number, readonly submission: Submission, readonly repeated: boolean }> = []
   /** Up to here, enough members hold everything. */
   #assured = 0
@@ -63,21 +63,24 @@ export class Submissions {
     return this.#undecided.size + this.#unassured.length
   }
 
-  add (ticket: number, write: SubmittedWrite, seed: boolean, deadline: number): void {
-    const withdrawMs = Math.min(this.#limits.withdrawMs, Math.max(0, deadline - this.#host.now) / 4)
-    const submission: Submission = {
-      ticket,
-      write,
-      seed,
-      deadline,
-      withdrawAt: deadline - withdrawMs,
-      origin: 0,
-      number: 0,
-      withdrawn: false,
-      logged: false
+  add (calls: readonly WriteCall[]): void {
+    const isFirst = this.queued === 0
+    for (const { ticket, write, seed, deadline } of calls) {
+      const withdrawMs = Math.min(this.#limits.withdrawMs, Math.max(0, deadline - this.#host.now) / 4)
+      const submission: Submission = {
+        ticket,
+        write,
+        seed,
+        deadline,
+        withdrawAt: deadline - withdrawMs,
+        origin: 0,
+        number: 0,
+        withdrawn: false,
+        logged: false
+      }
+      ;(seed ? this.#seeds : this.#queue).push(submission)
     }
-    ;(seed ? this.#seeds : this.#queue).push(submission)
-    if (this.#id === 0 && this.#limits.registersLate && this.queued === 1) this.#register()
+    if (this.#id === 0 && this.#limits.registersLate && isFirst) this.#register()
     this.pump()
   }
 
@@ -125,10 +128,10 @@ export class Submissions {
   }
 
   /**
-   * An entry has been applied here: the log is the only source of outcomes. After the last one, `pump()` submits what
+   * An entry has become visible here: the log is the only source of outcomes. After the last one, `pump()` submits what
    * has had to wait.
    */
-  onApplied (position: number, entry: Entry): void {
+  onVisible (position: number, entry: Entry): void {
     if (entry.kind === 'register') {
       if (entry.node === this.#host.self && entry.start === this.#host.start) {
         // The id before has left the table, and nobody has said so yet.
@@ -145,7 +148,8 @@ export class Submissions {
 
     // A caller may have asked about a number that was not given yet.
     this.#lastNumber = Math.max(this.#lastNumber, entry.number)
-    for (const [number, submission] of this.#undecided) {
+    for (const submission of this.#undecided.values()) {
+      const { number } = submission
       if (number > entry.number) break
       if (number < entry.number) {
         // A higher number of ours came first: the log never takes this one any more.
@@ -171,13 +175,16 @@ export class Submissions {
     }
   }
 
-  /** Tells the callers whose writes are applied here, up to this position, and assured. */
-  tellAssured (applied: number): void {
-    const position = Math.min(this.#assured, applied)
-    while (this.#unassured.length > 0 && (this.#unassured[0] as { position: number }).position <= position) {
-      const { submission, repeated } = this.#unassured.shift() as { submission: Submission, repeated: boolean }
-      this.#tell(submission, { outcome: 'committed', ...repeated ? { repeated } : {} })
+  /** Tells the callers whose writes are visible here, up to this position, and assured. */
+  tellAssured (visible: number): void {
+    const position = Math.min(this.#assured, visible)
+    let told = 0
+    for (const { position: at, submission, repeated } of this.#unassured) {
+      if (at > position) break
+      this.#tell(submission, repeated ? { outcome: 'committed', repeated } : { outcome: 'committed' })
+      told++
     }
+    if (told > 0) this.#unassured = this.#unassured.slice(told)
   }
 
   /** The data are replaced by those of another cluster, which may lack what is applied here. */
@@ -340,9 +347,9 @@ export class Submissions {
 
   /** Submits as much as the window allows. */
   pump (): void {
-    if (this.#id === 0 || this.#coordinator === null) return
-    if (this.#ready && this.queued > 0) this.#passOver()
-    this.#submitFrom(this.#seeds)
+    if (this.queued === 0 || this.#id === 0 || this.#coordinator === null) return
+    if (this.#ready) this.#passOver()
+    if (this.#seeds.length > 0) this.#submitFrom(this.#seeds)
     if (this.#ready && this.#seeds.length === 0) this.#submitFrom(this.#queue)
   }
 

@@ -159,9 +159,9 @@ export class Coordinator {
 
   /** The wait for leases may be over. */
   onTick (): void {
-    this.#tells = true
     this.intake.onTick()
     this.#count()
+    for (const follower of this.#followers.values()) this.#tells ||= this.#isToBeTold(follower, true)
   }
 
   /**
@@ -241,8 +241,8 @@ export class Coordinator {
 
   /**
    * The end of a turn: forms groups of what came in, and sends the committed point to followers that no group has told.
-   * A follower without a waiting caller is told when all is applied here: by then, callers here may have written again,
-   * and a group has told it.
+   * A follower without a waiting caller is told when no apply is under way here: by then, callers here may have
+   * written again, and a group has told it.
    */
   flush (last: boolean): void {
     if (!last && !this.intake.empty && this.allFollow) {
@@ -257,18 +257,24 @@ export class Coordinator {
       )
     }
 
-    const tellsAll = last || this.#tells || this.#application.applied >= this.#committed
-    this.#tells = false
     for (const [peer, follower] of this.#followers) {
-      if (
-        follower.state === 'streaming' &&
-        follower.told < this.#committed &&
-        (tellsAll || follower.own > follower.told)
-      ) {
-        follower.told = this.#committed
-        this.#host.send(peer, { type: 'commit', epoch: this.view.epoch, committed: this.#committed })
-      }
+      if (!this.#isToBeTold(follower, last)) continue
+      follower.told = this.#committed
+      this.#host.send(peer, { type: 'commit', epoch: this.view.epoch, committed: this.#committed })
     }
+    this.#tells = false
+  }
+
+  /** `flush()` would do something. */
+  get needsFlush (): boolean {
+    if (this.#tells || !this.intake.empty) return true
+    for (const follower of this.#followers.values()) if (this.#isToBeTold(follower, false)) return true
+    return false
+  }
+
+  #isToBeTold ({ state, told, own }: Follower, last: boolean): boolean {
+    if (state !== 'streaming' || told >= this.#committed) return false
+    return last || this.#tells || own > told || this.#application.atRest
   }
 
   #append (group: Group): void {

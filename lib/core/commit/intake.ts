@@ -193,6 +193,8 @@ export class Intake {
       } else if (kind === 'seeded') {
         this.#seeded = true
         this.#incoming.push({ kind: 'seeded', origin, number })
+      } else if (reads === undefined && sessionMs === undefined) {
+        this.#incoming.push({ kind: 'write', origin, number, body, key })
       } else {
         // It may have been heard of in the epoch before only.
         if (sessionMs !== undefined) this.owners.onHeard(origin, this.#host.awake)
@@ -309,7 +311,8 @@ export class Intake {
     }
     if (incoming.kind === 'end') return owns(this.#table.get(incoming.origin) ?? { ended: true }) ? incoming : null
     if (incoming.kind !== 'write') return incoming
-    const { reads, ...entry } = incoming
+    const { reads } = incoming
+    const entry = reads === undefined ? incoming : withoutReads(incoming)
     const { origin, number, key = '', body } = entry
     if (this.#withdrawn.size > 0 && this.#withdrawn.has(`${origin}:${number}`)) {
       return { kind: 'skip', origin, number, reason: 'withdrawn' }
@@ -429,7 +432,7 @@ export class Intake {
       }
 
       if (entries.length > 0) {
-        append({ epoch, first, entries, ...level > 1 ? { stamp: clock.next(this.#view) } : {} })
+        append(level > 1 ? { epoch, first, entries, stamp: clock.next(this.#view) } : { epoch, first, entries })
       }
     }
 
@@ -442,4 +445,8 @@ export class Intake {
     this.#taken.clear()
     this.#withdrawn.clear()
   }
+}
+
+function withoutReads ({ reads, ...entry }: Incoming & { kind: 'write' }): Entry & { kind: 'write' } {
+  return entry
 }

@@ -36,6 +36,7 @@ export class Application {
   #applied: number
   /** *applied*, or where it will be after the apply under way: the point of `table` and `seeded`. */
   #at: number
+  #visible = 0
   #size = 0
   #table: OriginTable
   #keys: KeyTable
@@ -54,6 +55,8 @@ export class Application {
 
   get applied (): number { return this.#applied }
   get at (): number { return this.#at }
+  /** Up to here, reads on this node see the log: *applied*, or beyond it while applies are deferred. */
+  get visible (): number { return Math.max(this.#visible, this.#applied) }
   get atRest (): boolean { return this.#at === this.#applied }
   /** The size of the last apply, in ordinary ones: above 1 if it has a large write. */
   get size (): number { return this.#size }
@@ -65,8 +68,11 @@ export class Application {
   /** A write with this idempotency key is applied, or about to be. */
   hasKey (key: string): boolean { return this.#keys.get(key) !== undefined }
 
+  reveal (position: number): void { this.#visible = position }
+
   /** A copy begins here. */
   reset (state: ApplicationState): void {
+    this.#visible = 0
     this.#applied = this.#at = state.position
     this.#seeded = this.#seededApplied = state.seeded
     this.#table = new OriginTable(this.#limits.originsMax, state.rows)

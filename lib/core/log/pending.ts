@@ -1,5 +1,5 @@
 import type { Entry, Group } from '../model/entry.ts'
-import { lastPosition } from '../model/entry.ts'
+import { groupBytes, lastPosition } from '../model/entry.ts'
 import { hashKey, Operations, touches } from '../model/operations.ts'
 
 /**
@@ -7,6 +7,8 @@ import { hashKey, Operations, touches } from '../model/operations.ts'
  * touch has to wait for it, and so does every range.
  */
 const MANY = 100_000
+/** No read has to index more than this. */
+const FRESH_BYTES_MAX = 512 * 1024
 
 /**
  * The keys that entries between *applied* and the end of the log touch, each with the last such position. A read of
@@ -16,14 +18,18 @@ export class PendingKeys {
   readonly #last = new Map<number, number>()
   /** Writes with many operations, by position. */
   readonly #large = new Map<number, KeyBits>()
+  /** The newest groups with writes, by their first positions. Their keys are indexed only when a caller reads. */
+  readonly #fresh = new Map<number, Group>()
+  #freshBytes = 0
 
   get empty (): boolean {
-    return this.#last.size === 0 && this.#large.size === 0
+    return this.#fresh.size === 0 && this.#last.size === 0 && this.#large.size === 0
   }
 
   /** The position that a read of this key has to wait for; 0 if none. */
   position (key: Uint8Array): number {
     if (this.empty) return 0
+    if (this.#fresh.size > 0) this.#index()
     const hash = hashKey(key)
     let last = this.#last.get(hash) ?? 0
     for (const [position, keys] of this.#large) if (position > last && keys.mayHave(hash)) last = position
@@ -36,14 +42,18 @@ export class PendingKeys {
   }
 
   mark (group: Group): void {
-    for (const [position, operations] of writesOf(group)) {
-      if (operations.count > MANY) this.#large.set(position, new KeyBits(operations))
-      else while (operations.next()) this.#last.set(operations.keyHash, position)
-    }
+    if (!group.entries.some(isChange)) return
+    this.#fresh.set(group.first, group)
+    this.#freshBytes += groupBytes(group)
+    if (this.#freshBytes > FRESH_BYTES_MAX) this.#index()
   }
 
   /** The group is applied. */
   release (group: Group): void {
+    if (this.#fresh.delete(group.first)) {
+      this.#freshBytes -= groupBytes(group)
+      return
+    }
     for (const [position, operations] of writesOf(group)) {
       if (this.#large.delete(position)) continue
       while (operations.next()) {
@@ -56,7 +66,25 @@ export class PendingKeys {
   clear (): void {
     this.#last.clear()
     this.#large.clear()
+    this.#fresh.clear()
+    this.#freshBytes = 0
   }
+
+  #index (): void {
+    for (const group of this.#fresh.values()) {
+      for (const [position, operations] of writesOf(group)) {
+        if (operations.count > MANY) this.#large.set(position, new KeyBits(operations))
+        else while (operations.next()) this.#last.set(operations.keyHash, position)
+      }
+    }
+    this.#fresh.clear()
+    this.#freshBytes = 0
+  }
+}
+
+/** A write with operations: its body begins with their number. */
+function isChange (entry: Entry): boolean {
+  return entry.kind === 'write' && entry.body[0] !== 0
 }
 
 /** The keys of a large write. */

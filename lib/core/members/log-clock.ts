@@ -103,10 +103,15 @@ export class LogClock {
   /** Of the walls of the live members; of an even number, the lower middle one. */
   #median ({ live }: View): number {
     const { self, now, wall } = this.#host
-    const walls = live.flatMap(({ id }) =>
-      id !== self && this.#walls.has(id) ? [(this.#walls.get(id) as number) + now] : []
-    )
-    const sorted = [wall, ...walls].sort((a, b) => a - b)
+    const sorted = [wall]
+    for (const { id } of live) {
+      const offset = id === self ? undefined : this.#walls.get(id)
+      if (offset === undefined) continue
+      // By insertion: there are few, and sort() allocates more than the rest of a write.
+      let at = sorted.length
+      for (; at > 0 && (sorted[at - 1] as number) > offset + now; at--) sorted[at] = sorted[at - 1] as number
+      sorted[at] = offset + now
+    }
     return sorted[Math.floor((sorted.length - 1) / 2)] as number
   }
 

@@ -57,6 +57,14 @@ export type Settlement =
   | { readonly outcome: 'committed', readonly repeated?: true }
   | { readonly outcome: 'aborted' | 'unknown', readonly why: Rejection, readonly transaction: string | null }
 
+export interface WriteCall {
+  /** Comes back in its settlement. */
+  readonly ticket: number
+  readonly write: SubmittedWrite
+  readonly seed: boolean
+  readonly deadline: number
+}
+
 export type Effect =
   | { readonly type: 'persist', readonly id: number, readonly persist: Persist }
   | { readonly type: 'send', readonly to: MemberId, readonly message: Message }
@@ -139,14 +147,10 @@ export type Input =
   /** Empty: this store cannot give one. */
   | { readonly type: 'digested', readonly position: number, readonly digest: string }
   | { readonly type: 'loaded', readonly to: MemberId, readonly from: number, readonly groups: readonly Group[] }
-  /** A write is called here. `ticket` comes back in its settlement. */
-  | {
-    readonly type: 'write'
-    readonly ticket: number
-    readonly write: SubmittedWrite
-    readonly seed: boolean
-    readonly deadline: number
-  }
+  /** These writes were called here, in this order. */
+  | { readonly type: 'writes', readonly calls: readonly WriteCall[] }
+  /** Whether something on this node reads or follows the data: then no apply is deferred. */
+  | { readonly type: 'demand', readonly isOn: boolean }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
   /** A caller asks what became of this write: if its origin cannot submit it any more, it is withdrawn. */

@@ -75,9 +75,10 @@ export class KeyTable {
   }
 
   /** Takes in the next entry, at this time. The positions of rows that leave are added to `gone`. */
-  take (position: number, entry: Entry, gone: number[] = [], now = 0): void {
+  take (position: number, entry: Entry, gone?: number[], now = 0): void {
     const row = keyRowOf(entry)
     if (row === null) return
+    gone ??= []
     const since = (this.#since ??= now)
     this.#add(row.key, { position, digest: row.digest, at: now }, gone)
     for (let i = 0; i < LEAVING_MAX && this.#rows.size > this.#size; i++) {

@@ -19,6 +19,8 @@ export interface OriginRow {
   readonly ended?: true
 }
 
+type Writable<Shape> = { -readonly [Name in keyof Shape]: Shape[Name] }
+
 export interface Rejected {
   /** The first and the last number of each run of them, rising. */
   readonly runs: readonly number[]
@@ -143,14 +145,16 @@ export class OriginTable {
     if (entry.kind === 'skip' && entry.reason !== 'repeated' && number > highest) {
       rejected = reject(rejected, number, number, level)
     }
-    const sessionMs = entry.kind === 'write' ? entry.sessionMs : undefined
-    const next = {
-      ...row,
-      highest: Math.max(highest, number),
-      last: position,
-      ...sessionMs === undefined ? {} : { sessionMs }
+    const sessionMs = (entry.kind === 'write' ? entry.sessionMs : undefined) ?? row.sessionMs
+    // Field by field: spreading takes several times as long, and this runs for each entry.
+    const next: Writable<OriginRow> = {
+      node: row.node, start: row.start, highest: Math.max(highest, number), last: position
     }
-    this.#set(origin, rejected === undefined ? next : { ...next, rejected }, changed)
+    if (row.observer === true) next.observer = true
+    if (row.ended === true) next.ended = true
+    if (sessionMs !== undefined) next.sessionMs = sessionMs
+    if (rejected !== undefined) next.rejected = rejected
+    this.#set(origin, next, changed)
   }
 
   #set (id: number, row: OriginRow, changed?: Map<number, OriginRow | null>): void {

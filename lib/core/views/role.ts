@@ -75,7 +75,8 @@ export class Role {
     const { ownViews, peers } = this.#parts
     const view = this.#coordinator?.view ?? (this.#participant?.installed === true ? ownViews.installedView : null)
     if (view === null) return false
-    const live = view.live.filter(({ id }) => peers.isUp(id)).length
+    let live = 0
+    for (const { id } of view.live) if (peers.isUp(id)) live++
     return Math.min(live, this.#coordinator?.following ?? live) >= ownViews.minConsensus
   }
 

@@ -25,6 +25,7 @@ class FakeHost extends PartHost {
   get end (): number { return this.tail.end.position }
   committed = 0
   applied = 0
+  atRest = true
   /** Appends that are on their way to the disk. */
   readonly disk: Array<() => void> = []
   readonly sent: Array<readonly [string, Message]> = []
@@ -277,8 +278,9 @@ tape('a participant is told at once of its own writes, of others when all is app
   }
   const told = (applied: number): string[] => {
     host.applied = applied
+    host.atRest = applied >= committed
     host.sent.length = 0
-    coordinator.flush(false)
+    if (coordinator.needsFlush) coordinator.flush(false)
     return host.sent.map(([to, message]) => `${message.type} ${to}`)
   }
 

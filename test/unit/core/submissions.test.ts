@@ -140,8 +140,8 @@ function submitted (): { origin: Submissions, sent: () => string[], settled: () 
   const origin = originOf(message => { messages.push(message) }, effect => { effects.push(effect) })
   origin.onReady(true)
   origin.connect('a', 1)
-  for (const ticket of [1, 2, 3]) origin.add(ticket, { body: bytes(`${ticket}`), kind: 'write' }, false, 1000)
-  origin.onApplied(7, { kind: 'register', node: 'b', start: 1 })
+  for (const ticket of [1, 2, 3]) origin.add([{ ticket, write: { body: bytes(`${ticket}`), kind: 'write' }, seed: false, deadline: 1000 }])
+  origin.onVisible(7, { kind: 'register', node: 'b', start: 1 })
   origin.pump()
   for (const number of [1, 2]) origin.onLogged({ kind: 'write', origin: 7, number, body: bytes(`${number}`) })
 
@@ -153,12 +153,12 @@ function submitted (): { origin: Submissions, sent: () => string[], settled: () 
 
 tape('a repetition is settled like the first write, and another write under its key is not', { timeout: 30_000 }, async (t) => {
   const { origin, settled } = submitted()
-  origin.onApplied(8, { kind: 'skip', origin: 7, number: 1, reason: 'repeated' })
+  origin.onVisible(8, { kind: 'skip', origin: 7, number: 1, reason: 'repeated' })
   t.same(settled(), [], 'not before enough members have it')
   origin.onCommitted(8, viewOf())
   origin.tellAssured(8)
   t.same(settled(), ['1 committed'])
-  origin.onApplied(9, { kind: 'skip', origin: 7, number: 2, reason: 'differs' })
+  origin.onVisible(9, { kind: 'skip', origin: 7, number: 2, reason: 'differs' })
   t.same(settled(), ['2 aborted'])
 })
 
@@ -169,7 +169,7 @@ tape('a copy of another log takes the place of this one', { timeout: 30_000 }, a
   t.same(settled(), ['1 unknown'], 'nobody can tell what became of a number whose entry is not seen')
   origin.connect('a', 2)
   t.same(sent(), ['submit 7:2+1', 'submit 7:3+1'], 'those beyond are submitted again: what held them is gone')
-  origin.onApplied(12, { kind: 'write', origin: 7, number: 3, body: bytes('3') })
+  origin.onVisible(12, { kind: 'write', origin: 7, number: 3, body: bytes('3') })
   t.same(settled(), ['2 aborted'], 'a number that was passed over is never taken')
   origin.onCommitted(12, viewOf())
   origin.tellAssured(12)
@@ -186,7 +186,7 @@ tape('a copy of another log takes the place of this one', { timeout: 30_000 }, a
   const messages: string[] = []
   const fresh = originOf(({ type }) => { messages.push(type) }, () => {})
   fresh.onReady(true)
-  fresh.add(1, { body: bytes('1'), kind: 'write' }, false, 1000)
+  fresh.add([{ ticket: 1, write: { body: bytes('1'), kind: 'write' }, seed: false, deadline: 1000 }])
   fresh.onCopied(9, 0)
   fresh.connect('a', 1)
   t.same([fresh.id, messages], [9, ['submit']], 'the id is taken from the table')
@@ -194,22 +194,22 @@ tape('a copy of another log takes the place of this one', { timeout: 30_000 }, a
 
 tape('an id that takes the place of one that has left the table begins anew', { timeout: 30_000 }, async (t) => {
   let { origin, sent, settled } = submitted()
-  origin.onApplied(20, { kind: 'register', node: 'b', start: 1 })
+  origin.onVisible(20, { kind: 'register', node: 'b', start: 1 })
   origin.pump()
   t.same([sent(), settled()], [['register', 'submit 20:1+3'], []], 'nothing under the old one enters the log any more')
 
   ;({ origin, sent, settled } = submitted())
   origin.onCopied(20, 0)
   t.same(settled(), ['1 unknown', '2 unknown', '3 unknown'], 'what entered it under the old one is not seen')
-  origin.add(4, { body: bytes('4'), kind: 'write' }, false, 1000)
+  origin.add([{ ticket: 4, write: { body: bytes('4'), kind: 'write' }, seed: false, deadline: 1000 }])
   t.same([origin.id, sent()], [20, ['submit 20:1+1']])
 })
 
 tape('a number that was asked for before it was given is passed over', { timeout: 30_000 }, async (t) => {
   const { origin, sent, settled } = submitted()
-  origin.onApplied(8, { kind: 'skip', origin: 7, number: 6, reason: 'withdrawn' })
+  origin.onVisible(8, { kind: 'skip', origin: 7, number: 6, reason: 'withdrawn' })
   t.same(settled(), ['1 aborted', '2 aborted', '3 aborted'])
-  origin.add(4, { body: bytes('4'), kind: 'write' }, false, 1000)
+  origin.add([{ ticket: 4, write: { body: bytes('4'), kind: 'write' }, seed: false, deadline: 1000 }])
   t.same(sent(), ['submit 7:7+1'])
 })
 
@@ -218,11 +218,11 @@ tape('a write keeps its name after its session has ended', { timeout: 30_000 }, 
   const origin = originOf(() => {}, effect => { if (effect.type === 'settle') names.push(effect.settlement) })
   origin.onReady(true)
   origin.connect('a', 1)
-  origin.add(1, { body: bytes('1'), kind: 'write' }, false, 1000)
-  origin.onApplied(7, { kind: 'register', node: 'b', start: 1 })
+  origin.add([{ ticket: 1, write: { body: bytes('1'), kind: 'write' }, seed: false, deadline: 1000 }])
+  origin.onVisible(7, { kind: 'register', node: 'b', start: 1 })
   origin.pump()
-  origin.onApplied(8, { kind: 'write', origin: 7, number: 1, body: bytes('1') })
-  origin.onApplied(9, { kind: 'end', origin: 7 })
+  origin.onVisible(8, { kind: 'write', origin: 7, number: 1, body: bytes('1') })
+  origin.onVisible(9, { kind: 'end', origin: 7 })
   t.same([origin.id, names], [0, []], 'nobody knows yet how many hold it')
   origin.onTick(1000)
   t.same(names, [{ outcome: 'unknown', why: 'timeout', transaction: '7:1' }])
@@ -242,7 +242,7 @@ tape('what nobody waits for is withdrawn when its entry is cut, however late tha
 
 tape('a write with a short time-out is not withdrawn before most of that is over', { timeout: 30_000 }, async (t) => {
   const { origin, sent } = submitted()
-  origin.add(4, { body: bytes('4'), kind: 'write' }, false, 8)
+  origin.add([{ ticket: 4, write: { body: bytes('4'), kind: 'write' }, seed: false, deadline: 8 }])
   sent()
   origin.onTick(5)
   t.same(sent(), [])
@@ -252,7 +252,7 @@ tape('a write with a short time-out is not withdrawn before most of that is over
 
 tape('a write that comes when its time is over is withdrawn when its caller is told', { timeout: 30_000 }, async (t) => {
   const { origin, sent, settled } = submitted()
-  origin.add(4, { body: bytes('4'), kind: 'write' }, false, -100)
+  origin.add([{ ticket: 4, write: { body: bytes('4'), kind: 'write' }, seed: false, deadline: -100 }])
   sent()
   origin.onTick(0)
   t.same([sent(), settled()], [['withdraw'], ['4 unknown']])

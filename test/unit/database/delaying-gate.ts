@@ -44,6 +44,7 @@ export class DelayingGate implements Gate {
   }
 
   assertComplete (): void {}
+  unapplied (): [] { return [] }
   onUnknownOption (): void {}
   transact (): never { throw new Error('This gate has no transactions') }
   readonly age = 0

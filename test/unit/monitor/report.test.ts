@@ -82,7 +82,8 @@ test('that a witness or an observer is ready does not mean that writes go on', {
   cluster.machine('b').kill()
   const statuses = (): string => ['a', 'w', 'o'].map(name => cluster.machine(name).replicator.status).join()
   const isKnown = (): boolean => ['a', 'w', 'o'].every(name => cluster.machine(name).replicator.stats().live.length === 1)
-  t.ok(await cluster.run(() => isKnown() && statuses() === 'notready,ready,ready', 60_000))
+  const isSettled = (): boolean => cluster.machine('o').replicator.stats().pause === null
+  t.ok(await cluster.run(() => isKnown() && isSettled() && statuses() === 'notready,ready,ready', 60_000))
   const told: string[][] = []
   for (const [name, others] of [['a', ['w', 'o']], ['w', ['a']], ['o', ['a']], ['w', []], ['o', []]] as const) {
     const { health, summary } = await lookAt(cluster, name, others)
@@ -105,7 +106,8 @@ test('a live member on which writes wait is not well', { timeout }, async (t) =>
   c.start()
   const { replicator } = cluster.machine('a')
   const isBack = (): boolean => c.replicator.status === 'notready' && replicator.stats().live.length === 3
-  t.ok(await cluster.run(() => isBack() && replicator.status === 'ready', 60_000))
+  const goesOn = (name: string): boolean => cluster.machine(name).replicator.status === 'ready' && cluster.machine(name).replicator.stats().pause === null
+  t.ok(await cluster.run(() => isBack() && goesOn('a') && goesOn('b'), 60_000))
   const { health, summary, nodes } = await lookAt(cluster, 'a', ['b', 'c'])
   t.equal(health, 'fair')
   t.match(summary.text, /^Writes on c wait: minConsensus asks for 3 peers/)

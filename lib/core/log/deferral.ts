@@ -1,0 +1,61 @@
+import type { Application } from './application.ts'
+import type { Group } from '../model/entry.ts'
+import { lastPosition } from '../model/entry.ts'
+import type { Log } from './log.ts'
+
+/** Entries become visible until the log in memory takes this many times what may wait: an apply may be under way. */
+const VISIBLE_FACTOR = 4
+
+const noGroups: readonly Group[] = []
+
+/**
+ * **Has to be right.** While nothing reads on this node, committed writes become *visible* at once, and are applied
+ * later, many in one batch. Their keys stay pending, so reads of them wait. See `spec/protocol.md`, "Deferred applies".
+ */
+export class Deferral {
+  /** Something on this node reads or follows the data. */
+  isDemanded = false
+  readonly #log: Log
+  readonly #application: Application
+  readonly #bytesMax: number
+  /** Up to here, nothing is deferred any more. */
+  #due = 0
+
+  constructor ({ log, application }: { log: Log, application: Application }, bytesMax: number) {
+    this.#log = log
+    this.#application = application
+    this.#bytesMax = bytesMax
+  }
+
+  /** More may become visible before it is applied. */
+  get isOpen (): boolean { return !this.isDemanded && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax }
+
+  /** Reads wait for what is visible: writes that were called after them must not be applied along with that. */
+  get holdsWrites (): boolean { return this.isDemanded && this.#application.visible > this.#application.applied }
+
+  /** The store and these groups on top are the visible state, whether an apply under way has landed or not. */
+  get unapplied (): readonly Group[] {
+    const { visible, applied, at } = this.#application
+    if (visible === applied) return noGroups
+    return this.#log.tail.after(applied).filter(group => lastPosition(group) <= Math.max(visible, at))
+  }
+
+  onTick (): void { this.#due = this.#application.visible }
+
+  /** Makes groups visible up to `through`, and passes them to `take`. Stops at one that changes more than the data. */
+  reveal (through: number, take: (group: Group) => void): void {
+    this.#log.tail.visit(this.#application.visible, group => {
+      const isPlain = group.entries.every(({ kind }) => kind === 'write' || kind === 'skip')
+      if (!isPlain || lastPosition(group) > through) return false
+      this.#application.reveal(lastPosition(group))
+      take(group)
+      return true
+    })
+  }
+
+  /** Whether the next apply, up to `through`, can wait. */
+  defers (through: number): boolean {
+    const { visible, applied } = this.#application
+    return visible >= through && applied >= this.#due && this.#log.tail.bytes < this.#bytesMax
+  }
+}

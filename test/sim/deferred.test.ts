@@ -1,0 +1,191 @@
+import assert from 'node:assert/strict'
+import tape from 'tape'
+import { SimCluster } from '../../lib/sim/index.ts'
+import type { SimMachine } from '../../lib/sim/index.ts'
+import { Random } from '../../lib/sim/random.ts'
+import { nodeOf } from '../support/hidden.ts'
+import { scaled } from '../support/tier.ts'
+
+// A node on which nothing reads acknowledges writes before it applies them. No read may notice that.
+
+const timeout = 240_000
+const keys = [...'abcdef'].flatMap(key => [key, `!sub!${key}`]).sort()
+
+type Model = Map<string, string>
+
+interface Scene {
+  readonly machine: SimMachine
+  readonly random: Random
+  /** All that was acknowledged before the probe began. */
+  readonly entries: Array<[string, string]>
+  readonly values: Array<string | undefined>
+  /** Changes every key. */
+  readonly overwrite: () => Promise<void>
+}
+
+/** The first thing that happens after a run of writes. */
+const probes: Record<string, (scene: Scene) => Promise<void>> = {
+  async getSync ({ machine: { db }, values, overwrite }) {
+    assert.deepEqual(keys.map(key => db.getSync(key)), values)
+    assert.equal(db.getSync(keys[0]!, { valueEncoding: 'view' })?.length, values[0]?.length)
+    await overwrite()
+  },
+  async get ({ machine: { db }, values, overwrite }) {
+    const [found] = await Promise.all([Promise.all(keys.map(key => db.get(key))), overwrite()])
+    assert.deepEqual(found, values)
+  },
+  async iterator ({ machine: { db }, entries, overwrite }) {
+    const iterator = db.iterator()
+    await overwrite()
+    assert.deepEqual(await iterator.all(), entries)
+  },
+  async snapshot ({ machine: { db }, random, entries, values, overwrite }) {
+    const snapshot = db.snapshot()
+    const check = async (): Promise<void> => {
+      const [gte, limit] = [random.pick(keys), 1 + random.below(4)]
+      const from = entries.filter(([key]) => key >= gte)
+      assert.deepEqual(keys.map(key => db.getSync(key, { snapshot })), values)
+      assert.deepEqual(await Promise.all(keys.map(key => db.get(key, { snapshot }))), values)
+      assert.deepEqual(await db.getMany(keys, { snapshot }), values)
+      assert.deepEqual(await db.hasMany(keys, { snapshot }), values.map(value => value !== undefined))
+      assert.deepEqual(await db.iterator({ snapshot, gte, limit }).all(), from.slice(0, limit))
+      assert.deepEqual(await db.keys({ snapshot, reverse: true }).all(), entries.map(([key]) => key).reverse())
+      const inSublevel = entries.filter(([key]) => key.startsWith('!')).map(([, value]) => value)
+      assert.deepEqual(await db.sublevel('sub').values({ snapshot }).all(), inSublevel)
+      const iterator = db.iterator({ snapshot })
+      iterator.seek(gte)
+      assert.deepEqual(await iterator.all(), from)
+    }
+    await check()
+    await overwrite()
+    await check()
+    await db.clear({ snapshot })
+    assert.deepEqual(await db.keys().all(), keys.filter((_, i) => values[i] === undefined))
+    await snapshot.close()
+    await overwrite()
+  },
+  async transaction ({ machine: { replicator }, values }) {
+    assert.deepEqual(await replicator.transaction(tx => tx.getMany(keys)), values)
+  },
+  async stats ({ machine: { replicator } }) {
+    const { applied, committed } = replicator.stats()
+    assert.equal(applied, committed)
+  },
+  async release ({ machine: { db, replicator }, values }) {
+    await replicator.release()
+    assert.deepEqual(await db.getMany(keys), values)
+  }
+}
+
+/** Applies take longer than a commit, at times. */
+const isSlow = (seed: number): boolean => seed % 2 === 0
+
+async function started (seed: number): Promise<SimCluster> {
+  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1 }, disk: { writeMs: isSlow(seed) ? 20 : 0.2 } }).start()
+  await cluster.run(() => cluster.ready)
+  return cluster
+}
+
+function isAhead ({ replicator }: SimMachine): boolean {
+  const core = nodeOf(replicator).core!
+  return core.visible > core.applied
+}
+
+/** The last write became visible while an apply was under way, and needs one of its own. */
+function isAheadOfApply ({ replicator }: SimMachine): boolean {
+  const core = nodeOf(replicator).core!
+  return core.applied < core.applying && core.applying < core.visible
+}
+
+async function write ({ db }: SimMachine, model: Model, random: Random): Promise<void> {
+  const operations = Array.from({ length: 1 + random.below(3) }, () => random.chance(0.3)
+    ? { type: 'del' as const, key: random.pick(keys) }
+    : { type: 'put' as const, key: random.pick(keys), value: String(random.next()) })
+  await db.batch(operations)
+  for (const op of operations) {
+    if (op.type === 'put') model.set(op.key, op.value)
+    else model.delete(op.key)
+  }
+}
+
+tape('whatever reads first after deferred writes sees them, and no later write', { timeout }, async (t) => {
+  const ahead = new Set<string>()
+  for (let seed = 1; seed <= 1 + scaled(10, 0.5); seed++) {
+    const random = new Random(seed)
+    const cluster = await started(seed)
+    const model: Model = new Map()
+    for (const [name, probe] of Object.entries(probes)) {
+      // Until the last reads are forgotten.
+      await cluster.run(() => false, 3500)
+      const machine = random.pick(cluster.machines)
+      const overwrite = async (): Promise<void> => {
+        const value = String(random.next())
+        await machine.db.batch(keys.map(key => ({ type: 'put', key, value })))
+        for (const key of keys) model.set(key, value)
+      }
+      await cluster.until((async () => {
+        for (let left = random.below(30); left > 0; left--) await write(random.pick(cluster.machines), model, random)
+        await write(machine, model, random)
+        while (isSlow(seed) && !isAheadOfApply(machine)) await write(machine, model, random)
+        if (isAhead(machine)) ahead.add(name)
+        const entries = keys.filter(key => model.has(key)).map((key): [string, string] => [key, model.get(key)!])
+        await probe({ machine, random, entries, values: keys.map(key => model.get(key)), overwrite })
+      })()).catch((error: Error) => { t.fail(`seed ${seed}, ${name}: ${error.message}`) })
+    }
+  }
+  t.deepEqual([...ahead].sort(), Object.keys(probes).sort(), 'each probe has met writes that were not applied')
+})
+
+tape('a feed that catches up includes a deferred write', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const machine = cluster.machine('a')
+  const read = async (since?: string): Promise<[string[], string | undefined]> => {
+    const found: string[] = []
+    for await (const item of machine.replicator.changes({ ...since === undefined ? {} : { since }, live: false })) {
+      since = item.position
+      found.push(...(item.changes ?? []).map(({ key }) => key))
+    }
+    return [found, since]
+  }
+  const [, since] = await cluster.until(read())
+  await cluster.run(() => false, 3500)
+  const [wasAhead, [found]] = await cluster.until(machine.db.put('k', 'v').then(async () => [isAhead(machine), await read(since)] as const))
+  t.deepEqual([wasAhead, found], [true, ['k']])
+})
+
+tape('a node that is cut off applies what it has acknowledged before it is released', { timeout }, async (t) => {
+  const cluster = await started(2)
+  const machine = cluster.machine('a')
+  const { db, replicator } = machine
+  const node = nodeOf(replicator)
+  let expected = 0
+  await cluster.until((async () => {
+    while (!isAheadOfApply(machine)) await db.put('k', String(++expected))
+    for (const peer of node.core!.connected) node.input({ type: 'down', peer })
+    t.equal(node.core!.ready, false)
+    await replicator.release()
+  })())
+  t.equal(await cluster.until(db.get('k')), String(expected))
+})
+
+tape('deferred writes survive a power cut of all nodes', { timeout }, async (t) => {
+  const cluster = await started(3)
+  const [model, random, machine] = [new Map(), new Random(3), cluster.machine('b')]
+  for (let i = 0; i < 20; i++) await cluster.until(write(machine, model, random))
+  t.ok(isAhead(machine))
+  for (const each of cluster.machines) each.cutPower()
+  for (const each of cluster.machines) each.start()
+  await cluster.run(() => cluster.ready)
+  for (const { db } of cluster.machines) t.deepEqual(new Map(await cluster.until(db.iterator().all())), model)
+})
+
+tape('nothing is deferred where the data are followed, or on a single node', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, replicators: { b: { reads: 'local' } } }).start()
+  const single = new SimCluster({ seed: 1, names: ['a'] }).start()
+  for (const each of [cluster, single]) await each.run(() => each.ready)
+  cluster.machine('a').replicator.on('change', () => {})
+  const isDeferred = (on: SimCluster, name: string): Promise<boolean> =>
+    on.until(on.machine(name).db.put('k', 'v').then(() => isAhead(on.machine(name))))
+  t.deepEqual([await isDeferred(cluster, 'a'), await isDeferred(cluster, 'b'), await isDeferred(single, 'a')], [false, false, false])
+  t.ok(await isDeferred(cluster, 'c'))
+})
