@@ -42,7 +42,7 @@ test('a job is completed exactly once, whenever its worker dies', { timeout }, a
   const { cluster, a, b, c, until, pass } = await simulatedTrio({ network: { delayMinMs: 1, delayMaxMs: 1 } })
   const phases = new Set<string>()
   // Its first attempt fails, and its second succeeds: the worker dies a little later in each round.
-  for (let round = 0; !phases.has('completed'); round++) {
+  for (let round = 0; round < 100 && !phases.has('completed'); round++) {
     const [victim, other] = [[a, b], [b, c], [c, a]][round % 3] as [SimMachine, SimMachine]
     const [name, { process }] = [`job ${round}`, victim]
     const dying = on(t, victim, { retryMs: 1 })
