@@ -30,7 +30,7 @@ const {
   DATA = './data',
   /** What all nodes share; without, whoever reaches them can join. */
   SECRET = '',
-  /** During a rotation: a secret that this node accepts from other nodes, too. */
+  /** During a rotation: a secret that this node accepts from other nodes and in cookies, too. */
   SECOND_SECRET = '',
   /** Lets `quorum-level get`, `remove` and the like reach this node; without, they cannot. */
   ADMIN_TOKEN = '',
@@ -42,6 +42,7 @@ const {
 } = process.env
 
 const peers = NODES.split(',')
+const secrets: [string, ...string[]] = SECOND_SECRET === '' ? [SECRET] : [SECRET, SECOND_SECRET]
 const db = new ClassicLevel(DATA)
 const replicator = Replicator(db, {
   name: NAME,
@@ -50,7 +51,7 @@ const replicator = Replicator(db, {
   peers,
   // One other node has every write that a user was told of.
   ...peers.length > 1 ? { minConsensus: 1 } : {},
-  ...SECRET === '' ? {} : { secret: SECOND_SECRET === '' ? SECRET : [SECRET, SECOND_SECRET] },
+  ...SECRET === '' ? {} : { secret: secrets },
   logger: { ...console, debug () {} }
 })
 const bind = BIND === '' ? {} : { host: BIND }
@@ -67,7 +68,7 @@ const shop = new Shop(replicator)
 // As 'production', Express sends no stack traces.
 const app = express().set('env', 'production')
 if (MONITOR_PORT === HTTP_PORT) app.use(show)
-const server = createServer(app.use(routes(shop, SECRET, Number(LOGINS_PER_MINUTE))))
+const server = createServer(app.use(routes(shop, secrets, Number(LOGINS_PER_MINUTE))))
 server.listen({ ...bind, port: Number(HTTP_PORT) })
 await once(server, 'listening')
 const internal = MONITOR_PORT === HTTP_PORT ? null : createServer(show).listen({ ...bind, port: Number(MONITOR_PORT) })

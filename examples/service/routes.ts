@@ -19,16 +19,19 @@ declare module 'express-session' {
 
 const MINUTE_MS = 60_000
 
-/** Each request may be repeated, here or on another node, if it got 503 or no answer. `secret` is the same on all nodes. */
-export function routes (shop: Shop, secret: string, loginsPerMinute: number): Router {
+/**
+ * Each request may be repeated, here or on another node, if it got 503 or no answer. Cookies are signed with the first of
+ * the `secrets`, and accepted with any.
+ */
+export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMinute: number): Router {
   const { replicator } = shop
-  const secretFor = (purpose: string): string => createHmac('sha256', secret).update(purpose).digest('hex')
-  const streams = live(replicator, { secret: secretFor('live') })
+  const derive = (secret: string, purpose: string): string => createHmac('sha256', secret).update(purpose).digest('hex')
+  const streams = live(replicator, { secret: derive(secrets[0], 'live') })
   const cache = new Keyv<Record<string, number>>(new KeyvStore(replicator), { throwOnErrors: true })
   const store = new SessionStore(replicator, { session })
   const sessions = session({
     store,
-    secret: secretFor('sessions'),
+    secret: secrets.map(secret => derive(secret, 'sessions')),
     resave: false,
     saveUninitialized: false,
     rolling: true,

@@ -32,10 +32,9 @@ test('a copy of the folder installs all that it imports, and needs no newer Node
   t.deepEqual(own.engines, root.engines)
 })
 
-async function serve (t: Test) {
-  const replicator = Replicator(new MemoryLevel())
+async function serve (t: Test, replicator = Replicator(new MemoryLevel()), secrets: [string, ...string[]] = ['secret']) {
   const shop = new Shop(replicator)
-  const server = express().set('env', 'test').use(routes(shop, 'secret', 3)).listen(0, '127.0.0.1')
+  const server = express().set('env', 'test').use(routes(shop, secrets, 3)).listen(0, '127.0.0.1')
   t.teardown(async () => {
     server.close().closeAllConnections()
     await replicator.close()
@@ -67,6 +66,16 @@ test('logins are limited, and a logout ends the session', { timeout }, async (t)
   await ask('POST', '/logout', null, cookie)
   t.deepEqual([await statusOf('GET', '/me', null, cookie), await statusOf('GET', '/me/inbox')], [401, 401])
   for (const status of [401, 401, 429]) t.equal(await statusOf('POST', '/login', '{ "name": "Bob" }'), status)
+})
+
+test('a session that is used outlasts a rotation of the secret', { timeout }, async (t) => {
+  const { replicator, shop, ask } = await serve(t, undefined, ['old'])
+  const [during, after] = [await serve(t, replicator, ['new', 'old']), await serve(t, replicator, ['new'])]
+  const cookieOf = ({ headers }: Response): string | undefined => headers.get('set-cookie')?.split(';')[0]
+  await shop.signUp('17', 'Ann')
+  const old = cookieOf(await ask('POST', '/login', '{ "name": "Ann" }'))
+  const renewed = cookieOf(await during.ask('GET', '/me', null, old))
+  t.deepEqual([await after.statusOf('GET', '/me', null, renewed), await after.statusOf('GET', '/me', null, old)], [200, 401])
 })
 
 test('the count of initials is cached', { timeout }, async (t) => {
