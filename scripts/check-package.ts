@@ -128,6 +128,8 @@ function checkTypes (): void {
     import { KeyvStore } from '${name}/keyv'
     import { RateLimitStore } from '${name}/rate-limit'
     import { SessionStore } from '${name}/session'
+    import { live } from '${name}/live'
+    import { mirror } from '${name}/live/client'
     import { readLog } from '${name}/log'
     import { monitor } from '${name}/monitor'
     import { SimCluster } from '${name}/sim'
@@ -148,6 +150,9 @@ function checkTypes (): void {
     export const picked = Replicator(classic, { consistency: 'eventual' })
     export const conflicts = [eventual.exchange.conflicts(), picked.exchange.conflicts()]
     export const stores = [new KeyvStore(overClassic), new RateLimitStore(overClassic), new SessionStore(overSublevel)]
+    export const streams = live(overClassic, { secret: 'at least sixteen bytes' })
+    export const answer = (request: Request) => streams.response(request, { user: '', db: classic.sublevel('sub') })
+    export const copy = mirror(classic, '/live', { user: '' })
     export const watching = monitor(eventual)
     export const positions = async () => { for await (const { position } of readLog('db')) return position }
     export const makeCluster = (...args: ConstructorParameters<typeof SimCluster>) => new SimCluster(...args)

@@ -9,6 +9,7 @@ import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
 import { limits } from './scenarios/limits.ts'
+import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
 import { reads } from './scenarios/reads.ts'
@@ -17,4 +18,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, expiry, archive, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, live, expiry, archive, scaling, exchange, exchangeMemory]
