@@ -9,7 +9,7 @@ import { mirror, purge } from '../../../lib/live/client/index.ts'
 import { live } from '../../../lib/live/index.ts'
 import { allReady, createTrio, rejection, Switchboard, written } from '../replicator/trio.ts'
 import type { Fetch } from './support.ts'
-import { bytesOf, createSite, fetchOf, fill, open, poll, secret, until, url } from './support.ts'
+import { bytesOf, createSite, eventsOf, fetchOf, fill, open, poll, positionsIn, secret, until, url } from './support.ts'
 
 const timeout = 60_000
 const offline: Fetch = async () => { throw new Error('offline') }
@@ -230,6 +230,8 @@ test('a write that recover() has lost leaves the copy', { timeout }, async (t) =
 test('keys too long for a position, a store that fails, and wrong arguments', { timeout }, async (t) => {
   const { db, streams } = createSite(t)
   await fill(db, 'k'.repeat(20_000), 3)
+  const positions = positionsIn(await eventsOf(fetchOf(streams, { user: '', db })))
+  t.deepEqual(positions.map(position => position !== ''), [false, false, true], 'it would not fit into a header')
   const local = new MemoryLevel()
   const copy = await open(t, local, '', fetchOf(streams, { user: '', db }))
   await copy.sync()

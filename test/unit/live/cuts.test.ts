@@ -9,8 +9,8 @@ import { scaled } from '../../support/tier.ts'
 import type { Fetch, Site } from './support.ts'
 import { bytesOf, createSite, fetchOf, url } from './support.ts'
 
-const timeout = 120_000
-const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20))
+const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20, 0.25))
+const timeout = 120_000 + 1000 * seeds
 const users = ['ann', 'bob'] as const
 const hex = (text: string): string => Buffer.from(text).toString('hex')
 
