@@ -76,7 +76,7 @@ async function run (t: Test, seed: number, counts: Record<string, number>, bug: 
   for (const method of ['_batch', '_del', '_clear']) {
     const original = insides[method].bind(local)
     insides[method] = async (first: any, options: unknown) => {
-      const dies = !isCalm && disk.chance(0.03)
+      const dies = !isCalm && disk.chance(method === '_clear' ? 0.2 : 0.03)
       if (!dies) await original(first, options)
       else if (method === '_clear') await original({ ...first, limit: 2 })
       else if (method === '_batch' && bug.tearsBatches) await original(first.slice(1), options)
