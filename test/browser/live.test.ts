@@ -144,7 +144,9 @@ test('two tenants see only their own notes while nodes are killed', { timeout },
 
   const next = await visit(first)
   await call(next, 'POST', '/login/bob')
-  t.deepEqual(await open(next, 'bob'), [false, 0], 'the next user of a browser starts empty')
+  await first.setOffline(true)
+  t.deepEqual(await open(next, 'bob'), [false, 0], 'the next user of a browser starts empty, also offline')
+  await first.setOffline(false)
   await follows(next, 'bob')
   t.deepEqual(await annToo.evaluate('[harness.copy.status, harness.owners()]'), ['failed', ['ann']], 'and the tab of the last one has ended')
 

@@ -180,7 +180,7 @@ test('a client that the log leaves behind, while it is connected or away, gets a
   const ann = db.sublevel('ann')
   await fill(ann, 'old', 10)
   const fetch = fetchOf(streams, { user: 'ann', db: ann })
-  let held: Promise<void> | undefined
+  let held = Promise.resolve()
   let requests = 0
   const slow: Fetch = async (url, init) => {
     requests++
