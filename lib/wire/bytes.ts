@@ -7,6 +7,9 @@ export class WireError extends Error {
   override readonly name = 'WireError'
 }
 
+/** Up to this length, a loop encodes a text faster than a call of the encoder. */
+const SHORT_TEXT_MAX = 48
+
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -85,7 +88,7 @@ export class ByteWriter {
   }
 
   text (text: string): void {
-    if (!(text.length > 0x7f ? this.#longText(text) : this.#shortText(text))) this.bytes(encoder.encode(text))
+    if (!(text.length > SHORT_TEXT_MAX ? this.#longText(text) : this.#shortText(text))) this.bytes(encoder.encode(text))
   }
 
   data (data: Uint8Array | string): void {

@@ -29,6 +29,8 @@ export class Operations {
   valueStart = 0
   valueEnd = 0
   end = 0
+  #buffer: ArrayBufferLike | null = null
+  #offset = 0
 
   constructor (body: Uint8Array) {
     this.body = body
@@ -69,7 +71,12 @@ export class Operations {
 
   /** Faster than `subarray`, above all that of a Buffer. */
   #view (start: number, end: number): Uint8Array {
-    return new Uint8Array(this.body.buffer, this.body.byteOffset + start, end - start)
+    if (this.#buffer === null) {
+      // Each of these getters is a call into V8.
+      this.#buffer = this.body.buffer
+      this.#offset = this.body.byteOffset
+    }
+    return new Uint8Array(this.#buffer, this.#offset + start, end - start)
   }
 
   #duration (): number {
