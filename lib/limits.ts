@@ -124,6 +124,8 @@ export const fixedLimits = {
   applyBytes: { value: 4 * MIB },
   /** committed entries that wait for the next tick, where nothing reads | they are applied at once */
   deferredBytes: { value: 128 * KIB },
+  /** ticks after a read in which no apply is deferred | applies are deferred again */
+  readTicks: { value: 20 },
   /** what may be applied and not synced, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },
   /**

@@ -56,9 +56,7 @@ export class Core implements Host {
     this.#wall = wall
     this.#parts.pace.onTime(this.#now - before)
     if (this.#parts.standing.stopped) {
-      for (const { ticket } of input.type === 'writes' ? input.calls : []) {
-        this.emit({ type: 'settle', ticket, settlement: { outcome: 'aborted', why: 'closed', transaction: null } })
-      }
+      this.#takeStopped(input)
     } else {
       try {
         this.#take(input)
@@ -285,10 +283,29 @@ export class Core implements Host {
         heartbeats.onStop()
         // So the others need not wait for a time-out.
         agreement.announce()
+        this.#applyVisible()
         break
       default:
         assert(input satisfies never, 'every input is known')
     }
+  }
+
+  #takeStopped (input: Input): void {
+    const { application, log } = this.#parts
+    if (input.type === 'applied' && application.visible > application.applied) {
+      log.onApplied(application.done(log.tail))
+      this.#applyVisible()
+    }
+    for (const { ticket } of input.type === 'writes' ? input.calls : []) {
+      this.emit({ type: 'settle', ticket, settlement: { outcome: 'aborted', why: 'closed', transaction: null } })
+    }
+  }
+
+  /** A node that has stopped, or failed, leaves its data with all that it has acknowledged. */
+  #applyVisible (): void {
+    const { application, log } = this.#parts
+    const apply = application.next(log.tail, application.visible, this.#now)
+    if (apply !== null) this.emit(apply)
   }
 
   #onDown (peer: MemberId, byPeer: boolean): void {

@@ -51,7 +51,7 @@ export class Steps {
     const { run } = kernel.runner
     // A founder's data pass through the log before it is ready. If the run ends before, there is no step.
     run.changed.until(() => {
-      if (run.status === 'ready') this.#began ??= run.node.core?.applied ?? null
+      if (run.status === 'ready') this.#began ??= run.node.core?.visible ?? null
       return this.#began !== null
     }, { signal }).catch(() => {})
   }

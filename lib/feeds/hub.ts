@@ -64,6 +64,9 @@ export class Hub implements LogWatcher {
   /** Everything up to here is in the data. */
   get applied (): number { return this.#node.core?.applied ?? 0 }
 
+  /** Everything up to here can be read on this node. It is applied as soon as there is a watch. */
+  get visible (): number { return this.#node.core?.visible ?? 0 }
+
   /** Where an apply under way ends. */
   get applying (): number { return this.#node.core?.applying ?? 0 }
 

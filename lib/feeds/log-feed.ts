@@ -45,6 +45,7 @@ export async function * followLog (
   /** Where the log had a gap the last time. */
   let gap: Place | null = null
   try {
+    if (isLocal) await hub.reach(hub.visible)
     for (;;) {
       hub.assertRunning()
       if (watch.touched !== null || !isKnown(place)) {

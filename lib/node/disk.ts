@@ -249,7 +249,9 @@ export class Disk {
   async end (isSound: boolean): Promise<void> {
     this.#ending = true
     await this.#writer.stop()
-    await Promise.all([this.#applying, ...this.#reading])
+    // The core applies what it has deferred, each apply after the one before.
+    for (let last = null; last !== this.#applying;) await (last = this.#applying)
+    await Promise.all(this.#reading)
     if (isSound) {
       await this.#applier.stop(this.#log).catch((error: unknown) => {
         this.#host.neglect(

@@ -214,15 +214,11 @@ export class Node {
   }
 
   /**
-   * Waits until all that is visible is applied and, while the node is ready, until earlier writes have settled and the
-   * whole log is applied; for as long as a write may take. `isBusy`: more to wait for.
+   * While the node is ready, waits until earlier writes have settled and the log is applied, for as long as a write may
+   * take. `isBusy`: more to wait for.
    */
   settle (isBusy = (): boolean => false): Promise<unknown> {
-    const isDone = (): boolean => {
-      const { core } = this
-      if (this.stopped || core === null) return true
-      return core.ready ? this.#isAtRest && !isBusy() : core.applied === core.visible
-    }
+    const isDone = (): boolean => this.stopped || this.core?.ready !== true || (this.#isAtRest && !isBusy())
     return this.#settling.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 

@@ -2,6 +2,7 @@ import type { Core } from '../core/core.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Positions } from '../base/wait.ts'
+import { fixedLimits } from '../limits.ts'
 
 interface Read {
   /** The log position that has to be applied before it. */
@@ -18,8 +19,6 @@ interface ReadsHost {
 
 /** The position of a read is not known until the node is readable. */
 const UNKNOWN = Infinity
-/** For so many ticks after a read, more are expected. */
-const RECENT_TICKS = 20
 
 /** Reads that wait until this node is readable, and then until the writes to their keys are applied. */
 export class Reads {
@@ -29,7 +28,7 @@ export class Reads {
   readonly #options: { readonly timeoutMs: number }
   /** How often the log had been cut when the positions were computed; null while some are not known. */
   #cuts: number | null = null
-  #quietTicks = RECENT_TICKS
+  #quietTicks = Infinity
 
   constructor (host: ReadsHost, env: Environment, timeoutMs: number) {
     this.#host = host
@@ -38,7 +37,7 @@ export class Reads {
     this.queue = new Positions(env, () => { host.onWaiting() })
   }
 
-  get areRecent (): boolean { return this.#quietTicks < RECENT_TICKS }
+  get areRecent (): boolean { return this.#quietTicks < fixedLimits.readTicks.value }
 
   onRead (): void {
     const isFirst = !this.areRecent

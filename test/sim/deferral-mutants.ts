@@ -29,11 +29,27 @@ export const deferralMutants: readonly Mutant[] = [
     test
   },
   {
-    name: 'deferral: a node that is not ready stops before it has applied',
+    name: 'deferral: a node that fails waits for only one apply',
     slow: true,
-    file: 'lib/node/node.ts',
-    find: ': core.applied === core.visible',
-    replace: ': true',
+    file: 'lib/node/disk.ts',
+    find: 'for (let last = null; last !== this.#applying;) await (last = this.#applying)',
+    replace: 'await this.#applying',
+    test
+  },
+  {
+    name: 'deferral: the local log ends at what is applied',
+    slow: true,
+    file: 'lib/feeds/log-feed.ts',
+    find: 'if (isLocal) await hub.reach(hub.visible)',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: an exchange takes deferred writes for new ones',
+    slow: true,
+    file: 'lib/exchange/steps.ts',
+    find: 'core?.visible ?? null',
+    replace: 'core?.applied ?? null',
     test
   }
 ]

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import tape from 'tape'
+import { codes, ReplicatorError } from '../../lib/base/errors.ts'
 import { SimCluster } from '../../lib/sim/index.ts'
 import type { SimMachine } from '../../lib/sim/index.ts'
 import { Random } from '../../lib/sim/random.ts'
 import { nodeOf } from '../support/hidden.ts'
+import { carry, runSite } from '../support/sites.ts'
 import { scaled } from '../support/tier.ts'
 
 // A node on which nothing reads acknowledges writes before it applies them. No read may notice that.
@@ -153,20 +155,60 @@ tape('a feed that catches up includes a deferred write', { timeout }, async (t) 
   t.deepEqual([wasAhead, found], [true, ['k']])
 })
 
-tape('a node that is cut off applies what it has acknowledged before it is released', { timeout }, async (t) => {
-  const cluster = await started(2)
+tape('the local log includes a deferred write', { timeout }, async (t) => {
+  const cluster = await started(1)
   const machine = cluster.machine('a')
   const { db, replicator } = machine
-  const node = nodeOf(replicator)
-  let expected = 0
+  let since = ''
+  await cluster.until((async () => { for await (const { position } of replicator.changes({ live: false })) since = position })())
+  await cluster.run(() => false, 3500)
   await cluster.until((async () => {
-    while (!isAheadOfApply(machine)) await db.put('k', String(++expected))
-    for (const peer of node.core!.connected) node.input({ type: 'down', peer })
-    t.equal(node.core!.ready, false)
-    await replicator.release()
+    await db.put('k', 'v')
+    t.ok(isAhead(machine))
+    const numbers = []
+    for await (const news of replicator.log(since, { local: true })) {
+      if ('late' in news) break
+      numbers.push(...news.writes.map(({ number }) => number))
+    }
+    t.deepEqual(numbers, [replicator.stats().applied])
   })())
-  t.equal(await cluster.until(db.get('k')), String(expected))
 })
+
+tape('a deferred write is old data to the first exchange', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, names: ['a', 'b', 'x'], peers: { a: ['b'], b: ['a'], x: [] } }).start()
+  await cluster.run(() => cluster.ready)
+  const [a, x] = [cluster.machine('a'), cluster.machine('x')]
+  const there = runSite(x.replicator, { site: 'x' })
+  await cluster.until(there.site.settle().then(() => x.db.put('k', 'edited')))
+  await cluster.run(() => false, 5000)
+  await cluster.until((async () => {
+    await a.db.put('k', 'from an old dump')
+    t.ok(isAhead(a))
+    const here = runSite(a.replicator, { site: 'a' })
+    await here.site.settle()
+    await carry(here, there)
+    await carry(there, here)
+    t.deepEqual([await a.db.get('k'), await x.db.get('k')], ['edited', 'edited'])
+  })())
+})
+
+for (const ending of ['is cut off', 'fails']) {
+  tape(`a node that ${ending} applies what it has acknowledged before it is released`, { timeout }, async (t) => {
+    const cluster = await started(2)
+    const machine = cluster.machine('a')
+    const { db, replicator } = machine
+    const node = nodeOf(replicator)
+    let expected = 0
+    await cluster.until((async () => {
+      while (!isAheadOfApply(machine)) await db.put('k', String(++expected))
+      if (ending === 'fails') node.fail(new ReplicatorError(codes.storeFailed, 'The log could not be written'))
+      else for (const peer of node.core!.connected) node.input({ type: 'down', peer })
+      t.equal(node.core!.ready, false)
+      await replicator.release()
+      t.equal(db.getSync('k'), String(expected))
+    })())
+  })
+}
 
 tape('deferred writes survive a power cut of all nodes', { timeout }, async (t) => {
   const cluster = await started(3)

@@ -15,6 +15,8 @@ export const smallLimits: Limits = {
   groupBytes: 2000,
   tailBytes: 10_000,
   applyBytes: 3000,
+  deferredBytes: 2000,
+  readTicks: 0,
   recentBytes: 20_000,
   changedKeys: 30
 }
