@@ -7,6 +7,8 @@ import { commands } from './commands.ts'
 const goesOn = nameIn(process.argv.slice(2)) === 'archive'
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (goesOn) return
+  // A progress bar would stay in front of the prompt.
+  if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
   // The reader of the output may have seen enough: `quorum-level log DIR | head`.
   if (code === 'EPIPE') process.exit()
   // By itself, Node.js would end with 1, which says that a cluster is not well.

@@ -1,14 +1,21 @@
 /** Runs three nodes of the service on this machine, for this machine only. A node that is killed starts again. */
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
-const { PORT = '3001', HTTP_PORT = '8081', DATA = './data' } = process.env
+const { PORT = '3001', HTTP_PORT = '8081', DATA = './data', ADMIN_TOKEN = randomBytes(32).toString('hex') } = process.env
 const host = '127.0.0.1'
 const main = fileURLToPath(new URL('main.ts', import.meta.url))
 const nodes = ['a', 'b', 'c'].map((name, i) => ({ name, port: Number(PORT) + i, httpPort: Number(HTTP_PORT) + i }))
+
+const tokenFile = join(DATA, 'admin-token')
+await mkdir(DATA, { recursive: true })
+await writeFile(tokenFile, ADMIN_TOKEN, { mode: 0o600 })
+console.log(`For admin commands: npx quorum-level members ${host}:${HTTP_PORT}/monitor --token-file ${tokenFile}`)
 
 const ending = new AbortController()
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { ending.abort() })
@@ -16,6 +23,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { 
 await Promise.all(nodes.map(async ({ name, port, httpPort }) => {
   const env = {
     ...process.env,
+    ADMIN_TOKEN,
     NAME: name,
     NODES: nodes.map(({ port }) => `${host}:${port}`).join(),
     MONITORS: nodes.map(({ httpPort }) => `http://${host}:${httpPort}/monitor`).join(),

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { fstatSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { printable, printableInLine, printableJson } from './printable.ts'
 
@@ -7,7 +8,7 @@ const BAR_WIDTH = 30
 const COUNTER_MS = 100
 
 /** A terminal, or not. */
-type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean, readonly columns?: number }
+type Stream = NodeJS.WritableStream & { readonly isTTY?: boolean, readonly columns?: number, readonly fd?: number }
 
 /** Those of a process. */
 export interface Streams {
@@ -34,6 +35,9 @@ export class Output {
 
   /** The results go to a terminal. */
   get isTerminal (): boolean { return this.#out.isTTY === true }
+
+  /** They go to a file, and so no other command of a pipeline uses the terminal. */
+  get isFile (): boolean { return this.#out.fd !== undefined && fstatSync(this.#out.fd).isFile() }
 
   /** Standard input. A process opens it when this is first read. */
   get input (): AsyncIterable<string | Uint8Array> | readonly never[] { return this.#streams.stdin ?? [] }

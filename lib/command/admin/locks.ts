@@ -6,7 +6,7 @@ import { labelOf } from './members.ts'
 
 export const locks = command({
   summary: 'Which node holds each lock, and how many callers wait for it.',
-  notes: `${nodeHelp} A lock passes on when its holder releases it, shuts down, or has been silent for its session.`,
+  notes: `${nodeHelp} A lock passes on when its holder releases it or shuts down, and some seconds after a crash.`,
   words: 'NODE',
   options: tokenOption,
   examples: [['locks db1:9000', 'where the nightly job runs']],

@@ -33,13 +33,13 @@ export const scan = command({
         ? `${printableJson({ key: keys.encoding.json(local), value: keysOnly ? undefined : values.json(value) })}\n`
         : `${keys.encoding.show(local)}${keysOnly ? '' : `\t${values.show(value)}`}\n`
     }
+    const isCounting = options.count || output.isFile
     let count = 0
     await withData(node, options, output, async data => {
       for await (const entries of data.scan({ range, limit, reverse: options.reverse, keysOnly })) {
         count += entries.length
-        // In a pipeline, the next command writes to the same terminal.
-        if (options.count) output.count(() => counted(count, 'key'))
-        else await output.write(entries.map(format).join(''))
+        if (!options.count) await output.write(entries.map(format).join(''))
+        if (isCounting) output.count(() => counted(count, 'key'))
       }
     }).catch((error: Error) => {
       if (count > 0) error.message = `The result is incomplete: ${error.message}`

@@ -54,7 +54,7 @@ async function describeNode (db: Database, prefix: Buffer, directory: string, ou
   const { position = 0, durable = 0 } = applied === undefined ? {} : layout.decodeApplied(applied)
   output.note(
     `${directory} has the writes up to position ${position}; the cluster may have newer ones` +
-      (durable < position ? `. Its node was not shut down: a power cut may have lost some after ${durable}` : '') +
+      (durable < position ? `. Its node runs, or has crashed; a power cut may lose writes after ${durable}` : '') +
       (part === undefined ? '' : `. It holds only the keys that begin with ${Buffer.from(layout.decodePart(part))}`)
   )
 }

@@ -3,7 +3,8 @@ import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
-import type { ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { get } from 'node:http'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -13,9 +14,11 @@ import test from 'tape'
 import { commands } from '../../../bin/commands.ts'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../index.ts'
+import { Client } from '../../../lib/command/admin/client.ts'
 import { withShadow } from '../../../lib/command/admin/shadow.ts'
 import { run as runLine } from '../../../lib/command/run.ts'
-import { CONTENT_TYPE } from '../../../lib/monitor/admin/protocol.ts'
+import { adminLimits, CONTENT_TYPE } from '../../../lib/monitor/admin/protocol.ts'
+import { Reply } from '../../../lib/monitor/admin/reply.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
 import { copyKey, encodeMark } from '../../../lib/store/layout.ts'
 import { deskOf, fill, serve, startNode, TOKEN, valuesOf } from '../../support/admin.ts'
@@ -142,6 +145,30 @@ test('the command reads no faster than its output is taken', { timeout }, async 
   t.equal(await running, 0)
   stdout.end()
   t.equal((await all).length, sent * line.length)
+})
+
+test('silence ends a command, and a reader that stalls loses its connection', { timeout }, async (t) => {
+  const { token } = await deskOf(t)
+  const before = { ...adminLimits }
+  t.teardown(() => { Object.assign(adminLimits, before) })
+  Object.assign(adminLimits, { silenceMs: 50, heartbeatMs: 5, stallMs: 50 })
+  for (const listener of [() => {}, (request: unknown, response: ServerResponse) => { begin(response).flushHeaders() }]) {
+    const client = await Client.of(await serve(t, listener), { 'token-file': token[1] })
+    const error = await client.call('del', { key: 'k' }).catch(error => error)
+    t.deepEqual([error.code, error.outcome, /no answer for/.test(error.message)], ['LEVEL_CONNECTION_LOST', 'unknown', true])
+  }
+
+  let onReply: (reply: Reply) => void = () => {}
+  const replying = new Promise<Reply>(resolve => { onReply = resolve })
+  const node = await serve(t, (request, response) => { onReply(new Reply(response)) })
+  const [response] = await once(get(`http://${node}`, { agent: false }), 'response') as [IncomingMessage]
+  t.match(String((await once(response, 'data'))[0]), /^\n+$/, 'a reply with nothing to say sends heartbeats')
+  response.pause().on('error', () => {})
+  const reply = await replying
+  const flood = async (): Promise<never> => { for (;;) await reply.send('x'.repeat(2 ** 20), reply.signal) }
+  t.equal(await flood().catch(({ name }) => name), 'AbortError')
+  reply.end({ end: {} })
+  response.destroy()
 })
 
 /** Names, times and contents of all that is in a directory. */

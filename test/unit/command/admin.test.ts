@@ -11,9 +11,10 @@ import { acquire } from '../../../lib/lock/index.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
 import { deskOf, fill, serve, startNode, TOKEN, valuesOf } from '../../support/admin.ts'
 import { runCommand } from '../../support/run-command.ts'
-import { createTrio } from '../replicator/trio.ts'
+import { createMember, createTrio, Switchboard } from '../replicator/trio.ts'
 
 const timeout = 30_000
+const silent = { debug () {}, info () {}, warn () {}, error () {} }
 const view = { keyEncoding: 'view', valueEncoding: 'view' } as const
 
 test('get and put: sublevels, binary keys and values, TTLs', { timeout }, async (t) => {
@@ -145,10 +146,8 @@ test('stored text does not steer the terminal, nor forge a line', { timeout }, a
   const [{ db, replicator, node }, { run }] = await Promise.all([startNode(t, { name: 'a\u009b' }), deskOf(t)])
   const evil = 'x\u001b[2J\u009b\u202e\r\nforged\t"'
   const watched = run(`watch ${node} --limit 1`)
-  let isWatched = false
-  void watched.then(() => { isWatched = true })
   await acquire(replicator, evil)
-  do await db.put(evil, evil).then(() => nextTurn()); while (!isWatched as boolean)
+  do await db.put(evil, evil); while (await Promise.race([watched, nextTurn(null)]) === null)
   const all = [await watched]
   for (const json of [[], ['--json']]) {
     for (const words of [['get', node, evil], ['scan', node], ['dump', node], ['locks', node], ['members', node], ['del', node, evil], ['put', node, evil, '1']]) {
@@ -216,7 +215,7 @@ test('watch: from now on, and after a position', { timeout }, async (t) => {
 
 for (const level of [2, 3] as const) {
   test(`locks: holders and waiters, at level ${level}`, { timeout }, async (t) => {
-    const [a, b, c] = createTrio(t, { minConsensus: 1, level })
+    const [a, b, c] = createTrio(t, { minConsensus: 1, level, logger: silent })
     const [node, { run }] = await Promise.all([serve(t, monitor(a.replicator, { adminToken: TOKEN })), deskOf(t)])
     t.equal((await run(`locks ${node}`)).stdout, 'No lock is held\n')
     await a.db.sublevel('locks').put('door/1', 'of the user')
@@ -232,6 +231,51 @@ for (const level of [2, 3] as const) {
     t.deepEqual(await list(), [['mail', idC, 0], ['mail/é', idC, 0]])
   })
 }
+
+test('on an observer, a witness and a node with eventual consistency', { timeout }, async (t) => {
+  const [board, { run }] = [new Switchboard(), await deskOf(t)]
+  const options = { minConsensus: 0, consistency: 'strong', logger: silent } as const
+  const [member, witness, observer] = [
+    createMember(t, board, 1, [2], options),
+    createMember(t, board, 2, [1], { ...options, role: 'witness' }),
+    createMember(t, board, 3, [1], { role: 'observer', logger: silent })
+  ]
+  const [ofWitness, ofObserver] = await Promise.all([witness, observer].map(async ({ replicator }) => {
+    await replicator.ready()
+    return await serve(t, monitor(replicator, { adminToken: TOKEN }))
+  }))
+  await member.db.put('k', 'of the member')
+  t.equal((await run(`get ${ofObserver} k`)).stdout, 'of the member\n', 'an observer is not stale')
+  for (const words of ['', ' --local']) t.match((await run(`scan ${ofWitness}${words}`)).stderr, /LEVEL_WITNESS/)
+  const eventual = await startNode(t, { consistency: 'eventual' } as never)
+  for (const node of [ofObserver, eventual.node]) {
+    t.equal((await run(`put ${node} new 1`)).code, 0)
+    t.equal((await run(`scan ${node} --prefix n`)).stdout, 'new\t1\n')
+    t.equal((await run(`del ${node} --prefix n -y`)).stdout, 'Deleted 1 key\n')
+  }
+})
+
+test('remove and recover: they ask, and recover needs every survivor', { timeout }, async (t) => {
+  const [board, { run, ask }] = [new Switchboard(), await deskOf(t)]
+  const ports = [1, 2, 3, 4, 5, 6]
+  const nodes = ports.map(port => createMember(t, board, port, ports, { name: `n${port}`, minConsensus: 1, logger: silent }))
+  await Promise.all(nodes.map(({ replicator }) => replicator.ready()))
+  const [one, two] = await Promise.all(nodes.slice(0, 2).map(({ replicator }) => serve(t, monitor(replicator, { adminToken: TOKEN }))))
+  const connected = async (node = one): Promise<number> => (await run(`members ${node}`)).stdout.match(/member +(live|not live)/g)?.length ?? 0
+  while (await connected() < 6) await nextTurn()
+  const declined = await ask('n\n', `remove ${one} n6`)
+  t.match(declined.stderr, /removes n6 \(live.*\nIt is running, and will stop.\nThat leaves 5 members: n1, n2, n3, n4, n5\n/)
+  t.deepEqual([declined.code, await connected()], [1, 6])
+  t.equal((await ask('y\n', `remove ${one} n6`)).stdout, 'Removed n6\n')
+
+  while (nodes[1]?.replicator.stats().members.length !== 5) await nextTurn()
+  for (const port of [3, 4, 5]) board.unplug(port)
+  while (await connected() > 2 || await connected(two) > 2) await nextTurn()
+  t.match((await run(`recover ${one} -y`)).stderr, /n2 is connected to n1, and so a survivor: name its monitor/)
+  t.match((await run(`recover ${one} ${two}`)).stderr, /of n1, n2, without n3, n4, n5.*add --yes/s)
+  t.match((await run(`recover ${one} ${two} -y`)).stdout, /has these members: n1, n2\n$/)
+  t.equal((await run(`put ${two} k v`)).code, 0)
+})
 
 test('restore-range: shows what is missing, and brings it back', { timeout }, async (t) => {
   const [{ db, replicator, node }, { run, folder }] = await Promise.all([startNode(t), deskOf(t)])
