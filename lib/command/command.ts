@@ -6,6 +6,8 @@ export interface Option {
   readonly value?: string
   /** It may be given several times. */
   readonly many?: true
+  /** Giving it twice is a mistake. By default, the last one counts. */
+  readonly once?: true
   readonly what: string
 }
 

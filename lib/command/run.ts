@@ -94,8 +94,9 @@ function read (
       },
       allowPositionals: true
     })
-    const given = all.map(([option, { value, many }]) => {
+    const given = all.map(([option, { value, many, once }]) => {
       const list = (values as Record<string, unknown[] | undefined>)[option] ?? []
+      if (once === true && list.length > 1) throw new Error(`Option '--${option}' can be given only once`)
       return [option, many === true ? list : value === undefined ? list.length > 0 : list.at(-1)]
     })
     return { words: positionals, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }

@@ -45,6 +45,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/archive/safe',
   'unit/browser/duplex',
   'unit/check/random-histories',
+  'unit/command/admin',
   'unit/command/admin-faults',
   'unit/command/archive',
   'unit/command/check',

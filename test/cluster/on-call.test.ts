@@ -91,12 +91,11 @@ test('a night on call', { timeout }, async (t) => {
   t.equal(await readFile(exported, 'utf8'), orders)
 
   t.comment('undo a wrong deletion')
-  const { applied } = valuesOf(await run(`members ${b} --json`))[0].nodes[1]
+  const undo = `restore-range ${backup} ${c} --sublevel orders`
+  const [{ position }] = valuesOf(await until(() => run(`${undo} --dry-run --json`)))
   t.equal((await run(`del ${a} --sublevel orders --prefix 1 --yes`)).stdout, 'Deleted 500 keys\n')
   t.equal((await run(`get ${c} 1007 --sublevel orders`)).code, 1)
-  const undo = `restore-range ${backup} ${c} --sublevel orders --to ${applied}`
-  await until(() => run(`${undo} --dry-run`))
-  t.equal((await run(`${undo} --yes`)).stdout, 'Wrote 500 keys\n')
+  t.equal((await run(`${undo} --to ${position} --yes`)).stdout, 'Wrote 500 keys\n')
   t.equal((await run(`dump ${a} --sublevel orders`)).stdout, orders)
 
   t.comment('replace a dead member')

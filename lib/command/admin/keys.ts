@@ -21,11 +21,11 @@ export const valueOption = {
 } as const
 
 export const boundOptions = {
-  prefix: { value: 'KEY', what: 'only keys that begin with this' },
-  gt: { value: 'KEY', what: 'only keys after this one' },
-  gte: { value: 'KEY', what: 'only from this key on' },
-  lt: { value: 'KEY', what: 'only keys before this one' },
-  lte: { value: 'KEY', what: 'only up to this key' }
+  prefix: { value: 'KEY', once: true, what: 'only keys that begin with this' },
+  gt: { value: 'KEY', once: true, what: 'only keys after this one' },
+  gte: { value: 'KEY', once: true, what: 'only from this key on' },
+  lt: { value: 'KEY', once: true, what: 'only keys before this one' },
+  lte: { value: 'KEY', once: true, what: 'only up to this key' }
 } as const
 
 type Bounds = Given<typeof boundOptions>

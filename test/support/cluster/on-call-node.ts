@@ -38,7 +38,7 @@ runOnOne(replicator, 'nightly', async signal => {
   await new Promise(resolve => { signal.addEventListener('abort', resolve) })
 }).catch(({ code }) => { if (code !== 'LEVEL_REPLICATOR_CLOSED') report({ failed: `the job: ${code}` }) })
 await replicator.task(async signal => {
-  for (let i = 0; !signal.aborted; i++, await delay(25)) {
+  for (let i = 0; !signal.aborted; i++, await delay(Number(process.env.LOAD_PAUSE_MS ?? 60))) {
     const key = `${process.pid}-${i}`
     await db.put(`load/${key}`, 'x').then(() => { report({ written: `load/${key}` }) }, ({ code }) => { report({ failed: code }) })
   }

@@ -85,6 +85,7 @@ test('wrong words change nothing', { timeout }, async (t) => {
     [['get', node, 'k', '--key-encoding', 'json'], /takes utf8, hex or base64/],
     [['put', node, 'k', 'v', '--ttl', '30'], /with its unit/],
     [['put', node, 'ff'.repeat(9), 'v', '--key-encoding', 'hex'], /LEVEL_RESERVED_KEY\)\nNothing was changed/],
+    [['dump', node, '--prefix', 'a', '--prefix', 'b'], /'--prefix' can be given only once/],
     [['scan', node, '--limit', '0'], /whole number/],
     [['scan', 'db1'], /an address like db1:9000, or the directory of a database, not 'db1'/],
     [['dump', node, folder], /is no regular file/],
@@ -284,6 +285,7 @@ test('restore-range: shows what is missing, and brings it back', { timeout }, as
   await fill(db, '!orders!', 300)
   await db.put('!orders!soon', 'gone', { ttlMs: 3_600_000 } as never)
   await db.put('other', 'old')
+  await backup.flush()
   await backup.checkpoint('before')
   await db.clear()
   await db.put('!orders!00001', 'newer')
