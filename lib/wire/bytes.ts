@@ -7,8 +7,8 @@ export class WireError extends Error {
   override readonly name = 'WireError'
 }
 
-/** Up to this length, a loop encodes a text faster than a call of the encoder. */
-const SHORT_TEXT_MAX = 48
+/** Up to this length, a loop copies bytes or a text faster than a call into the runtime. */
+const SHORT_MAX = 48
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -70,9 +70,12 @@ export class ByteWriter {
   }
 
   raw (bytes: Uint8Array): void {
-    this.#reserve(bytes.length)
-    this.#buffer.set(bytes, this.#length)
-    this.#length += bytes.length
+    const { length } = bytes
+    this.#reserve(length)
+    const [buffer, at] = [this.#buffer, this.#length]
+    if (length > SHORT_MAX) buffer.set(bytes, at)
+    else for (let i = 0; i < length; i++) buffer[at + i] = bytes[i] as number
+    this.#length += length
   }
 
   /** A varint length, then the bytes. */
@@ -88,7 +91,7 @@ export class ByteWriter {
   }
 
   text (text: string): void {
-    if (!(text.length > SHORT_TEXT_MAX ? this.#longText(text) : this.#shortText(text))) this.bytes(encoder.encode(text))
+    if (!(text.length > SHORT_MAX ? this.#longText(text) : this.#shortText(text))) this.bytes(encoder.encode(text))
   }
 
   data (data: Uint8Array | string): void {

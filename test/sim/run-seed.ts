@@ -9,7 +9,7 @@ import { setFixedLimits, smallLimits } from './fixed-limits.ts'
 import { Groups } from './groups.ts'
 import { Nemesis } from './nemesis.ts'
 import { NodeErrors } from './node-errors.ts'
-import { OneOrder } from './one-order.ts'
+import { appliedOn, OneOrder } from './one-order.ts'
 import { isObserver, Observers } from './observers.ts'
 import { grow } from './old-cluster.ts'
 import { leftOutMax, minConsensusOn, OptionMoves } from './option-moves.ts'
@@ -344,5 +344,5 @@ function rests (machine: SimMachine): boolean {
   if (!machine.up) return true
   const { end, applied, sync } = machine.replicator.stats()
   // An observer follows the log for ever.
-  return end === applied && (sync === null || sync.phase === 'log')
+  return end === applied && end === appliedOn(machine) && (sync === null || sync.phase === 'log')
 }

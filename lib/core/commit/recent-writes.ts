@@ -24,7 +24,10 @@ export class RecentWrites {
   #base: number
   /** How many bytes were gone through for ranges, since this began. */
   looked = 0
-  /** The last position that touches a key, by its hash: of the last `keysMax` keys or so, and of as many before. */
+  /**
+   * The last position that touches a key: of the last `keysMax` keys or so, and of as many before. By its hash with a
+   * sign, which V8 need not box.
+   */
   #last = new Map<number, number>()
   #lastBefore = new Map<number, number>()
   /** Each of the two has every key after this position. */
@@ -52,7 +55,7 @@ export class RecentWrites {
       while (this.#bytes > this.#bytesMax) this.#forget()
     }
     if (operations.count > this.#keysMax) return this.#beginKeys(position)
-    while (operations.next()) this.#last.set(operations.keyHash >>> 0, position)
+    while (operations.next()) this.#last.set(operations.keyHash, position)
     if (this.#last.size < this.#keysMax) return
     this.#lastBefore = this.#last
     this.#keysBaseBefore = this.#keysBase
@@ -63,7 +66,7 @@ export class RecentWrites {
   /** Whether a write after that state has touched what was read of it. */
   hasChanged ({ position, keys, ranges }: ReadSet): boolean {
     if (keys.length > 0 && position < this.#keysBaseBefore) return true
-    if (keys.some(key => (this.#last.get(key) ?? this.#lastBefore.get(key) ?? 0) > position)) return true
+    if (keys.some(key => (this.#last.get(key | 0) ?? this.#lastBefore.get(key | 0) ?? 0) > position)) return true
     if (ranges.length === 0) return false
     if (position < this.#base) return true
     const isIn = rangeFinder(ranges)

@@ -8,7 +8,7 @@ import { hashKey, Operations, touches } from '../model/operations.ts'
  */
 const MANY = 100_000
 /** No read has to index more than this. */
-const FRESH_BYTES_MAX = 512 * 1024
+const FRESH_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * The keys that entries between *applied* and the end of the log touch, each with the last such position. A read of

@@ -49,7 +49,8 @@ export class Keys {
   readonly state: KeyRange
   readonly #prefix: Uint8Array
   /** Keys are views on this: a buffer for each would cost more than the rest of a row. */
-  #slab = NOTHING
+  #slab = new ArrayBuffer(0)
+  #size = 0
   #used = 0
 
   /** `prefix`: of the records of all exchanges. */
@@ -91,11 +92,12 @@ export class Keys {
 
   #key (kind: number, first: Uint8Array, number: number | null, last: Uint8Array): Uint8Array {
     const length = this.#prefix.length + 1 + first.length + (number === null ? 0 : NUMBER_BYTES) + last.length
-    if (this.#used + length > this.#slab.length) {
-      this.#slab = new Uint8Array(Math.max(SLAB_BYTES, length))
+    if (this.#used + length > this.#size) {
+      this.#size = Math.max(SLAB_BYTES, length)
+      this.#slab = new ArrayBuffer(this.#size)
       this.#used = 0
     }
-    const key = new Uint8Array(this.#slab.buffer, this.#used, length)
+    const key = new Uint8Array(this.#slab, this.#used, length)
     this.#used += length
     key.set(this.#prefix)
     key[this.#prefix.length] = kind
