@@ -17,6 +17,8 @@ import { readKey } from './seal.ts'
 
 /** How long `close()` waits for a node that is still starting. */
 const START_MS = 2000
+/** How often a checkpoint looks for the first snapshot. */
+const SNAPSHOT_LOOK_MS = 20
 
 /** Keeps copying the writes of a database into a folder. This is its life cycle: `Rounds` does the work. */
 export class Archive {
@@ -65,11 +67,22 @@ export class Archive {
 
   /**
    * Names this moment, on all nodes, for `restore()`. Resolves when that is written in the database: the folder gets it
-   * like any write.
+   * like any write. No moment before the first snapshot can be restored, so it waits for that, unless the folder fails.
    */
   async checkpoint (name: string): Promise<void> {
     assertName(name, 'first')
+    if (!this.#rounds.hasSnapshot && !this.#closing.signal.aborted) await this.#awaitSnapshot()
     await putCheckpoint(this.#replicator, name)
+  }
+
+  /** A failure ends the wait: it goes to `onError`, and a write must not hang on a folder. */
+  async #awaitSnapshot (): Promise<void> {
+    await this.#replicator.sync()
+    const isOver = (): boolean =>
+      this.#rounds.hasSnapshot || this.#keeper.error !== null || this.#closing.signal.aborted
+    while (!await this.#keepAlive(this.#stirred.until(isOver, { timeoutMs: SNAPSHOT_LOOK_MS })) && !isOver()) {
+      await this.#replicator.sync()
+    }
   }
 
   /** Resolves when all earlier writes of this node can be restored. Waits for as long as the folder fails. */

@@ -69,6 +69,9 @@ export class Rounds {
 
   get #now (): number { return this.#keeper.clock.wall() }
 
+  /** The folder is known to have a snapshot from which the log goes on. */
+  get hasSnapshot (): boolean { return this.#inventory.place !== null }
+
   /** A clock that is set back must not put off a check. */
   #since (time: number): number { return Math.abs(this.#now - time) }
 
