@@ -9,6 +9,8 @@ const TIME_OUTS = 3
 const TIME_OUTS_MIN = 40
 /** With less, it may be refused at once. */
 const QUEUE_MIN = 100
+/** An acknowledged write may wait for the next tick to be applied. */
+const APPLY_MS = 200
 
 /** On slow lines, a large value is written on each member, while the others go on writing: it commits. Returns what is wrong. */
 export async function largeValue (
@@ -31,7 +33,8 @@ export async function largeValue (
     for (const other of members) if (other !== machine) void goOn(other)
     await cluster.until(write(machine, BYTES))
     underWay.clear()
-    if (!members.some(({ disk }) => (disk.get(`last-${machine.name}`)?.length ?? 0) > BYTES)) return `a large value on ${machine.name} takes too long on its way`
+    const isStored = (): boolean => members.some(({ disk }) => (disk.get(`last-${machine.name}`)?.length ?? 0) > BYTES)
+    if (!await cluster.run(isStored, APPLY_MS)) return `a large value on ${machine.name} takes too long on its way`
   }
   behaviour.bandwidth = bandwidth
   return null

@@ -144,11 +144,10 @@ async function finish (
   }
   if (!await cluster.run(isReady, LIMIT_MS)) return 'archive: the nodes do not get ready again'
   await cluster.until((machines[0] as SimMachine).db.put('end', 'end'), LIMIT_MS)
-  const { end } = moments
   const isThere = (): boolean => machines.every(({ process }) => {
     const { position = 0, behindMs = 1 } = archives.get(process)?.stats() ?? {}
     // A folder that has lost its state gets another one.
-    return position >= end && behindMs === 0
+    return position >= moments.end && behindMs === 0
   })
   if (await cluster.run(isThere, LIMIT_MS)) return null
   return `archive: the folder does not get all: ${JSON.stringify(machines.map(({ process }) => archives.get(process)?.stats()))}`
