@@ -35,9 +35,7 @@ test('the program of the README prints what stands there on each runtime', { tim
   for (const [name, program] of Object.entries(programs)) {
     t.ok(readFileSync('docs/install.md', 'utf8').includes(name), `the manual names ${name}`)
     if (program === null) {
-      const why = `${name} is missing: see test/README.md`
-      if (process.env.REQUIRE_RUNTIMES === undefined) t.skip(why)
-      else t.fail(why)
+      t.fail(`${name} is missing: see test/README.md`)
       continue
     }
     const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(program, args, { cwd: project, env, timeout: 120_000 })).stdout
