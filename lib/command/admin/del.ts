@@ -27,13 +27,11 @@ export const del = command({
   ],
   async run ([node = '', key], options, output) {
     const keys = new Keys(options)
-    const bounds = (Object.keys(boundOptions) as Array<keyof typeof boundOptions>).filter(name => name in options)
-    if ([key !== undefined, bounds.length > 0, options.all].filter(Boolean).length !== 1) {
+    const isRange = Object.keys(boundOptions).some(name => name in options)
+    if ([key !== undefined, isRange, options.all].filter(Boolean).length !== 1) {
       throw new UsageError('Give one of these: a key, a range such as --prefix, or --all')
     }
-    // It would be all keys, and is mostly a variable that is not set.
-    const empty = bounds.find(name => keys.encoding.read(options[name] as string).length === 0)
-    if (empty !== undefined) throw new UsageError(`--${empty} is empty. To delete all keys, say --all`)
+    keys.refuseEmptyBound(options, 'To delete all keys, say --all')
     const client = await Client.forChange(node, options)
     const deleted = key === undefined
       ? await deleteRange(client, keys, options, output)

@@ -139,6 +139,16 @@ export class Keys {
     }
   }
 
+  /** For a command that changes a range: an empty bound may stand for all keys, and is mostly an unset variable. */
+  refuseEmptyBound (bounds: Bounds, advice: string): void {
+    for (const name of Object.keys(boundOptions) as Array<keyof Bounds>) {
+      const text = bounds[name]
+      if (text !== undefined && this.encoding.read(text).length === 0) {
+        throw new UsageError(`--${name} is empty. ${advice}`)
+      }
+    }
+  }
+
   /** For a message: empty, or like ` with the prefix a/ in the sublevel users`. */
   describeRange (bounds: Bounds): string {
     const words = { prefix: 'with the prefix', gt: 'after', gte: 'from', lt: 'before', lte: 'up to' }

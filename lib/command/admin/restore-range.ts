@@ -35,6 +35,7 @@ export const restoreRange = command({
     if (isAddress(text)) throw new UsageError('The folder comes first, then the node')
     const { to, branch, overwrite, yes } = options
     const [keys, client] = [new Keys(options), await Client.forChange(node, options)]
+    keys.refuseEmptyBound(options, 'To restore all keys, leave it out')
     const { gte, lt } = keys.range(options)
     const span = { gte: gte.toString('latin1'), lt: lt?.toString('latin1') ?? null }
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]

@@ -294,6 +294,9 @@ test('restore-range: shows what is missing, and brings it back', { timeout }, as
   t.match((await run(`${line} --to before --dry-run`)).stdout, /there were 301 keys in the sublevel orders. Now missing: 300, changed: 1\nIt would write 300 keys/)
   t.match((await run(`${line} --to before`)).stderr, /This writes 300 keys .* keeps the changed ones\n.*add --yes/)
   t.equal((await run(`${line} --prefix x --to before -y`)).code, 1, 'a range that had no keys')
+  for (const bound of ['prefix', 'gt', 'gte']) {
+    t.match((await run(`${line} --${bound}= --to before --overwrite -y`)).stderr, /is empty. To restore all keys/, 'an unset variable')
+  }
   t.deepEqual(await db.keys().all(), ['!orders!00001'])
   t.equal((await run(`${line} --to before -y`)).stdout, 'Wrote 300 keys\n')
   t.deepEqual(await db.getMany(['!orders!00001', '!orders!00299', 'other']), ['newer', 'v', undefined])
