@@ -24,6 +24,8 @@ interface Stored {
 }
 
 const DAY_MS = 24 * 60 * 60_000
+/** A cookie that was renewed within this time is current, whatever the clocks of other nodes say. */
+const CURRENT_MS = 1000
 
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
@@ -131,15 +133,18 @@ export class SessionStore extends EventEmitter {
     const given: Stored = JSON.parse(JSON.stringify(session))
     // @fastify/session has no touch: it sets on each request, with data that others may have changed since.
     const { sessionId, isModified } = session as { sessionId?: unknown, isModified?: unknown }
-    const isUnmodified = sessionId === id && typeof isModified === 'function' && isModified.call(session) === false
+    const isFastify = sessionId === id && typeof isModified === 'function'
+    const isUnmodified = isFastify && isModified.call(session) === false
+    // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
+    const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
     await table.transaction(async tx => {
       const found = await table.read(tx, id)
       const stored: Stored | undefined = found && JSON.parse(found.value)
       if (stored === undefined && (call === 'touch' || await tx.has(id, { db: table.beside('destroyed') }))) return
-      const next = stored !== undefined && (call === 'touch' || isUnmodified)
-        ? { ...stored, cookie: given.cookie } as Stored
-        : given
-      const expires = next.cookie?.expires
+      const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
+      const { cookie } = stored !== undefined && isLate && renewedAt(given) < renewedAt(stored) ? stored : given
+      const next = { ...data, cookie } as Stored
+      const expires = cookie?.expires
       const ttlMs = expires == null ? this.#ttlMs : Date.parse(expires) - Date.now()
       if (ttlMs <= 0) return this.#end(tx, id)
       const slackMs = Math.min(this.#touchAfterMs, ttlMs / 10)
@@ -164,6 +169,11 @@ export class SessionStore extends EventEmitter {
     if (this.#isObserver) await this.#replicator.sync()
     return await this.#table.db.iterator().all()
   }
+}
+
+/** NaN for a cookie without an expiry. */
+function renewedAt ({ cookie }: Stored): number {
+  return Date.parse(cookie?.expires ?? '') - (cookie?.originalMaxAge ?? NaN)
 }
 
 /** Equal but for the times in their cookies. express-session's `originalMaxAge` drifts by a millisecond at a time. */

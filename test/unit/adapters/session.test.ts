@@ -67,13 +67,27 @@ test('touch stores a changed cookie at once, and never its stale data', { timeou
   await until(here.set('id', fresh({ cart: 2 })))
   await until(there.touch('id', fresh({ cart: 1 }, HOUR - 1)))
   t.equal((await until(here.get('id'))).cookie.originalMaxAge, HOUR, 'a drift of a millisecond is no change')
-  for (const cookie of [{ secure: true }, { secure: true, originalMaxAge: 2 * HOUR }]) {
+  for (const cookie of [{ secure: true }, { secure: true, originalMaxAge: HOUR / 2 }]) {
     const given = fresh({ cart: 1 }, HOUR, cookie)
     await until(there.touch('id', given))
     t.deepEqual(await until(here.get('id')), { ...JSON.parse(JSON.stringify(given)), cart: 2 })
   }
-  await until(there.touch('id', fresh({ cart: 1 }, HOUR, { secure: true, originalMaxAge: 2 * HOUR, expires: new Date(Date.now() + HOUR / 2) })))
+  await until(there.touch('id', fresh({ cart: 1 }, HOUR / 2, { secure: true })))
   t.ok((await until(a.replicator.timeLeft('!sessions!id')) ?? HOUR) <= HOUR / 2, 'an earlier deadline')
+})
+
+test('the end of a long response does not take back what other requests have renewed', { timeout }, async (t) => {
+  const { a, b, until } = await simulatedTrio()
+  const [here, there] = [new SessionStore(a.replicator), new SessionStore(b.replicator)]
+  for (const call of ['touch', 'set'] as const) {
+    for (const openMs of [HOUR / 2, 2 * HOUR]) {
+      const id = `${call} after ${openMs} ms`
+      await until(here.set(id, fresh({ cart: 1 })))
+      await until(there[call](id, fresh({ cart: 2 }, HOUR, { expires: new Date(Date.now() - openMs + HOUR) })))
+      t.equal((await until(here.get(id)))?.cart, call === 'set' ? 2 : 1, id)
+      t.ok((await until(a.replicator.timeLeft(`!sessions!${id}`)) ?? 0) > 0.9 * HOUR, 'it keeps its deadline')
+    }
+  }
 })
 
 test('a destroyed session stays so, however a save on another node overlaps', { timeout }, async (t) => {
