@@ -1,11 +1,11 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { IMPORT_KEY } from '../feeds/imports.ts'
-import { ByteWriter } from '../wire/bytes.ts'
+import { ByteWriter, compareBytes } from '../wire/bytes.ts'
 import { OperationsWriter } from '../wire/operations.ts'
 import type { Head } from './model/head.ts'
 import type { Keys } from './model/records.ts'
-import { decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
+import { after, decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
 import type { Author, Row, Version, Visible } from './model/row.ts'
 import { afterShow, finderOf, isLive, NO_ROW } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
@@ -80,13 +80,14 @@ export class Draft {
   /** Whether all of this would fit, without the exception for one large thing. */
   hasRoom (cost: number, costMax = COST_MAX): boolean { return this.#cost + cost <= costMax }
 
-  /** The slot of each key. */
-  async load (keys: readonly Uint8Array[]): Promise<Slot[]> {
+  /** The slot of each key. `areNeighbours`: few other rows are likely to lie between theirs. */
+  async load (keys: readonly Uint8Array[], areNeighbours = false): Promise<Slot[]> {
     const names = keys.map(nameOf)
     const missing = new Map<string, Uint8Array>()
     names.forEach((name, i) => { if (!this.slots.has(name)) missing.set(name, keys[i] as Uint8Array) })
     const records = [...missing.values()].map(key => this.#keys.row(key))
-    const found = await this.moment.getMany(records)
+    const isNew = areNeighbours && records.length > 1 && await this.#isEmptyAround(records)
+    const found = isNew ? [] : await this.moment.getMany(records)
     let i = 0
     for (const [name, key] of missing) {
       const [record, bytes] = [records[i] as Uint8Array, found[i++]]
@@ -94,6 +95,13 @@ export class Draft {
       this.slots.set(name, { key, record, stored, row: stored, values: [] })
     }
     return names.map(name => this.slots.get(name) as Slot)
+  }
+
+  /** In a first copy, one seek shows that none of these rows is there. */
+  async #isEmptyAround (records: readonly Uint8Array[]): Promise<boolean> {
+    const least = records.reduce((a, b) => compareBytes(b, a) < 0 ? b : a)
+    const greatest = records.reduce((a, b) => compareBytes(b, a) > 0 ? b : a)
+    return (await this.moment.entries([least, after(greatest)], 1)).entries.length === 0
   }
 
   /** `added`: the value of a version that is new in this row. */
@@ -148,7 +156,7 @@ export class Draft {
 
   /** All that it writes but the head, whose counts are right afterwards. */
   finish (): OperationsWriter {
-    const out = new OperationsWriter()
+    const out = new OperationsWriter(0, Math.ceil(this.#cost / 2))
     this.#addVisible(out)
     const scratch = new ByteWriter(256 * this.slots.size)
     const cut = (start: number): Uint8Array => scratch.finish().subarray(start)

@@ -114,8 +114,9 @@ export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<
   raise(draft, header)
 }
 
-async function join (draft: Draft, { vector }: Header, items: readonly Item[]): Promise<void> {
-  const slots = await draft.load(items.map(({ key }) => key))
+async function join (draft: Draft, { vector, since }: Header, items: readonly Item[]): Promise<void> {
+  // A first delta is in key order.
+  const slots = await draft.load(items.map(({ key }) => key), since.size === 0)
   items.forEach(({ dots, write }, i) => {
     const slot = slots[i] as Slot
     const row = afterJoin(slot.row, dots, write, vector, draft.head.vector, draft.author.now)

@@ -30,9 +30,9 @@ export class OperationsWriter {
   /** A key belongs to its writer. */
   owns = false
 
-  /** `size`: about how many bytes each of the expected operations takes. */
+  /** `size`: about how many bytes each of the expected operations takes; all together, if their number is not known. */
   constructor (expected = 0, size = 0) {
-    this.#writer = new ByteWriter(16 + expected * Math.ceil(4 + size), entrySlab)
+    this.#writer = new ByteWriter(16 + (expected === 0 ? size : expected * Math.ceil(4 + size)), entrySlab)
     this.#expected = expected
     if (expected > 0) this.#writer.varint(expected)
   }
