@@ -40,9 +40,16 @@ async function request (url: URL, headers: http.OutgoingHttpHeaders, patienceMs:
       .on('error', reject)
   }).catch(({ message, code, cause }: NodeJS.ErrnoException) => {
     if ((cause as Error | undefined)?.name === 'TimeoutError') throw new Error(`timeout after ${duration(patienceMs)}`)
-    // Where a name has several addresses, there is only a code.
-    throw new Error((cause as Error | undefined)?.message || message || code)
+    throw new Error(explainRequestError({ message: (cause as Error | undefined)?.message || message, code }))
   })
+}
+
+/** Why a request got no answer, with the likely typo. */
+export function explainRequestError ({ message, code }: { message: string, code?: string | undefined }): string {
+  if (code === 'ECONNRESET') return `${message}. Is this the port of the monitor, and not that of the replicator?`
+  if (code === 'EPROTO') return 'it does not speak TLS: try http://'
+  // Where a name has several addresses, there is only a code.
+  return message || String(code)
 }
 
 export function loginOf ({ username, password }: URL): http.OutgoingHttpHeaders {

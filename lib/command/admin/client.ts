@@ -6,7 +6,7 @@ import { codes, secondsOf } from '../../base/errors.ts'
 import type { Bytes, Failure, Replies, RouteName } from '../../monitor/admin/protocol.ts'
 import { adminLimits, changingRoutes, CONTENT_TYPE, TOKEN_HEADER } from '../../monitor/admin/protocol.ts'
 import { readToken, TOKEN_RULE } from '../../monitor/admin/token.ts'
-import { loginOf, withoutLogin } from '../../monitor/ask.ts'
+import { explainRequestError, loginOf, withoutLogin } from '../../monitor/ask.ts'
 import { monitorAt } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError, UsageError } from '../command.ts'
@@ -112,8 +112,7 @@ export class Client {
       })
       request.on('timeout', () => { request.destroy(silent(isConnected ? adminLimits.silenceMs : CONNECT_MS)) })
       request.on('error', ({ message, code }: NodeJS.ErrnoException) => {
-        // Where a name has several addresses, there is only a code.
-        const failure = { message: message || String(code), code }
+        const failure = { message: explainRequestError({ message, code }), code }
         reject(isConnected ? new AdminError(failure) : refused(failure))
       })
       request.on('response', response => {

@@ -75,6 +75,11 @@ test('what does not answer, and what is no monitor', { timeout }, async (t) => {
     t.deepEqual(await runCommand([command, service]), { code: 2, stdout: '', stderr: `quorum-level: ${service}/: what answers there is no monitor\n` })
   }
   t.deepEqual(await runCommand(['status', missing]), { code: 2, stdout: '', stderr: `quorum-level: ${missing}/: there is no monitor\n` })
+  const replicator = Replicator(new MemoryLevel())
+  t.teardown(async () => { await replicator.close() })
+  const { address } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  t.match((await runCommand(['status', `127.0.0.1:${address.port}`])).stderr, /Is this the port of the monitor/)
+  t.match((await runCommand(['status', service.replace('http:', 'https:')])).stderr, /it does not speak TLS: try http:/)
   const gone = createServer().listen(0, '127.0.0.1')
   await once(gone, 'listening')
   const { port } = gone.address() as AddressInfo
