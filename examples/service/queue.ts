@@ -168,7 +168,9 @@ export class Queue<Payload> {
 
   async #run (handle: Handler<Payload>, lease: Lease<Payload>): Promise<void> {
     try {
-      await this.complete(lease, await handle(lease.job))
+      const results = await handle(lease.job)
+      // In JavaScript, a handler may return whatever its last call does.
+      await this.complete(lease, typeof results === 'function' ? results : undefined)
     } catch (error) {
       // Also safe if nobody knows whether it was completed: only one of the two finds the lease.
       await this.fail(lease, error)
