@@ -35,6 +35,8 @@ export async function checkCommands (project: string): Promise<void> {
     readFileSync('docs/command.md', 'utf8')
   )
   const sessions = [...manual.matchAll(/```\n\$ npx (?:--package \S+ )*quorum-level (.*)\n([^]*?)```/g)]
+    // The smallest example has no admin token: `test/cluster/on-call.test.ts` runs these commands.
+    .filter(([, command = '']) => !command.includes(' db1:9000'))
   if (sessions.length < 6) throw new Error('docs/command.md shows no commands')
 
   copyFileSync('examples/smallest.js', join(project, 'smallest.mjs'))
