@@ -22,6 +22,8 @@ async function withProcess<T> (config: ExchangeConfig, use: (sites: Sites) => Pr
 }
 
 async function replicate (sites: Sites, keys: number, liveWrites: number): Promise<Figures> {
+  // The round before has ended with single writes: without this, the first figure would include recompiling the bulk path.
+  await sites.call('copies', Math.ceil(keys / 2))
   const { first, catchUp, written } = await sites.call('copies', keys)
   return {
     'first copy, keys/s': first,
@@ -58,7 +60,7 @@ export const exchange: Scenario = {
   about: `Beside ${pouchdbPackage} with batch_size 1000. Each system has one process with both of its sites, on disk, not synced; values of 100 bytes. ` +
     'The exchange goes through TCP on the loopback, PouchDB calls its other database directly. Deleted: tombstones are collected here, and PouchDB is compacted. ' +
     'Live: from the call of a put to the change feed of the other site. Puts: 64 loops on a single node, beside the same without an exchange; ' +
-    'the time runs until all are versioned, or copied to the other site, which shares the thread. Medians of alternating rounds, after one that warms up.',
+    'the time runs until all are versioned, or copied to the other site, which shares the thread. Medians of alternating rounds, after one that warms up; each begins with an unmeasured copy of half the size.',
   columns: [
     { key: 'ours', title: 'exchange', digits: 0, range: true },
     { key: 'other', title: 'PouchDB; puts: no exchange', digits: 0, range: true },
