@@ -95,6 +95,8 @@ for (const release of [null, ...releases]) {
     }
 
     for (const node of release === null ? members : [a, b]) await restart(node, fresh)
+    // Without this, an observer's reads may be stale.
+    await observer.replicator?.sync()
     for (const { db } of [...members, observer]) t.same(await db.keys().all(), keys)
     if (release === null) t.same(refusals, [], 'no connection was refused')
 
