@@ -119,13 +119,15 @@ test('docs/transports.md: child processes', { timeout }, async (t) => {
   const forkNode = (_file: string, args: unknown[], options: ForkOptions): ChildProcess => {
     const child = fork(new URL('readme-node.ts', import.meta.url), args.map(String), options)
     children.push(child)
-    remotes.push(async (order) => {
-      child.send({ order })
-      for (;;) {
-        const [message] = await once(child, 'message')
-        if ('answer' in message) return message.answer
+    // Not with once() in a loop: that misses an answer which arrives together with a frame.
+    remotes.push((order) => new Promise((resolve) => {
+      const onMessage = (message: object): void => {
+        if (!('answer' in message)) return
+        child.off('message', onMessage)
+        resolve(message.answer)
       }
-    })
+      child.on('message', onMessage).send({ order })
+    }))
     return child
   }
   await runBlock('parent', { load: async (name: string) => ({ ...await load(name), fork: forkNode }) }, [])

@@ -1,7 +1,7 @@
 /** A server of `npm run board`. What its pages do is in `test/browser/board.test.ts`. */
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import http from 'node:http'
 import { tmpdir } from 'node:os'
@@ -33,7 +33,7 @@ async function statusOf (port: number, path: string): Promise<number | undefined
 test('a server of the board goes on after a request for what is no path', { timeout }, async (t) => {
   const [port = 0, other = 0] = await freePorts(2)
   const child = start(t, port, other)
-  while ((await once(child, 'message'))[0].type !== 'listening');
+  for await (const [{ type }] of on(child, 'message')) if (type === 'listening') break
   for (const path of ['//', '/..', '/%', '/none?a']) t.equal(await statusOf(port, path), 404, path)
   const exited = once(child, 'exit')
   child.disconnect()
