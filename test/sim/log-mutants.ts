@@ -23,32 +23,6 @@ const joining = changingWith({}, { joinSeveral: 4, leave: 4 }, {
   log: 'files', logMoves: 0, operations: 200, thinkMs: 50, syncMs: 100, failureTimeoutMs: 600, faults: { powerCut: 4 }
 })
 
-/** Observers that lose their disks, or part of what they write, and note whom they meet while they get a copy. */
-const failingCopies: Focus = {
-  ...failing,
-  minConsensus: [0, 0, 0],
-  leftOut: 0,
-  brief: false,
-  driftMax: 0,
-  ambush: 0,
-  clientsPerNode: 1,
-  operations: 40,
-  keys: 30,
-  valueBytesMax: 5000,
-  thinkMs: 1000,
-  writeTimeoutMs: 10_000,
-  failureTimeoutMs: 250,
-  delayMaxMs: 2,
-  bandwidth: 100_000,
-  logBytesMax: 2 ** 28,
-  queueMax: 100_000,
-  faults: { failedWrite: 10, isolate: 4, kill: 1 },
-  observers: { count: 3, knows: 'all', own: false, wipes: 6, walls: 0, images: 0, partial: 0 }
-}
-
-/** Observers that get copies all the time, under writes, and lose power. */
-const losingCopies: Focus = { ...failingCopies, operations: 400, thinkMs: 20, holes: true, faults: { powerCut: 10 } }
-
 /** Bugs in a log that is in files. */
 export const logMutants: readonly Mutant[] = [
   {
@@ -103,8 +77,7 @@ export const logMutants: readonly Mutant[] = [
     file: 'lib/database/raw-store.ts',
     find: 'throw this.#batches.fail(error)',
     replace: 'throw error',
-    focus: failingCopies,
-    from: 42
+    test: 'test/unit/store/failed-batch.test.ts'
   },
   {
     name: 'a torn end is taken for damage',
@@ -198,6 +171,6 @@ export const logMutants: readonly Mutant[] = [
     file: 'lib/store/apply.ts',
     find: 'this.#sync && (this.copying || !this.#store.flushes)',
     replace: 'this.#sync && !this.#store.flushes',
-    focus: losingCopies
+    test: 'test/unit/store/apply.test.ts'
   }
 ]

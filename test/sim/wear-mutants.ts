@@ -25,7 +25,7 @@ export const wearMutants: readonly Mutant[] = [
     file: 'lib/core/core.ts',
     find: 'for (const peer of receiving) health.onReceiving(peer)',
     replace: '',
-    focus: large
+    test: 'test/transcript/stalls.test.ts'
   },
   {
     name: 'what is submitted while the view changes is lost, however long it was on its way',
