@@ -85,7 +85,7 @@ export class Lane {
       const { call } = this.#queue[0] as Waiting
       const isDue = this.#queue.slice(0, this.#groupMax).some(({ call }) => call.attempts >= RUNS_FREE)
       // A probe costs a round trip, so a function that is quicker just tries. After a turn that ended in a conflict,
-      // the claim stands already, and a coordinator of 9eaaaaf would take a probe for its end.
+      // the claim stands already, and a coordinator of 0.2.0 would take a probe for its end.
       const asks: boolean = !hasLostTurn && (isDue || call.ranMs > this.#lanes.tripMs)
       const claimed = asks ? await this.#awaitTurn() : null
       const [runs, ended] = await this.#round(claimed)

@@ -16,7 +16,7 @@ import type { SimSettings } from './settings.ts'
 
 type Terms = Pick<View, 'level' | 'schema'>
 /**
- * What runs on a machine: always this code, held by its options to level 1 (as 5ec66da), to level 2 (as 9eaaaaf), with data of
+ * What runs on a machine: always this code, held by its options to level 1 (as 0.1.0), to level 2 (as 0.2.0), with data of
  * another shape and the default level, or asking for level 3. The released code itself runs in `test/cluster/upgrade.test.ts`.
  */
 const options = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: undefined, schema: 2 }, { level: 3, schema: 2 }]

@@ -76,7 +76,7 @@ export function readBytes (reads: ReadSet | undefined): number {
   return 32 + 4 * keys.length + rangeBytes(ranges) + extras
 }
 
-/** It has something that nodes of 9eaaaaf do not know. */
+/** It has something that nodes of 0.2.0 do not know. */
 export function hasExtras ({ link, deadlines, writes }: ReadSet): boolean {
   return link !== undefined || deadlines !== undefined || writes !== undefined
 }
