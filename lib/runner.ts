@@ -10,7 +10,7 @@ import { captureContext, inContext } from './base/context.ts'
 import type { Environment } from './base/env.ts'
 import { closedError, codes, ReplicatorError } from './base/errors.ts'
 import { quoted } from './base/quoted.ts'
-import { nextTurnOf } from './base/wait.ts'
+import { Conditions, nextTurnOf } from './base/wait.ts'
 import type { ReplicatorEvents } from './events.ts'
 import { viewInfo } from './events.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
@@ -69,6 +69,8 @@ export class Runner {
   readonly #program: Program
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
+  /** Like `run.changed`, but it outlives a run. */
+  readonly #changed: Conditions
   #run: Run
   /** The last status, and when it began by the wall clock. */
   #seen: { readonly status: ReplicatorStatus, readonly since: number }
@@ -79,6 +81,7 @@ export class Runner {
     this.#internals = internals
     this.#env = inContext(internals.env, this.#context)
     this.#program = program
+    this.#changed = new Conditions(this.#env)
     this.notices = new Notices(settings.name, settings.logger, this.#env, this.#context)
     this.trace = new Trace(internals.env, settings.traceMax, event => { this.notices.event(event) })
     this.#seen = { status: 'opening', since: internals.env.wall() }
@@ -168,6 +171,21 @@ export class Runner {
     const { life, tasks } = this.run
     if ('reason' in life) await refuse(this.#env, closedError(life.reason))
     return await tasks.run(fn, readOnly)
+  }
+
+  /**
+   * Resolves with true as soon as `task()` accepts work: now, when the database opens again, or after a refused
+   * shutdown. Resolves with false once the replicator is closed, or `stop` has aborted.
+   */
+  async resumed (stop: AbortSignal): Promise<boolean> {
+    const acceptsTasks = (): boolean => {
+      const { life, failure } = this.#run
+      const isUp = life.is === 'running' || life.is === 'waiting'
+      return isUp && failure === null && (this.db.status === 'opening' || (this.isOpen && life.is === 'running'))
+    }
+    // The wait rejects only when it is aborted.
+    await Promise.allSettled([this.#changed.until(() => this.closed || acceptsTasks(), { signal: stop })])
+    return !this.closed && !stop.aborted
   }
 
   /** Drains the node, and has it removed from its cluster. If that fails, it goes on. */
@@ -352,6 +370,7 @@ export class Runner {
     const { status, changed } = this.#run
     if (status !== this.#seen.status) this.#seen = { status, since: this.#env.wall() }
     changed.check()
+    this.#changed.check()
   }
 
   /** For whatever makes the connections: the node, or the exchange of an eventual replicator. */

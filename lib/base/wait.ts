@@ -179,6 +179,45 @@ export function abortable<Result> (promise: Promise<Result>, signal: AbortSignal
   })
 }
 
+export interface Timeout {
+  readonly env: Timers
+  readonly ms: number
+  /** The time counts from when this signal aborts. Default: from now. */
+  readonly after?: AbortSignal
+  /** Makes the signal's reason, which also replaces the error that the function then rejects with. */
+  readonly error?: () => Error
+}
+
+/** Runs `fn` with a signal that aborts with any of `parents`, at the timeout, and when `fn` has settled. */
+export async function withSignal<Result> (
+  parents: ReadonlyArray<AbortSignal | undefined>, fn: (signal: AbortSignal) => Promise<Result>, timeout?: Timeout
+): Promise<Result> {
+  const controller = new AbortController()
+  const cleanups = parents.map(parent => parent && onAbort(parent, () => { controller.abort(parent.reason) }))
+  let timeoutError: Error | undefined
+  const startTimer = (): void => {
+    const timer = timeout?.env.setTimer(() => {
+      if (!controller.signal.aborted) controller.abort(timeoutError = timeout.error?.())
+    }, timeout.ms)
+    cleanups.push(() => timer?.cancel())
+  }
+  if (timeout?.after === undefined) startTimer()
+  else cleanups.push(onAbort(timeout.after, startTimer))
+  try {
+    return await fn(controller.signal)
+  } catch (error) {
+    throw timeoutError ?? error
+  } finally {
+    for (const cleanup of cleanups) cleanup?.()
+    controller.abort()
+  }
+}
+
+/** Timers that keep no process alive. */
+export function backgroundTimers (env: Timers): Timers {
+  return { setTimer: (fn, delayMs) => env.setTimer(fn, delayMs, false) }
+}
+
 const listenersOf = new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
