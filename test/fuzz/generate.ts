@@ -144,7 +144,7 @@ export class Generator {
     const live = ids.map(id => ({ id, since: this.random.chance(0.5) ? epoch : 1 + this.random.below(Math.min(epoch, 1000)) }))
     return {
       epoch,
-      ...this.flag() ? { level: 1, schema: 1 } : { level: 2 + this.random.below(2), schema: 1 + this.random.below(4) },
+      ...this.flag() ? { level: 1, schema: 1 } : { level: 2 + this.random.below(3), schema: 1 + this.random.below(4) },
       cluster: this.cluster(),
       members,
       before: this.sortedIds(),

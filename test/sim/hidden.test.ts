@@ -51,8 +51,8 @@ function hiddenOn ({ disk }: SimMachine): string[] {
   return disk.image().store.map(([key]) => Buffer.from(key, 'latin1')).filter(isHidden).map(key => key.subarray(9, 12).toString())
 }
 
-tape('a new cluster starts at level 3, or at what its oldest founder knows', { timeout }, async (t) => {
-  t.deepEqual(levels((await started({}))[0]), [3, 3, 3])
+tape('a new cluster starts at the newest level, or at what its oldest founder knows', { timeout }, async (t) => {
+  t.deepEqual(levels((await started({}))[0]), [4, 4, 4])
   const mixed = new SimCluster({ seed: 1, replicators: { b: { level: 2 } } }).start()
   await mixed.run(() => mixed.ready)
   t.deepEqual(levels(mixed), [2, 2, 2])

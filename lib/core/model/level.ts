@@ -2,7 +2,7 @@
  * A level says which messages, records and entries the nodes of a cluster use. A node knows all levels up to its own; a
  * cluster works at one that all its members know, and says so in its view. See `spec/protocol.md`, "Levels".
  */
-export const NEWEST_LEVEL = 3
+export const NEWEST_LEVEL = 4
 
 /** An existing cluster rises to this level by itself, and further only when a member asks for it. */
 export const AUTOMATIC_LEVEL = 2

@@ -30,7 +30,7 @@ async function counted (t: Test, wrapped: 'root' | 'sublevel' = 'root', level?: 
   root._iterator = (options: { gte?: unknown }) => {
     const isSearch = options.gte instanceof Uint8Array && Buffer.compare(options.gte.subarray(wrapped === 'root' ? 0 : '!wrapped!'.length), soonRange[0]) >= 0
     // A lock in the hidden space looks for places from before level 3, where it deletes nothing.
-    const isOldLine = replicator.stats().level === 3 && Buffer.from(options.gte as Uint8Array ?? '').toString().startsWith('!locks!')
+    const isOldLine = replicator.stats().level! >= 3 && Buffer.from(options.gte as Uint8Array ?? '').toString().startsWith('!locks!')
     if (!isOldLine) counts[isSearch ? 'searches' : 'iterators']++
     return _iterator.call(root, options)
   }
