@@ -38,7 +38,7 @@ const formats: Formats<Message['type']> & typeof flow & { readonly addresses: Fo
   addresses
 }
 
-const byCode: ReadonlyMap<number, Format<WireMessage>> = new Map(
+export const byCode: ReadonlyMap<number, Format<WireMessage>> = new Map(
   [...Object.values(formats), stampedHeartbeat, stampedSnapshot, skippingLead].map(format => [format.code, format])
 )
 

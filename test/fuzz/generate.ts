@@ -393,7 +393,7 @@ export class Generator {
       refuse: () => ({ type: 'refuse', epoch: this.epoch() }),
       accept: () => ({ type: 'accept', view: this.view() }),
       accepted: () => ({ type: 'accepted', epoch: this.epoch() }),
-      lead: () => ({ type: 'lead', view: this.view(), waitMs: this.integer() }),
+      lead: () => ({ type: 'lead', view: this.view(), waitMs: this.integer(), ...this.flag() ? { predecessor: this.epoch() } : {} }),
       view: () => ({ type: 'view', view: this.view() }),
       deny: () => ({ type: 'deny', id: this.id(), why: this.random.pick(Object.keys(denials) as Denial[]) }),
       follow: () => ({ type: 'follow', epoch: this.epoch(), outline: this.outline(), intact: this.flag() }),
@@ -404,7 +404,13 @@ export class Generator {
       register: () => ({ type: 'register', epoch: this.epoch(), start: this.start() }),
       submit: () => ({ type: 'submit', epoch: this.epoch(), origin: this.origin(), first: this.near([1, 2, 3]), writes: this.list(() => this.write()) }),
       withdraw: () => ({ type: 'withdraw', epoch: this.epoch(), origin: this.origin(), number: this.near([1, 2, 3]) }),
-      heartbeat: () => ({ type: 'heartbeat', epoch: this.epoch(), sent: this.integer(), applied: this.position() }),
+      heartbeat: () => ({
+        type: 'heartbeat',
+        epoch: this.epoch(),
+        sent: this.integer(),
+        applied: this.position(),
+        ...this.flag() ? { clock: { wall: this.integer(), age: this.integer() } } : {}
+      }),
       grant: () => ({ type: 'grant', epoch: this.epoch(), sent: this.integer() }),
       fetch: () => ({ type: 'fetch', outline: this.outline() }),
       fetched: () => {

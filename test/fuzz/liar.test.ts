@@ -22,6 +22,7 @@ tape('liar: a core that fails is found', timeout, async (t) => {
     if (group.epoch > 3) throw new AssertionError('planted')
     append.call(this, group)
   }
-  const found = [1, 2, 3].map(seed => coreLiar(seed)?.problem ?? '')
-  t.ok(found.some(problem => problem.includes('planted')))
+  // Which seeds get that far changes with every new message.
+  const seeds = Array.from({ length: 30 }, (_, i) => i + 1)
+  t.ok(seeds.some(seed => coreLiar(seed)?.problem.includes('planted')))
 })

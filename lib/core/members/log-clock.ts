@@ -7,6 +7,9 @@ import type { View } from '../model/view.ts'
 /** Where the log is ahead of the wall clocks, its time runs so much slower than they do, until they have caught up. */
 const SLOWED = 0.9
 
+/** Rounds a reading for the wire. It saturates, because a peer may have sent the largest value that can be encoded. */
+const encodable = (ms: number): number => Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER)
+
 /**
  * The two clocks of the log. Its *time* is the median of what the live members have on the wall, so that one wrong
  * clock changes nothing. Its *age* is driven by the coordinator's monotonic clock, which cannot be set: keys expire by
@@ -43,11 +46,11 @@ export class LogClock {
     const { wall } = this.#host
     const { knownView } = this.#ownViews
     if (knownView === null || knownView.level === 1) return null
-    return { wall: Math.floor(wall), age: this.#at === null ? 0 : Math.floor(this.#stamp.age + this.#passed) }
+    return { wall: Math.floor(wall), age: this.#at === null ? 0 : this.age }
   }
 
   /** As far as it is known here. */
-  get age (): number { return Math.floor(this.#stamp.age + this.#passed) }
+  get age (): number { return encodable(this.#stamp.age + this.#passed) }
 
   /** How far the time of the log is ahead of what the live members have on the wall, in milliseconds. */
   get aheadMs (): number {
@@ -97,7 +100,7 @@ export class LogClock {
     this.#stamp = { time: Math.max(median, this.#stamp.time + passed * SLOWED), age: this.#stamp.age + passed }
     this.#at = this.#host.now
     this.#told = this.#stamp.age
-    return { time: Math.floor(this.#stamp.time), age: Math.floor(this.#stamp.age) }
+    return { time: encodable(this.#stamp.time), age: encodable(this.#stamp.age) }
   }
 
   /** Of the walls of the live members; of an even number, the lower middle one. */

@@ -14,9 +14,11 @@ import type { Rejected } from '../../../lib/core/model/origins.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import { ByteWriter, compareBytes, WireError } from '../../../lib/wire/bytes.ts'
 import type { WireMessage } from '../../../lib/wire/messages.ts'
-import { readMessages, writeMessage } from '../../../lib/wire/messages.ts'
+import { byCode, readMessages, writeMessage } from '../../../lib/wire/messages.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
+import { Random } from '../../../lib/sim/random.ts'
+import { Generator } from '../../fuzz/generate.ts'
 import { foundingOf, joiningOf, promiseOf, statusOf, viewOf } from '../../support/core-parts.ts'
 import { scaled } from '../../support/tier.ts'
 
@@ -211,7 +213,10 @@ const arbitraries: Arbitraries = {
   refuse: fc.record({ type: fc.constant('refuse'), epoch: integer }),
   accept: fc.record({ type: fc.constant('accept'), view }),
   accepted: fc.record({ type: fc.constant('accepted'), epoch: integer }),
-  lead: fc.record({ type: fc.constant('lead'), view, waitMs: integer }),
+  lead: fc.record(
+    { type: fc.constant('lead'), view, waitMs: integer, predecessor: integer },
+    { requiredKeys: ['type', 'view', 'waitMs'] }
+  ),
   view: fc.record({ type: fc.constant('view'), view }),
   deny: fc.record({ type: fc.constant('deny'), id, why: fc.constantFrom(...Object.keys(denials) as Denial[]) }),
   follow: fc.record({ type: fc.constant('follow'), epoch: integer, outline, intact: fc.boolean() }),
@@ -224,7 +229,13 @@ const arbitraries: Arbitraries = {
   schema: fc.record({ type: fc.constant('schema'), newest: fc.integer({ min: 5, max: 2 ** 40 }), oldest: fc.integer({ min: 1, max: 5 }) }),
   submit,
   withdraw,
-  heartbeat: fc.record({ type: fc.constant('heartbeat'), epoch: integer, sent: integer, applied: integer }),
+  heartbeat: fc.record({
+    type: fc.constant('heartbeat'),
+    epoch: integer,
+    sent: integer,
+    applied: integer,
+    clock: fc.record({ wall: integer, age: integer })
+  }, { requiredKeys: ['type', 'epoch', 'sent', 'applied'] }),
   grant: fc.record({ type: fc.constant('grant'), epoch: integer, sent: integer }),
   fetch: fc.record({ type: fc.constant('fetch'), outline }),
   fetched: fc.record({ type: fc.constant('fetched'), common: integer, commonEpoch: integer, committed: integer, truncated: fc.boolean(), groups }),
@@ -261,6 +272,17 @@ for (const [type, arbitrary] of Object.entries(arbitraries) as Array<[string, fc
     t.pass('what is decoded is what was encoded')
   })
 }
+
+// An optional field may have a wire code of its own, which the type of a generator does not ask for.
+test('messages: the generators reach every wire code', timeout, async (t) => {
+  const missedBy = (messages: WireMessage[]) => {
+    const reached = new Set(messages.map(message => encode([message])[0]))
+    return [...byCode.keys()].filter(code => !reached.has(code)).map(code => `0x${code.toString(16)}`)
+  }
+  t.same(missedBy(all.flatMap(arbitrary => fc.sample(arbitrary, { numRuns: 50, seed: 1 }))), [], 'of the round trips')
+  const makers = Object.values(new Generator(new Random(1)).messages) as Array<() => WireMessage>
+  t.same(missedBy(makers.flatMap(make => Array.from({ length: 50 }, make))), [], 'of the fuzzer')
+})
 
 test('messages: several share a frame', timeout, async (t) => {
   fc.assert(fc.property(frame, (messages) => same(readMessages(encode(messages)), messages)), { numRuns: scaled(300) })
