@@ -9,6 +9,7 @@ import type { Effect, Input, Persist } from './model/effects.ts'
 import type { Group, LogName, MemberId } from './model/entry.ts'
 import type { LeaseState } from './members/heartbeats.ts'
 import type { Host } from './model/host.ts'
+import { Invariants } from './invariants.ts'
 import type { Lineage } from './model/lineage.ts'
 import type { LogClock } from './members/log-clock.ts'
 import type { LogTail } from './log/log-tail.ts'
@@ -29,6 +30,7 @@ export class Core implements Host {
   readonly #config: CoreConfig
   readonly #parts: Parts
   readonly #delivery: Delivery
+  readonly #invariants: Invariants
   #effects: Effect[] = []
   /** Messages to this very node. */
   #loop: Message[] = []
@@ -46,6 +48,7 @@ export class Core implements Host {
     this.#wall = wall
     this.#parts = assemble(this, config, recovered, unresolved)
     this.#delivery = new Delivery(this, this.#parts)
+    this.#invariants = new Invariants(this.#parts)
     this.#ready = this.#isReady()
   }
 
@@ -65,6 +68,7 @@ export class Core implements Host {
           this.#delivery.take(this.self, message)
           this.#refresh()
         }
+        this.#invariants.check()
       } catch (error) {
         // Do not emit the effects of half a step.
         this.#effects = []
