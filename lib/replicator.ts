@@ -19,7 +19,7 @@ import { Runner } from './runner.ts'
 import type { ListenTarget, PeerAddress, ReplicatorOptions, Settings } from './options/options.ts'
 import type { WriteOutcome } from './node/outcomes.ts'
 import { readTransaction } from './node/outcomes.ts'
-import { assertOptions, readFlags } from './base/read-flags.ts'
+import { flag, optionsOf } from './base/options.ts'
 import { readOptions } from './options/read-options.ts'
 import { readAddress, readListenOptions } from './options/read-peers.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
@@ -35,9 +35,13 @@ import { transactionsOf } from './transactions/host.ts'
 import type { IncrementOptions } from './transactions/increment.ts'
 import { incrementing } from './transactions/increment.ts'
 import type { Elsewhere, Here, KeyOf, TimeLeftOptions, ValueOf } from './transactions/transaction.ts'
-import { timeLeftOptions, Transaction } from './transactions/transaction.ts'
+import { readTimeLeftOptions, Transaction } from './transactions/transaction.ts'
 import type { Transactions } from './transactions/transactions.ts'
 import type { PutOptions } from './database/write-options.ts'
+
+const readForce = optionsOf<{ force?: boolean }>()({ force: flag })
+const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
+const readReleaseOptions = optionsOf<{ purge?: boolean, force?: boolean }>()({ purge: flag, force: flag })
 
 type Released = 'no' | 'released' | 'purged'
 
@@ -141,7 +145,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * not get through. An observer is not a member, and just closes.
    */
   async leave (options: { force?: boolean } = {}): Promise<void> {
-    const { force } = readFlags(options, 'force')
+    const { force } = readForce(options)
     if (this.#runner.node.standing.isObserver) {
       // An observer has nothing to leave. On the database of a member, it fails when it starts: wait for that.
       await this.#runner.opened()
@@ -157,7 +161,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * member can be excluded. Rejects like `leave()`.
    */
   async removePeer (member: string, options: { force?: boolean } = {}): Promise<void> {
-    const { force } = readFlags(options, 'force')
+    const { force } = readForce(options)
     if (typeof member !== 'string' || member === '') {
       throw new TypeError("The first argument 'member' must be the name or id of a member")
     }
@@ -266,7 +270,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * After how many milliseconds this key expires; null if it never does, or is absent. See the option `ttlMs` of a put.
    */
   async timeLeft<K = KeyOf<T>>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
-    assertOptions(options, timeLeftOptions)
+    readTimeLeftOptions(options)
     const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
     await this.#runner.opened()
     await this.#consistent()
@@ -427,7 +431,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   async task<Result> (fn: (signal: AbortSignal) => Result, options: TaskOptions = {}): Promise<Awaited<Result>> {
     if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
-    return await this.#runner.task(fn, readFlags(options, 'readOnly').readOnly)
+    return await this.#runner.task(fn, readTaskOptions(options).readOnly)
   }
 
   /**
@@ -445,7 +449,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * unless `force` says that the data may be left without them.
    */
   async release (options: { purge?: boolean, force?: boolean } = {}): Promise<void> {
-    const { purge: purged, force } = readFlags(options, 'purge', 'force')
+    const { purge: purged, force } = readReleaseOptions(options)
     const before = this.#released
     // One after the other: each would take the files that the other purges for those of another replicator.
     const released = Promise.all([before, this.close()]).then(([state]) => this.#release(state, purged, force))

@@ -4,7 +4,7 @@ import type { View } from './core/model/view.ts'
 import type { Gate } from './database/gate.ts'
 import type { Interception } from './database/intercept.ts'
 import { intercept } from './database/intercept.ts'
-import { lifetimeOptions } from './database/write-options.ts'
+import { ignoredOptionWarning } from './database/write-options.ts'
 import type { Context } from './base/context.ts'
 import { captureContext, inContext } from './base/context.ts'
 import type { Environment } from './base/env.ts'
@@ -224,9 +224,7 @@ export class Runner {
         : writes.write(this.node, body, key, level, owns),
       transact: (fn, idempotencyKey) => this.#program.transact(fn, idempotencyKey),
       get age () { return runner.node.core?.clock.age ?? 0 },
-      onUnknownOption: option => {
-        this.notices.warn(`The option '${option}' of a write has no effect${hintOf(option)}`)
-      },
+      onUnknownOption: option => { this.notices.warn(ignoredOptionWarning(option)) },
       waitForKey: key => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys([key])),
       waitForKeys: keys => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys(keys)),
       waitForRange: (range: ByteRange) =>
@@ -447,12 +445,4 @@ export class Runner {
       this.#env.nextTurn(() => { throw error })
     }
   }
-}
-
-/** What its caller may have had in mind. */
-function hintOf (option: string): string {
-  if (lifetimeOptions.includes(option)) return ' on a deletion'
-  if (option === 'idempotencyKey') return ' here: give it to a whole put(), del() or batch(). clear() is several writes'
-  if (option === 'keyEncoding' || option === 'valueEncoding') return ' on write(): give it to put() or del()'
-  return /idem/i.test(option) ? ": write 'idempotencyKey'" : ''
 }

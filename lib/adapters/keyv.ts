@@ -1,12 +1,15 @@
 import { EventEmitter } from 'events'
 import type { Replicator } from '../../index.ts'
-import { assertKnown, Table, toTtl } from './table.ts'
+import { optional, optionsOf } from '../base/options.ts'
+import { Table, tableName, toTtl } from './table.ts'
 import { inOrder } from './write-order.ts'
 
 export interface KeyvStoreOptions {
   /** The name of its sublevel. Default: `keyv`. */
   name?: string | undefined
 }
+
+const readOptions = optionsOf<KeyvStoreOptions>()({ name: optional(tableName, 'keyv') })
 
 /**
  * A storage adapter for Keyv 5 and 6. Give each Keyv its own, since Keyv sets its `namespace`. Keyv itself skips the
@@ -20,9 +23,7 @@ export class KeyvStore extends EventEmitter {
 
   constructor (replicator: Replicator<any>, options: KeyvStoreOptions = {}) {
     super()
-    assertKnown(options, 'name')
-    const { name = 'keyv' } = options
-    this.#table = new Table(replicator, name)
+    this.#table = new Table(replicator, readOptions(options).name)
   }
 
   async get (key: string): Promise<any> {

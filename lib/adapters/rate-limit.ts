@@ -1,5 +1,6 @@
 import type { Replicator } from '../../index.ts'
-import { assertDuration, assertKnown, Table, toTtl } from './table.ts'
+import { optional, optionsOf } from '../base/options.ts'
+import { duration, Table, tableName, toTtl } from './table.ts'
 
 export interface RateLimitStoreOptions {
   /** The name of its sublevel. Limiters with the same name share their counts. Default: `rate-limit`. */
@@ -7,6 +8,8 @@ export interface RateLimitStoreOptions {
   /** The timeout of each transaction. A hit waits for two at most. Default: `writeTimeoutMs`. */
   timeoutMs?: number | undefined
 }
+
+const readOptions = optionsOf<RateLimitStoreOptions>()({ name: optional(tableName, 'rate-limit'), timeoutMs: duration })
 
 export interface Hits {
   totalHits: number
@@ -31,16 +34,14 @@ export class RateLimitStore {
   #windowMs: number | undefined
 
   constructor (replicator: Replicator<any>, options: RateLimitStoreOptions = {}) {
-    assertKnown(options, 'name', 'timeoutMs')
-    const { name = 'rate-limit', timeoutMs } = options
+    const { name, timeoutMs } = readOptions(options)
     this.#table = new Table(replicator, name, timeoutMs)
     this.#table.assertStrong('a limit would not hold across nodes')
     this.prefix = `!${name}!`
   }
 
   init ({ windowMs }: { windowMs: number }): void {
-    assertDuration(windowMs, 'windowMs', 1)
-    this.#windowMs = windowMs
+    this.#windowMs = duration(windowMs, 'windowMs')
   }
 
   async get (key: string): Promise<Hits | undefined> {

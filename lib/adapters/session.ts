@@ -1,6 +1,7 @@
 import { EventEmitter } from 'events'
 import type { AnyLevel, Replicator, Transaction } from '../../index.ts'
-import { assertDuration, assertKnown, Table, toTtl } from './table.ts'
+import { number, optional, optionsOf, unchecked } from '../base/options.ts'
+import { duration, Table, tableName, toTtl } from './table.ts'
 
 export interface SessionStoreOptions {
   /** The module express-session, whose classes a store has to use. Not for @fastify/session. */
@@ -27,6 +28,14 @@ const DAY_MS = 24 * 60 * 60_000
 /** A cookie that was renewed within this time is current, whatever the clocks of other nodes say. */
 const CURRENT_MS = 1000
 
+const readOptions = optionsOf<SessionStoreOptions>()({
+  session: unchecked,
+  name: optional(tableName, 'sessions'),
+  ttlMs: optional(number({ min: 1 }), DAY_MS),
+  touchAfterMs: optional(number({ min: 0 }), 60_000),
+  timeoutMs: duration
+})
+
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
   readonly #replicator: Replicator<any>
@@ -38,10 +47,7 @@ export class SessionStore extends EventEmitter {
 
   constructor (replicator: Replicator<any>, options: SessionStoreOptions = {}) {
     super()
-    assertKnown(options, 'session', 'name', 'ttlMs', 'touchAfterMs', 'timeoutMs')
-    const { session, name = 'sessions', ttlMs = DAY_MS, touchAfterMs = 60_000, timeoutMs } = options
-    assertDuration(ttlMs, 'ttlMs', 1)
-    assertDuration(touchAfterMs, 'touchAfterMs', 0)
+    const { session, name, ttlMs, touchAfterMs, timeoutMs } = readOptions(options)
     this.#table = new Table(replicator, name, timeoutMs)
     this.#table.assertStrong('a logout would not hold on the others')
     this.#replicator = replicator

@@ -1,11 +1,16 @@
 import type { Replicator, Transaction } from '../../index.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { checked, number, optional } from '../base/options.ts'
 import type { OwnSublevel } from '../base/own-sublevel.ts'
 import { ownSublevel } from '../base/own-sublevel.ts'
-import { assertOptions } from '../base/read-flags.ts'
 
 /** The longest TTL that a put takes. */
 const TTL_MS_MAX = 2 ** 48
+
+export const tableName = checked(
+  'a string of ASCII letters, digits and _ . : -', name => typeof name === 'string' && /^[\w.:-]+$/.test(name)
+)
+export const duration = optional(number({ min: 1 }))
 
 /** The sublevel in which an adapter keeps its strings. */
 export class Table {
@@ -17,10 +22,6 @@ export class Table {
     if (typeof replicator?.transaction !== 'function') {
       throw new TypeError("The first argument 'replicator' must be what Replicator() returns")
     }
-    if (typeof name !== 'string' || !/^[\w.:-]+$/.test(name)) {
-      throw new TypeError("The option 'name' must be a string of ASCII letters, digits and _ . : -")
-    }
-    assertDuration(timeoutMs, 'timeoutMs', 1)
     this.#replicator = replicator
     this.#name = name
     this.#timeoutMs = timeoutMs
@@ -57,14 +58,4 @@ export class Table {
 /** The nearest TTL that a put takes. */
 export function toTtl (ms: number): number {
   return Math.min(Math.max(Math.ceil(ms), 1), TTL_MS_MAX)
-}
-
-export function assertKnown (options: object, ...names: string[]): void {
-  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
-  assertOptions(options, new Set(names))
-}
-
-export function assertDuration (value: unknown, option: string, min: number): void {
-  if (value === undefined || (typeof value === 'number' && Number.isFinite(value) && value >= min)) return
-  throw new TypeError(`The option '${option}' must be a number of milliseconds, at least ${min}`)
 }

@@ -1,5 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { assertOptions } from '../base/options.ts'
 import { isReserved } from '../store/keys.ts'
 import { isLegacyPlace } from '../store/own-keys.ts'
 import { Batches } from './batches.ts'

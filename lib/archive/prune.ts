@@ -1,4 +1,4 @@
-import { assertOptions } from '../base/read-flags.ts'
+import { integer, number, optional, optionsOf } from '../base/options.ts'
 import type { Catalog, History } from './catalog.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from './folder.ts'
@@ -25,6 +25,12 @@ export interface PruneOptions {
   key?: Key | undefined
 }
 
+const readOptions = optionsOf<PruneOptions>('any argument')({
+  keepMs: number({ min: 0, infinity: true, error: RangeError }),
+  keepStates: optional(integer({ min: 1, error: RangeError }), 1),
+  key: readKey
+})
+
 /** A restore may be under way. */
 const GRACE_MS = DAY_MS
 
@@ -45,16 +51,8 @@ export async function pruneBeside (
   folder: Folder | string,
   options: PruneOptions
 ): Promise<{ marked: number, deleted: number }> {
-  assertOptions(options, new Set(['keepMs', 'keepStates', 'key']))
-  const { keepMs, keepStates = 1, key } = options
-  if (typeof keepMs !== 'number' || !(keepMs >= 0)) {
-    throw new RangeError("The option 'keepMs' must be a number of milliseconds, at least 0")
-  }
-  if (!Number.isSafeInteger(keepStates) || keepStates < 1) {
-    throw new RangeError("The option 'keepStates' must be a whole number, at least 1")
-  }
+  const { keepMs, keepStates, key: secret } = readOptions(options)
   const place = folderOf(folder)
-  const secret = readKey(key)
   const reader = new Reader(place, secret)
   const { all, gone } = await reader.listing()
   // With another key, nobody could read what it marks.

@@ -1,5 +1,4 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
 import { Catalog } from './catalog.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from './folder.ts'
@@ -8,7 +7,7 @@ import { randomId } from './keeper.ts'
 import { nameFile } from './names.ts'
 import { originsOf } from './origin.ts'
 import type { Restored, RestoreOptions } from './restore.ts'
-import { restore, restoreOptions } from './restore.ts'
+import { readRestoreOptions, restore } from './restore.ts'
 import { readKey, seal } from './seal.ts'
 import { Source } from './source.ts'
 import { Target } from './target.ts'
@@ -22,7 +21,7 @@ const MOUNTED = 'ARCHIVE'
  * Resolves with null if the database is in use, or the folder certainly has no backup. In any doubt, it rejects.
  */
 export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored | null> {
-  assertOptions(options, restoreOptions)
+  readRestoreOptions(options)
   const { folder } = new Source(options)
   if (await new Target(options.into).isInUse()) return null
   const names = await folder.list()

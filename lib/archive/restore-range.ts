@@ -1,5 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { bounds, flag, number, optional, optionsOf, unchecked, withMethod } from '../base/options.ts'
 import { isHidden } from '../store/keys.ts'
 import { isArchiveKey } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -11,7 +11,7 @@ import { rangeTargetOf } from './range-target.ts'
 import type { Restored } from './restore.ts'
 import { restoredBy } from './restore.ts'
 import type { Checked, SourceOptions } from './source.ts'
-import { assertFlag, Source, sourceOptions } from './source.ts'
+import { Source, sourceOptions } from './source.ts'
 import { age, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
@@ -56,10 +56,18 @@ interface SpanOptions extends Pick<RestoreRangeOptions, 'overwrite' | 'dryRun' |
   onCompared?: (keys: number) => void
 }
 
-const known = new Set([
-  ...sourceOptions, 'into', 'db', 'gt', 'gte', 'lt', 'lte', 'overwrite', 'dryRun', 'memoryBytes'
-])
 const MEMORY_BYTES = 64 * 2 ** 20
+
+const readOptions = optionsOf<RestoreRangeOptions>()({
+  ...sourceOptions,
+  ...bounds,
+  into: withMethod('transaction', 'a replicator'),
+  db: unchecked,
+  overwrite: flag,
+  dryRun: flag,
+  memoryBytes: optional(number({ min: 1, infinity: true, error: RangeError }), MEMORY_BYTES)
+})
+
 /** What an entry costs beside its key and its value. */
 const ENTRY_BYTES = 400
 /** So many are compared with the database at once. */
@@ -70,14 +78,7 @@ const COMPARED = 128
  * nothing. It is not atomic: if it was interrupted, call it again.
  */
 export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
-  assertOptions(options, known)
-  const { into, overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES } = options
-  if (typeof into?.transaction !== 'function') throw new TypeError("The option 'into' must be a replicator")
-  assertFlag('overwrite', overwrite)
-  assertFlag('dryRun', dryRun)
-  if (typeof memoryBytes !== 'number' || !(memoryBytes >= 1)) {
-    throw new RangeError("The option 'memoryBytes' must be a number, at least 1")
-  }
+  const { into, overwrite, dryRun, memoryBytes } = readOptions(options)
   const span = spanOf(into.db as AnyLevel, options)
   return await restoreSpan(new Source(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
 }

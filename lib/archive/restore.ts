@@ -1,5 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { optionsOf, unchecked } from '../base/options.ts'
 import { noteOrigin } from './origin.ts'
 import { filesOf } from './plan.ts'
 import type { Checked, SourceOptions } from './source.ts'
@@ -25,15 +25,16 @@ export interface Restored {
 }
 
 // A misspelt moment must not restore the newest.
-export const restoreOptions: ReadonlySet<string> = new Set([...sourceOptions, 'into', 'onProgress'])
+export const readRestoreOptions = optionsOf<RestoreOptions>()({
+  ...sourceOptions, into: unchecked, onProgress: unchecked
+})
 
 /**
  * Restores the data of some moment into an empty database. It reads and checks all files that it needs before it writes
  * anything. If it was interrupted, call it again: it goes on.
  */
 export async function restore (options: RestoreOptions): Promise<Restored> {
-  assertOptions(options, restoreOptions)
-  const { to, branch, onProgress = () => {} } = options
+  const { to, branch, onProgress = () => {} } = readRestoreOptions(options)
   const source = new Source(options)
   const target = new Target(options.into)
   const asked = JSON.stringify([to ?? null, branch ?? null])

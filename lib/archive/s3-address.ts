@@ -44,9 +44,6 @@ export function checkAddress ({ bucket, endpoint, region = DEFAULT_REGION, addre
   if (endpoint === undefined && !isRegion(region)) {
     throw new TypeError(`The option 'region' must be like eu-central-1, not ${JSON.stringify(region)}`)
   }
-  if (addressing !== undefined && addressing !== 'path' && addressing !== 'virtual') {
-    throw new TypeError("The option 'addressing' must be 'path' or 'virtual'")
-  }
   if (addressing === 'virtual' && endpoint !== undefined && /^([\d.]+|\[.*\])$/.test(new URL(endpoint).hostname)) {
     throw new TypeError("The addressing 'virtual' needs an endpoint with a host name, not an IP address")
   }

@@ -1,6 +1,7 @@
 /** Signs and sends the requests for one bucket, and retries them. */
 import { realEnvironment } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
+import { checked, oneOf, optional, optionsOf, unchecked } from '../base/options.ts'
 import { abortable, retry, sleep } from '../base/wait.ts'
 import type { Address } from './s3-address.ts'
 import { bucketUrl, DEFAULT_REGION, isRegion } from './s3-address.ts'
@@ -44,6 +45,20 @@ const HINTS: ReadonlyMap<string, string> = new Map([
   ['InvalidObjectState', 'The file is in cold storage, like Glacier: restore it there first']
 ])
 
+/** `checkAddress()` checks the options that depend on each other. */
+const readOptions = optionsOf<BucketOptions>('any option')({
+  bucket: unchecked,
+  endpoint: unchecked,
+  region: unchecked,
+  prefix: unchecked,
+  addressing: optional(oneOf('path', 'virtual')),
+  credentials: checked(
+    'an object with accessKeyId and secretAccessKey, or a function',
+    credentials => typeof credentials === 'function' || areCredentials(credentials)
+  ),
+  timeoutMs: optional(checked('a positive number', ms => typeof ms === 'number' && ms > 0), TIMEOUT_MS)
+})
+
 export class S3Client {
   readonly #name: string
   readonly #options: BucketOptions
@@ -54,13 +69,7 @@ export class S3Client {
 
   /** `name`: of the bucket, for messages. */
   constructor (name: string, options: BucketOptions) {
-    const { credentials, timeoutMs = TIMEOUT_MS, region = DEFAULT_REGION } = options
-    if (typeof credentials !== 'function' && !areCredentials(credentials)) {
-      throw new TypeError("The option 'credentials' must have accessKeyId and secretAccessKey, or be a function")
-    }
-    if (typeof timeoutMs !== 'number' || !(timeoutMs > 0)) {
-      throw new TypeError("The option 'timeoutMs' must be a positive number")
-    }
+    const { timeoutMs, region = DEFAULT_REGION } = readOptions(options)
     this.#name = name
     this.#options = { ...options }
     this.#timeoutMs = timeoutMs

@@ -1,4 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
+import type { Declarations } from '../base/options.ts'
+import { boolean, checked, optional, unchecked } from '../base/options.ts'
 import { isOwnedBy } from '../store/keys.ts'
 import type { Catalog } from './catalog.ts'
 import { isIn } from './catalog.ts'
@@ -37,7 +39,16 @@ export interface SourceOptions {
   allowUnencrypted?: boolean | undefined
 }
 
-export const sourceOptions = ['folder', 'to', 'branch', 'key', 'allowUnencrypted']
+const isMoment = (to: unknown): boolean => typeof to === 'string' ||
+  (to instanceof Date ? !Number.isNaN(to.getTime()) : Number.isSafeInteger(to) && (to as number) > 0)
+
+export const sourceOptions = {
+  folder: unchecked,
+  to: optional(checked('a time, the name of a checkpoint, or a position of the log', isMoment)),
+  branch: optional(checked('a string', branch => typeof branch === 'string')),
+  key: readKey,
+  allowUnencrypted: optional(boolean)
+} satisfies Declarations<SourceOptions>
 
 /** A plan of which each file was read, and the last write before its moment. */
 export interface Checked {
@@ -61,13 +72,6 @@ export class Source {
   readonly #allowUnencrypted: boolean | undefined
 
   constructor ({ folder, to, branch, key, allowUnencrypted }: SourceOptions) {
-    const isValid = to === undefined || typeof to === 'string' ||
-      (to instanceof Date ? !Number.isNaN(to.getTime()) : Number.isSafeInteger(to) && to > 0)
-    if (!isValid) {
-      throw new TypeError("The option 'to' must be a time, the name of a checkpoint, or a position of the log")
-    }
-    if (branch !== undefined && typeof branch !== 'string') throw new TypeError("The option 'branch' must be a string")
-    assertFlag('allowUnencrypted', allowUnencrypted)
     this.folder = folderOf(folder)
     this.reader = new Reader(this.folder, readKey(key))
     this.#to = to
@@ -161,10 +165,6 @@ export class Source {
       yield { file, writes: wanted(plan, files, indexes.get(file) as number, content) }
     }
   }
-}
-
-export function assertFlag (name: string, value: unknown): void {
-  if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`The option '${name}' must be a boolean`)
 }
 
 /**

@@ -1,3 +1,4 @@
+import { flag, integer, optional, optionsOf } from '../base/options.ts'
 import type { Catalog } from './catalog.ts'
 import { isIn } from './catalog.ts'
 import { checkpointOf } from './checkpoint.ts'
@@ -10,7 +11,6 @@ import { covers, momentsOf } from './plan.ts'
 import { Fault, Reader } from './reader.ts'
 import type { Key } from './seal.ts'
 import { readKey } from './seal.ts'
-import { assertFlag } from './source.ts'
 import { isCurrent, timelinesOf } from './timelines.ts'
 
 export interface VerifyOptions {
@@ -40,12 +40,20 @@ export interface Verified {
   problems: string[]
 }
 
+const readBranchesOptions = optionsOf<Pick<VerifyOptions, 'key'>>('any option')({ key: readKey })
+
+const readVerifyOptions = optionsOf<VerifyOptions>('any option')({
+  key: readKey,
+  allowUnencrypted: flag,
+  concurrency: optional(integer({ min: 1, error: RangeError }), 16)
+})
+
 /** After so many files in a row that the folder does not give, it has to show that it is still there. */
 const FAILURES_MAX = 16
 
 /** Lists the histories of an archive, by the names of its files. It reads only those of checkpoints: that is cheap. */
-export async function branches (folder: Folder | string, { key }: { key?: Key | undefined } = {}): Promise<Branch[]> {
-  const reader = new Reader(folderOf(folder), readKey(key))
+export async function branches (folder: Folder | string, options: { key?: Key | undefined } = {}): Promise<Branch[]> {
+  const reader = new Reader(folderOf(folder), readBranchesOptions(options).key)
   const catalog = await reader.catalog()
   const marks = new Map<ArchiveFile, string>()
   for await (const [file, content] of reader.readEach(catalog.files.filter(({ kind }) => kind === 'mark'))) {
@@ -57,12 +65,8 @@ export async function branches (folder: Folder | string, { key }: { key?: Key | 
 
 /** Reads all of an archive, and proves that it can be restored. */
 export async function verify (folder: Folder | string, options: VerifyOptions = {}): Promise<Verified> {
-  const { key, allowUnencrypted = false, concurrency = 16 } = options
-  assertFlag('allowUnencrypted', allowUnencrypted)
-  if (!Number.isSafeInteger(concurrency) || concurrency < 1) {
-    throw new RangeError("The option 'concurrency' must be a whole number, at least 1")
-  }
-  const reader = new Reader(folderOf(folder), readKey(key))
+  const { key, allowUnencrypted, concurrency } = readVerifyOptions(options)
+  const reader = new Reader(folderOf(folder), key)
   const catalog = await reader.catalog()
   const { faults, unencrypted, marks, checkpoints, writes } = await readAll(reader, catalog, concurrency)
   const branches = branchesOf(catalog, catalog.without(new Set(faults.keys())), marks)

@@ -1,10 +1,10 @@
+import { flag } from '../base/options.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { assertEncoded, copyData, dataOf, toBytes } from './formats.ts'
 import type { PrivateLevel } from './private-api.ts'
 import { rootOf } from './private-api.ts'
 import type { ConditionOptions } from './write-options.ts'
-import { flagOf } from './write-options.ts'
 
 /** What a key has to be for a write to take place. */
 export interface Condition {
@@ -57,7 +57,7 @@ export function conditionOf (
 }
 
 export function isToBeAbsent (options: ConditionOptions<unknown>): boolean {
-  return flagOf(options.ifAbsent, 'ifAbsent') || ('ifValue' in options && options.ifValue === undefined)
+  return flag(options.ifAbsent, 'ifAbsent') || ('ifValue' in options && options.ifValue === undefined)
 }
 
 /** Throws unless the condition holds for a key with this value. */

@@ -18,7 +18,7 @@ import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from '
 import { compareBytes } from '../wire/bytes.ts'
 import type { Unapplied } from './unapplied.ts'
 import { Draft } from './submission.ts'
-import { assertNone, isAnySet, lifetimeOptions } from './write-options.ts'
+import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-options.ts'
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
@@ -97,9 +97,9 @@ export class RangeReads {
   }
 
   async clear (view: View, options: PrivateRangeOptions): Promise<void> {
-    assertNone(options, ['ifAbsent', 'ifValue'], 'clear()', 'it is an option for single keys')
-    for (const option of ['idempotencyKey', ...lifetimeOptions]) {
-      if (isAnySet(options, [option])) this.#gate.onUnknownOption(option)
+    assertNone(options, conditionOptions, 'clear()', 'it is an option for single keys')
+    for (const option of writeOptionsWhere(({ clear }) => clear === 'warn')) {
+      if (isSet(options, option)) this.#gate.onUnknownOption(option)
     }
     const step = stepOf(options)
     if (step !== null) return await this.#clearIn(step, view, options)

@@ -1,4 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { flag } from '../base/options.ts'
 import { operationsOf, OperationsWriter, OPERATIONS_MAX } from '../wire/operations.ts'
 import type { Lasting, Operation } from '../wire/operations.ts'
 import { KEY_BYTES_MAX } from '../wire/group.ts'
@@ -7,7 +8,7 @@ import { hasCondition, isToBeAbsent } from './conditions.ts'
 import type { TransactedKeys } from './transacted-keys.ts'
 import { conditionsIn } from './write-calls.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
-import { flagOf, lastingOf, writeOptions } from './write-options.ts'
+import { isSet, lastingOf, putOptions, writeOptions } from './write-options.ts'
 import type { Data, PrivateOperation } from './private-api.ts'
 import type { Gate } from './gate.ts'
 import { assertEncoded, toBytes } from './formats.ts'
@@ -77,7 +78,10 @@ export class Submission {
   /** One put or del. */
   writeOne (type: 'put' | 'del', key: Data, value: Data | undefined, options: CallOptions): Promise<void> {
     const { ttlMs, ephemeral, keepTtl } = options
-    const operation = { type, key, value, ttlMs, ephemeral, keepTtl } as PrivateOperation
+    // A literal is faster than a copy of the options. It does not compile if it lacks one.
+    const literal: Record<'type' | 'key' | 'value' | keyof PutOptions, unknown> =
+      { type, key, value, ttlMs, ephemeral, keepTtl }
+    const operation = literal as PrivateOperation
     return this.write([hasCondition(options as object) ? { ...options, ...operation } : operation], options)
   }
 
@@ -115,13 +119,12 @@ export class Submission {
     }
     if (type === 'del') {
       // Not refused: programs spread the same options over puts and dels, and the key is gone either way.
-      const meant = isOnly ? noOptions : call
-      if (ttlMs !== undefined && ttlMs !== meant.ttlMs) this.#gate.onUnknownOption('ttlMs')
-      if (ephemeral === true && meant.ephemeral !== true) this.#gate.onUnknownOption('ephemeral')
-      if (keepTtl === true && meant.keepTtl !== true) this.#gate.onUnknownOption('keepTtl')
+      for (const name of putOptions as ReadonlyArray<keyof PutOptions>) {
+        if (isSet(operation, name) && (isOnly || operation[name] !== call[name])) this.#gate.onUnknownOption(name)
+      }
       writer.add(key, null)
     } else {
-      if (flagOf(keepTtl, 'keepTtl')) {
+      if (keepTtl !== undefined && flag(keepTtl, 'keepTtl')) {
         if (ephemeral === true) throw new TypeError("A key with 'ephemeral' takes no 'keepTtl': it has no TTL")
         ;(writer.keeping ??= []).push(writer.count)
       }

@@ -8,7 +8,7 @@ import type { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 import type { TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
-import { assertNone, isAnySet } from './write-options.ts'
+import { assertNone, conditionOptions, isAnySet, writeOptionsWhere } from './write-options.ts'
 
 /*
  * The private API gets keys with their prefixes, and a format in place of each encoding. So `ifValue`, `db` and
@@ -133,7 +133,7 @@ export function sendAll (
   const conditions: Conditions = new Map()
   // These go into the operations: a parent would give those of the call to what the hooks of a sublevel add, too.
   const defaults = { ...routed(options, whole) }
-  const conditional = take(defaults, ['ifAbsent', 'ifValue'])
+  const conditional = take(defaults, conditionOptions)
   const kept = defaults['keepTtl'] === undefined ? {} : take(defaults, ['keepTtl', 'ttlMs'])
   const read = (given: Given, index: number): Given => {
     if (!isObject(given)) return given
@@ -170,6 +170,10 @@ interface Chain {
   /** Of the caller's operations. `length` also counts those of hooks, which come last. */
   count: number
 }
+
+const refusedByWrite = writeOptionsWhere(({ write }) => write === 'refuse')
+const ignoredByWrite = writeOptionsWhere(({ write }) => write === 'warn')
+const defaultsOfWrite = writeOptionsWhere(({ write }) => write === 'default')
 
 const CHAIN = Symbol('chain')
 
@@ -211,9 +215,9 @@ const chainedMethods: Record<ChainedMethod, (this: Chained, ...args: any[]) => u
   write (given?: Given) {
     const { level, whole, warn, original, conditions } = this[CHAIN]
     if (isObject(given)) {
-      if (isAnySet(given, ofOperations)) return refuseWrite(this, given)
+      if (isAnySet(given, refusedByWrite)) return refuseWrite(this, given)
       // Not refused: abstract-level allows them, and programs pass the same options to put() and write().
-      for (const option of ['keyEncoding', 'valueEncoding']) if (given[option] != null) warn(option)
+      for (const option of ignoredByWrite) if (given[option] != null) warn(option)
     }
     const options = conditions === null ? given : carrying(given ?? {}, conditions, null, !isStandard(level, whole))
     return original.write.call(this, options)
@@ -225,7 +229,7 @@ function readChained (chain: Chain, key: unknown, given: Given | undefined): Giv
   chain.conditions?.delete(chain.count)
   if (!isObject(given)) return given
   // In a sublevel, `undefined` would win over the default that write() is given.
-  const unset = ['ttlMs', 'ephemeral'].filter(name => name in given && given[name] === undefined)
+  const unset = defaultsOfWrite.filter(name => name in given && given[name] === undefined)
   if (unset.length > 0) {
     const others = { ...given }
     take(others, unset)
@@ -239,10 +243,8 @@ function readChained (chain: Chain, key: unknown, given: Given | undefined): Giv
 
 async function refuseWrite (batch: Given, options: Given): Promise<void> {
   await batch['close']()
-  assertNone(options, ofOperations, 'write()', 'give it to put() or del() of the batch')
+  assertNone(options, refusedByWrite, 'write()', 'give it to put() or del() of the batch')
 }
-
-const ofOperations = ['ifAbsent', 'ifValue', 'keepTtl', 'db', 'sublevel']
 
 function note (conditions: Conditions, index: number, level: PrivateLevel, operation: Given): void {
   const condition = conditionOf(operation['sublevel'] ?? level, operation as { key: unknown })

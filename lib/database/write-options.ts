@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
+import { flag, hintFor, integer, optional } from '../base/options.ts'
 import type { Lasting } from '../wire/operations.ts'
 import { TTL_MS_MAX } from '../wire/operations.ts'
 
@@ -46,19 +47,62 @@ export interface In<K, V> {
   sublevel?: AnyLevel<K, V> | undefined
 }
 
-/** What only a put takes. */
-export const lifetimeOptions: readonly string[] = ['ttlMs', 'ephemeral', 'keepTtl']
+/** What a call does with an option: it uses it, writes without it and warns, or throws a TypeError. */
+type Handling = 'use' | 'warn' | 'refuse'
 
-/**
- * What a write may be called with: abstract-level gives all options of a batch to its operations. `sync` is what
- * `durability` is for here.
- */
-export const writeOptions: ReadonlySet<string> = new Set([
-  'idempotencyKey', 'keyEncoding', 'valueEncoding', 'sync', 'db', 'sublevel', 'ifAbsent', 'ifValue', ...lifetimeOptions
-])
+/** How the calls other than a put, which uses every option, handle one. */
+interface Rule {
+  readonly del: Handling
+  readonly clear: Handling
+  /** The `write()` of a chained batch. `'default'`: the option is the default of its puts. */
+  readonly write: Handling | 'default'
+  /** The option belongs to a whole call, and not to an operation of a batch. */
+  readonly ofCall?: true
+}
+
+/** `sync` is accepted because other databases take it: here, `durability` decides. */
+type WriteOption =
+  keyof (WriteOptions & PutOptions & ConditionOptions<any> & In<any, any>) | 'keyEncoding' | 'valueEncoding' | 'sync'
+
+/** Every option of a write. docs/api.md has the same table. */
+export const writeRules: Readonly<Record<WriteOption, Rule>> = {
+  ifAbsent: { del: 'use', clear: 'refuse', write: 'refuse' },
+  ifValue: { del: 'use', clear: 'refuse', write: 'refuse' },
+  db: { del: 'use', clear: 'use', write: 'refuse' },
+  sublevel: { del: 'use', clear: 'use', write: 'refuse' },
+  ttlMs: { del: 'warn', clear: 'warn', write: 'default' },
+  ephemeral: { del: 'warn', clear: 'warn', write: 'default' },
+  keepTtl: { del: 'warn', clear: 'warn', write: 'refuse' },
+  idempotencyKey: { del: 'use', clear: 'warn', write: 'use', ofCall: true },
+  keyEncoding: { del: 'use', clear: 'use', write: 'warn' },
+  valueEncoding: { del: 'use', clear: 'use', write: 'warn' },
+  sync: { del: 'use', clear: 'use', write: 'use' }
+}
+
+/** The names of the options whose rules match. */
+export function writeOptionsWhere (matches: (rule: Rule) => boolean): readonly string[] {
+  return Object.entries(writeRules).filter(([, rule]) => matches(rule)).map(([name]) => name)
+}
+
+export const writeOptions: ReadonlySet<string> = new Set(Object.keys(writeRules))
+
+/** The options that only a put takes. */
+export const putOptions = writeOptionsWhere(({ del }) => del !== 'use')
+
+/** The options that make a write conditional. */
+export const conditionOptions = writeOptionsWhere(({ clear }) => clear === 'refuse')
+
+/** The warning about an option that a write has ignored, with what its caller may have had in mind. */
+export function ignoredOptionWarning (name: string): string {
+  const warning = `The option '${name}' of a write has no effect`
+  if (!writeOptions.has(name)) return warning + hintFor(/idem/i.test(name) ? 'idempotencyKey' : name, writeOptions)
+  const { del, ofCall } = writeRules[name as WriteOption]
+  if (ofCall) return `${warning} here: give it to a whole put(), del() or batch(). clear() is several writes`
+  return `${warning} on ${del === 'warn' ? 'a deletion' : 'write(): give it to put() or del()'}`
+}
 
 /** `undefined` and `false` count as left out, except for `ifValue`. */
-function isSet (options: object, name: string): boolean {
+export function isSet (options: object, name: string): boolean {
   const value = (options as Record<string, unknown>)[name]
   return name === 'ifValue' ? name in options : value != null && value !== false
 }
@@ -73,17 +117,13 @@ export function assertNone (options: object, names: readonly string[], method: s
   if (name !== undefined) throw new TypeError(`${method} takes no '${name}': ${why}`)
 }
 
-export function flagOf (value: unknown, name: string): boolean {
-  if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`The option '${name}' must be a boolean`)
-  return value === true
-}
+export const ttlOption = optional(integer({ min: 1, max: TTL_MS_MAX }))
 
 export function lastingOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lasting | undefined {
-  const isOwned = flagOf(ephemeral, 'ephemeral')
+  const isOwned = ephemeral !== undefined && flag(ephemeral, 'ephemeral')
   if (ttlMs === undefined) return isOwned ? 'owned' : undefined
   if (isOwned) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it goes with this node")
-  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return ttlMs
-  throw new TypeError(`The option 'ttlMs' must be a whole number from 1 to ${TTL_MS_MAX}`)
+  return ttlOption(ttlMs, 'ttlMs')
 }
 
 /** Where abstract-level declares `sublevel` itself. */

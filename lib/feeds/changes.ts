@@ -5,13 +5,13 @@ import { isRangeInPart } from '../core/model/part.ts'
 import type { Decoder } from '../database/decoder.ts'
 import { decoderOf, namedIn } from '../database/decoder.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
-import { abortError, assertSignal } from '../base/abort-error.ts'
+import { abortError } from '../base/abort-error.ts'
 import type { Environment } from '../base/env.ts'
 import { rawRange } from '../base/insides.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
 import type { Node } from '../node/node.ts'
 import { reachLevel } from '../node/reach-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { bounds, optionsOf, signal, sublevelOptions, unchecked } from '../base/options.ts'
 import type { Settings } from '../options/options.ts'
 import type { Store } from '../store/store.ts'
 import type { Lasting, Operation } from '../wire/operations.ts'
@@ -87,9 +87,9 @@ export interface Piece<K, V> extends Placed {
 /** What `log()` gives. `position`: where to go on after this item. */
 export type LogNews = Rest | Omit<Logged, 'place'> & { readonly line: string, position (): string }
 
-const changesOptions = new Set([
-  'db', 'sublevel', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'since', 'live', 'signal'
-])
+const readOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
+  ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
+})
 
 interface Feed<K, V> {
   readonly news: AsyncGenerator<News[], void, void>
@@ -139,8 +139,7 @@ export class Changes {
 
   /** Ends at once when its caller does, also while it waits. */
   follow<K, V> (options: ChangesOptions<K, V>): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
-    assertOptions(options, changesOptions)
-    const { signal } = options
+    const { signal } = readOptions(options)
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
     let beginning: Promise<Feed<K, V>> | null = null
@@ -157,7 +156,6 @@ export class Changes {
       await beginning?.then(({ news }) => news.return(), () => {})
       return { done: true, value: undefined }
     }
-    assertSignal(signal)
     // Its caller may not ask for more then.
     if (signal != null) unlisten = onAbort(signal, () => { void end() })
     const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { codes, isReadTimeout } from '../base/errors.ts'
-import { withDefaults } from '../base/read-flags.ts'
+import { both, callback, checked, integer, optional, optionsOf } from '../base/options.ts'
 import { abortable, onAbort } from '../base/wait.ts'
 import type { Source } from './events.ts'
 import { sendEvents, toText } from './events.ts'
@@ -38,16 +38,25 @@ export function live (replicator: Source, options: LiveOptions): LiveStreams {
   return new LiveStreams(replicator, options)
 }
 
-const defaults = {
-  heartbeatMs: 10_000,
-  streamsMax: 10_000,
-  streamsPerUserMax: 100,
-  onError: (error: Error): void => { console.error('quorum-level/live:', error) }
-}
+const count = both(
+  checked('a number', value => typeof value === 'number' && !Number.isNaN(value)),
+  integer({ min: 1, max: 1e9, error: RangeError })
+)
+
+const readOptions = optionsOf<LiveOptions>()({
+  secret: checked(
+    'a string or Uint8Array of at least 16 bytes',
+    secret => (typeof secret === 'string' || secret instanceof Uint8Array) && Buffer.byteLength(secret) >= 16
+  ),
+  heartbeatMs: optional(count, 10_000),
+  streamsMax: optional(count, 10_000),
+  streamsPerUserMax: optional(count, 100),
+  onError: optional(callback, (error: Error): void => { console.error('quorum-level/live:', error) })
+})
 
 class LiveStreams {
   readonly #source: Source
-  readonly #settings: typeof defaults
+  readonly #settings: ReturnType<typeof readOptions>
   readonly #positions: Positions
   readonly #byUser = new Map<string, Set<Stream>>()
   #size = 0
@@ -58,18 +67,9 @@ class LiveStreams {
 
   constructor (source: Source, options: LiveOptions) {
     if (typeof source?.changes !== 'function') throw new TypeError('The first argument must be a replicator')
-    const { secret, ...others } = options ?? {}
-    if (!(typeof secret === 'string' || secret instanceof Uint8Array) || Buffer.byteLength(secret) < 16) {
-      throw new TypeError("The option 'secret' must be a string or Uint8Array of at least 16 bytes")
-    }
-    this.#settings = withDefaults(defaults, others as Partial<typeof defaults>)
-    for (const name of ['heartbeatMs', 'streamsMax', 'streamsPerUserMax'] as const) {
-      const value = this.#settings[name]
-      if (Number.isInteger(value) && value >= 1 && value <= 1e9) continue
-      throw new RangeError(`The option '${name}' must be an integer from 1 to 1,000,000,000`)
-    }
+    this.#settings = readOptions(options ?? {})
     this.#source = source
-    this.#positions = new Positions(secret)
+    this.#positions = new Positions(this.#settings.secret)
   }
 
   /** The number of open streams. */

@@ -1,6 +1,5 @@
-import { assertSignal } from '../base/abort-error.ts'
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { bounds, checked, optional, optionsOf, signal, unchecked } from '../base/options.ts'
 
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
@@ -39,30 +38,34 @@ export interface Shape {
   readonly scope: string
 }
 
-const bounds = ['gt', 'gte', 'lt', 'lte'] as const
-const known = new Set(['user', 'db', ...bounds, 'keyEncoding', 'session', 'signal'])
+const boundNames = ['gt', 'gte', 'lt', 'lte'] as const
+
+const readOptions = optionsOf<StreamOptions>()({
+  ...bounds,
+  user: checked("a string: '' for public data", user => typeof user === 'string'),
+  db: unchecked,
+  keyEncoding: unchecked,
+  session: optional(checked('{ db, key }', session => session?.key != null)),
+  signal
+})
 
 /** Stricter than an iterator: a variable that is undefined by mistake must not widen the range. */
 export function readShape (options: StreamOptions): Shape {
-  if (typeof options?.user !== 'string') throw new TypeError("The option 'user' must be a string: '' for public data")
-  assertOptions(options, known)
-  assertSignal(options.signal)
-  const { user, session } = options
+  const { user, session } = readOptions(options ?? {})
   const range = readRange(options, 'db')
-  if (session !== undefined && session?.key == null) throw new TypeError("The option 'session' must be { db, key }")
   const { prefix = '' } = range.db as { prefix?: string }
   return {
     user,
     range,
     session: session ? readRange({ db: session.db, gte: session.key, lte: session.key }, 'session.db') : null,
-    scope: JSON.stringify([user, prefix, ...bounds.map(bound => range[bound]?.toString('base64'))])
+    scope: JSON.stringify([user, prefix, ...boundNames.map(bound => range[bound]?.toString('base64'))])
   }
 }
 
 function readRange (options: Omit<StreamOptions, 'user'>, name: string): Range {
   const { db } = options
   if (typeof db?.sublevel !== 'function') throw new TypeError(`The option '${name}' must be a sublevel or the database`)
-  const encoded = bounds.filter(bound => bound in options).map(bound => {
+  const encoded = boundNames.filter(bound => bound in options).map(bound => {
     if (options[bound] == null) throw new TypeError(`The option '${bound}' must be a key, or be left out`)
     return [bound, Buffer.from(db.keyEncoding(options.keyEncoding).encode(options[bound]) as string | Uint8Array)]
   })

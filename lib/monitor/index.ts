@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../index.ts'
+import { checked, optional, optionsOf, unchecked, withMethod } from '../base/options.ts'
 import { adminOf } from './admin/index.ts'
 import { askFor, describeWrong, readUrl, withoutLogin } from './ask.ts'
 import { contentType, exposition } from './exposition.ts'
@@ -48,6 +49,15 @@ export interface MonitorOptions {
   adminToken?: string | Uint8Array | undefined
 }
 
+const readOptions = optionsOf<MonitorOptions>('any argument')({
+  path: optional(checked("a path that begins with a '/'", path => typeof path === 'string' && /^(\/.*)?$/.test(path))),
+  others: optional(readOthers, []),
+  archive: optional(withMethod('stats', 'an archive, with stats()'), null),
+  registry: optional(withMethod('registerMetric', 'a registry of prom-client or @prometheus-io/client'), null),
+  database: optional(checked("a name, such as 'orders'", name => typeof name === 'string' && name !== ''), ''),
+  adminToken: unchecked
+})
+
 /** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
 export type MonitorListener = (request: IncomingMessage, response: ServerResponse, next?: () => void) => void
 
@@ -68,8 +78,9 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
  * `adminToken`, it changes nothing, and shows neither keys nor values.
  */
 export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
-  const { prefix, urls, archive, registry, database } = readOptions(options)
-  const admin = adminOf(replicator, options.adminToken)
+  const { path = '', others: urls, archive, registry, database, adminToken } = readOptions(options)
+  const prefix = prefixOf(path)
+  const admin = adminOf(replicator, adminToken)
   const source = { replicator, archive, database }
   if (registry !== null) register(registry, source)
   const history = new History(() => statsOf(replicator))
@@ -127,38 +138,18 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
   }
 }
 
-/** A misspelt option would only be missed at night. */
-function readOptions (options: MonitorOptions): {
-  prefix: string, urls: URL[], archive: Archive | null, registry: Registry | null, database: string
-} {
-  const { path = '', others = [], archive, registry, database, adminToken, ...unknown } = options
-  const [option] = Object.keys(unknown)
-  if (option !== undefined) throw new TypeError(`There is no option '${option}'`)
-  if (typeof path !== 'string' || !/^(\/.*)?$/.test(path)) {
-    throw new TypeError("The option 'path' must begin with a '/'")
-  }
+/** The path as requests have it, where it has spaces, or letters that no URL has. */
+function prefixOf (path: string): string {
+  return new URL(`http://any${path.replace(/[?#]/g, encodeURIComponent)}`).pathname.replace(/\/$/, '')
+}
+
+function readOthers (others: unknown): URL[] {
   if (!Array.isArray(others)) throw new TypeError("The option 'others' must be an array of URLs")
-  if (archive !== undefined && typeof archive?.stats !== 'function') {
-    throw new TypeError("The option 'archive' must be an archive, with stats()")
-  }
-  if (registry !== undefined && typeof registry?.registerMetric !== 'function') {
-    throw new TypeError("The option 'registry' must be a registry of prom-client or @prometheus-io/client")
-  }
-  if (database !== undefined && (typeof database !== 'string' || database === '')) {
-    throw new TypeError("The option 'database' must be a name, such as 'orders'")
-  }
-  return {
-    // As requests have it, where it has spaces, or letters that no URL has.
-    prefix: new URL(`http://any${path.replace(/[?#]/g, encodeURIComponent)}`).pathname.replace(/\/$/, ''),
-    urls: others.map(text => {
-      const url = readUrl(text)
-      if (url !== null) return url
-      throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
-    }),
-    archive: archive ?? null,
-    registry: registry ?? null,
-    database: database ?? ''
-  }
+  return others.map(text => {
+    const url = readUrl(text)
+    if (url !== null) return url
+    throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
+  })
 }
 
 async function ask (address: URL): Promise<Answer> {

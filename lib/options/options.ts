@@ -154,7 +154,14 @@ export interface ReplicatorOptions {
   logger?: Logger | undefined
 }
 
-export interface Settings {
+/** The options that have another name or type in `Settings`. */
+type Converted =
+  'host' | 'port' | 'peers' | 'minConsensus' | 'consistency' | 'transport' | 'secret' | 'sublevel' | 'schema' | 'logger'
+
+type WithDefaults<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> }
+
+/** The options, checked. If they are not given, `name`, `cluster` and `replaces` are empty, and `founders` is 0. */
+export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted>> {
   readonly address: Address | null
   /** Those that were given by their addresses. */
   readonly peers: readonly Address[]
@@ -166,38 +173,11 @@ export interface Settings {
   readonly minConsensus: number | null
   /** Null: not given, and strong. */
   readonly consistency: 'strong' | 'eventual' | null
-  readonly failAfter: number
   readonly transport: Transport | null
   /** Empty: any peer may connect. */
   readonly secrets: readonly Uint8Array[]
-  readonly durability: 'disk' | 'memory'
-  readonly reads: 'consistent' | 'local'
-  readonly writeTimeoutMs: number
-  readonly readTimeoutMs: number
-  readonly drainTimeoutMs: number
-  readonly failureTimeoutMs: number
-  readonly queueMax: number
-  readonly queueBytesMax: number
-  readonly writeBytesMax: number
-  readonly keyBytesMax: number
-  readonly valueBytesMax: number
-  readonly logBytesMax: number
-  readonly log: 'files' | 'store'
-  readonly observersMax: number
-  readonly traceMax: number
-  readonly name: string
-  readonly role: 'member' | 'witness' | 'observer'
   /** The prefix of the keys that an observer holds; null: all. */
   readonly part: Uint8Array | null
-  /** Empty: any. */
-  readonly cluster: string
-  /** 0: not given. */
-  readonly founders: number
-  readonly overwrite: boolean
-  /** Empty: no member. */
-  readonly replaces: string
-  readonly coordinator: 'auto' | 'fixed'
-  readonly level: number
   /** This node asks an existing cluster to rise to it. */
   readonly wantedLevel: number
   readonly schema: Schema

@@ -1,51 +1,55 @@
+import type { Option } from '../base/options.ts'
+import { callback, checked, flag, integer, oneOf, optional, optionsOf, unchecked } from '../base/options.ts'
 import type { Schema } from '../core/model/level.ts'
 import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
 import { fixedLimits, optionLimits } from '../limits.ts'
 import type { Warn } from './option-values.ts'
-import { integer, oneOf, warnOfWhitespace } from './option-values.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { warnOfWhitespace } from './option-values.ts'
 import type { Logger, ReplicatorOptions, Settings } from './options.ts'
 import { readAddress, readPeers } from './read-peers.ts'
 
 /** As many as an id: fewer can be found by trying. */
 const SECRET_BYTES_MIN = 16
 
-const known = new Set<string>([
-  'host',
-  'port',
-  'peers',
-  'minConsensus',
-  'consistency',
-  'failAfter',
-  'transport',
-  'durability',
-  'reads',
-  'writeTimeoutMs',
-  'readTimeoutMs',
-  'drainTimeoutMs',
-  'failureTimeoutMs',
-  'queueMax',
-  'queueBytesMax',
-  'writeBytesMax',
-  'keyBytesMax',
-  'valueBytesMax',
-  'logBytesMax',
-  'log',
-  'observersMax',
-  'traceMax',
-  'name',
-  'role',
-  'sublevel',
-  'cluster',
-  'founders',
-  'overwrite',
-  'replaces',
-  'coordinator',
-  'secret',
-  'level',
-  'schema',
-  'logger'
-] satisfies Array<keyof ReplicatorOptions>)
+const NAME_CHARS_MAX = fixedLimits.nameChars.value
+
+const isName = (name: unknown): boolean => typeof name === 'string' && name.length <= NAME_CHARS_MAX
+const isClusterId = (id: unknown): boolean => typeof id === 'string' && /^(\s*[0-9a-f]{32}\s*)?$/.test(id)
+const isLogger = (logger: Logger | null): boolean => typeof logger === 'object' &&
+  (['debug', 'info', 'warn', 'error'] as const).every(level => typeof logger?.[level] === 'function')
+
+/** The options that `optionLimits` declares, with their ranges and defaults. */
+const limits = Object.fromEntries(
+  Object.entries(optionLimits).map(([name, limit]) => [name, optional(integer(limit), limit.value)])
+) as Record<keyof typeof optionLimits, Option<number>>
+
+/** Checks each option by itself. What depends on several options is in `readOptions()`. */
+const readEach = optionsOf<ReplicatorOptions>()({
+  ...limits,
+  failAfter: optional(integer({ ...optionLimits.failAfter, infinity: true }), optionLimits.failAfter.value),
+  valueBytesMax: optional(integer(optionLimits.valueBytesMax)),
+  host: unchecked,
+  port: unchecked,
+  peers: optional(unchecked, []),
+  minConsensus: optional(integer({ min: 0, max: fixedLimits.members.value - 1 }), null),
+  consistency: optional(oneOf('strong', 'eventual')),
+  transport: optional(callback, null),
+  secret: optional(readSecrets, []),
+  durability: optional(oneOf('disk', 'memory'), 'disk'),
+  reads: optional(oneOf('consistent', 'local'), 'consistent'),
+  log: optional(oneOf('files', 'store'), 'files'),
+  name: optional(checked(`a string of at most ${NAME_CHARS_MAX} characters`, isName), ''),
+  role: optional(oneOf('member', 'witness', 'observer'), 'member'),
+  sublevel: optional(readSublevel, null),
+  cluster: optional(checked('32 hex digits, as stats().cluster gives them', isClusterId), ''),
+  founders: optional(integer({ min: 1, max: fixedLimits.members.value }), 0),
+  overwrite: flag,
+  replaces: optional(checked('the name or id of a member', isName), ''),
+  coordinator: optional(oneOf('auto', 'fixed'), 'auto'),
+  level: optional(integer({ min: 1, max: NEWEST_LEVEL })),
+  schema: optional(readSchema, { newest: 1, oldest: 1 }),
+  logger: optional(checked('an object with the methods debug, info, warn and error, like console', isLogger), null)
+})
 
 /** An observer takes none of them. */
 export const memberOptions = ['minConsensus', 'founders', 'replaces', 'observersMax'] as const
@@ -55,117 +59,42 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     throw new TypeError("The second argument 'opts' must be an object")
   }
-  assertOptions(options, known)
-
-  const {
-    host,
-    port,
-    transport,
-    durability = 'disk',
-    reads = 'consistent',
-    log = 'files',
-    name = '',
-    role = 'member',
-    cluster = '',
-    overwrite = false,
-    replaces = '',
-    coordinator = 'auto'
-  } = options
+  const { host, port, secret, sublevel: part, ...read } = readEach(options)
+  const { role, minConsensus, founders } = read
   if (host !== undefined && port === undefined) throw new TypeError("The option 'host' needs the option 'port'")
-  const isTcp = transport === undefined
-  const own = port === undefined ? null : readAddress({ host: host ?? 'localhost', port }, '', isTcp, warn)
-  const { peers, discovery } = readPeers(options.peers === undefined ? [] : options.peers, own, isTcp, warn)
-  const minConsensus =
-    options.minConsensus === undefined
-      ? null
-      : integer('minConsensus', options.minConsensus, 0, fixedLimits.members.value - 1)
-  if (options.consistency !== undefined) oneOf('consistency', options.consistency, ['strong', 'eventual'])
-  const consistency =
-    options.consistency ?? (minConsensus === 0 && peers.length + discovery.length > 0 ? 'eventual' : null)
-
-  if (transport !== undefined && typeof transport !== 'function') {
-    throw new TypeError("The option 'transport' must be a function")
-  }
-  oneOf('durability', durability, ['disk', 'memory'])
-  oneOf('reads', reads, ['consistent', 'local'])
-  oneOf('log', log, ['files', 'store'])
-  if (typeof name !== 'string' || name.length > fixedLimits.nameChars.value) {
-    throw new TypeError(`The option 'name' must be a string of at most ${fixedLimits.nameChars.value} characters`)
-  }
-  warnOfWhitespace('name', name, warn)
-  oneOf('role', role, ['member', 'witness', 'observer'])
+  const isTcp = read.transport === null
+  const address = port === undefined ? null : readAddress({ host: host ?? 'localhost', port }, '', isTcp, warn)
+  const { peers, discovery } = readPeers(read.peers, address, isTcp, warn)
+  warnOfWhitespace('name', read.name, warn)
+  warnOfWhitespace('replaces', read.replaces, warn)
   for (const option of role === 'observer' ? memberOptions : []) {
     if (options[option] !== undefined) {
       throw new TypeError(`The option '${option}' is for members, and an observer is none`)
     }
   }
-  oneOf('coordinator', coordinator, ['auto', 'fixed'])
-  if (typeof cluster !== 'string' || !/^(\s*[0-9a-f]{32}\s*)?$/.test(cluster)) {
-    throw new TypeError("The option 'cluster' must be 32 hex digits, as stats().cluster gives them")
-  }
-  if (typeof overwrite !== 'boolean') throw new TypeError("The option 'overwrite' must be a boolean")
-  if (typeof replaces !== 'string' || replaces.length > fixedLimits.nameChars.value) {
-    throw new TypeError("The option 'replaces' must be the name or id of a member")
-  }
-  warnOfWhitespace('replaces', replaces, warn)
-
-  const part = readSublevel(options.sublevel)
   if (part !== null && role !== 'observer') {
     throw new TypeError("The option 'sublevel' is for observers: a member holds all data")
   }
-
-  const number = (name: keyof typeof optionLimits): number => {
-    const { value, min, max } = optionLimits[name]
-    const given = options[name]
-    return integer(name, given === undefined ? value : given, min, max)
-  }
-
-  const founders =
-    options.founders === undefined ? 0 : integer('founders', options.founders, 1, fixedLimits.members.value)
   // Nodes that are no members may send only small frames.
-  const writeBytesMax = Math.min(
-    number('writeBytesMax'),
-    role === 'observer' ? fixedLimits.observerWriteBytes.value : Infinity
-  )
+  const writeBytesMax =
+    Math.min(read.writeBytesMax, role === 'observer' ? fixedLimits.observerWriteBytes.value : Infinity)
 
   return {
-    address: own,
+    ...read,
+    address,
     peers,
     discovery,
     // A name does not tell how many nodes are behind it, and the founders of a cluster must know.
-    mayFound: role !== 'observer' && cluster === '' && (discovery.length === 0 || founders > 0),
+    mayFound: role !== 'observer' && read.cluster === '' && (discovery.length === 0 || founders > 0),
     minConsensus: role === 'observer' ? 0 : minConsensus,
-    consistency,
-    failAfter: options.failAfter === Infinity ? Infinity : number('failAfter'),
-    transport: transport ?? null,
-    secrets: readSecrets(options.secret),
-    durability,
-    reads,
-    writeTimeoutMs: number('writeTimeoutMs'),
-    readTimeoutMs: number('readTimeoutMs'),
-    drainTimeoutMs: number('drainTimeoutMs'),
-    failureTimeoutMs: number('failureTimeoutMs'),
-    queueMax: number('queueMax'),
-    queueBytesMax: number('queueBytesMax'),
+    consistency: read.consistency ?? (minConsensus === 0 && peers.length + discovery.length > 0 ? 'eventual' : null),
+    secrets: secret,
     writeBytesMax,
-    keyBytesMax: number('keyBytesMax'),
-    valueBytesMax: options.valueBytesMax === undefined ? writeBytesMax : number('valueBytesMax'),
-    logBytesMax: number('logBytesMax'),
-    log,
-    observersMax: number('observersMax'),
-    traceMax: number('traceMax'),
-    name,
-    role,
+    valueBytesMax: read.valueBytesMax ?? writeBytesMax,
     part,
-    cluster: cluster.trim(),
-    founders,
-    overwrite,
-    replaces,
-    coordinator,
-    level: integer('level', options.level === undefined ? NEWEST_LEVEL : options.level, 1, NEWEST_LEVEL),
-    wantedLevel: options.level ?? AUTOMATIC_LEVEL,
-    schema: readSchema(options.schema),
-    logger: readLogger(options.logger)
+    cluster: read.cluster.trim(),
+    level: read.level ?? NEWEST_LEVEL,
+    wantedLevel: read.level ?? AUTOMATIC_LEVEL
   }
 }
 
@@ -180,25 +109,14 @@ export function isEventual (options: (ReplicatorOptions & { merge?: unknown }) |
   return false
 }
 
-function readLogger (logger: ReplicatorOptions['logger']): Logger | null {
-  if (logger === undefined) return null
-  const isLogger = typeof logger === 'object' && logger !== null &&
-    (['debug', 'info', 'warn', 'error'] as const).every(level => typeof logger[level] === 'function')
-  if (!isLogger) {
-    throw new TypeError("The option 'logger' must have the methods debug, info, warn and error, as console has them")
-  }
-  return logger
+function readSchema (schema: ReplicatorOptions['schema']): Schema {
+  const version = integer({ min: 1 })
+  if (typeof schema !== 'object' || schema === null) return { newest: version(schema, 'schema'), oldest: 1 }
+  const newest = version(schema.newest, 'schema.newest')
+  return { newest, oldest: integer({ min: 1, max: newest })(schema.oldest, 'schema.oldest') }
 }
 
-function readSchema (schema: ReplicatorOptions['schema'] = 1): Schema {
-  const max = Number.MAX_SAFE_INTEGER
-  if (typeof schema !== 'object' || schema === null) return { newest: integer('schema', schema, 1, max), oldest: 1 }
-  const newest = integer('schema.newest', schema.newest, 1, max)
-  return { newest, oldest: integer('schema.oldest', schema.oldest, 1, newest) }
-}
-
-function readSublevel (sublevel: unknown): Uint8Array | null {
-  if (sublevel === undefined) return null
+function readSublevel (sublevel: unknown): Uint8Array {
   const names: unknown[] = Array.isArray(sublevel) ? sublevel : [sublevel]
   if (names.length === 0 || !names.every(name => typeof name === 'string' && /^["-~]+$/.test(name))) {
     throw new TypeError(
@@ -210,7 +128,6 @@ function readSublevel (sublevel: unknown): Uint8Array | null {
 }
 
 function readSecrets (secret: unknown): Uint8Array[] {
-  if (secret === undefined) return []
   if (!Array.isArray(secret)) return [readSecret(secret)]
   // An empty list must not switch authentication off.
   if (secret.length === 0 || secret.length > fixedLimits.secrets.value) {

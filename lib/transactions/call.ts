@@ -1,9 +1,9 @@
-import { abortError, assertSignal } from '../base/abort-error.ts'
+import { abortError } from '../base/abort-error.ts'
 import { idempotencyKeyOf } from '../database/submission.ts'
 import type { Context } from '../base/context.ts'
 import type { Environment, Timer } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { number, optional, optionsOf, signal, unchecked } from '../base/options.ts'
 import { onAbort } from '../base/wait.ts'
 import type { Transaction } from './transaction.ts'
 
@@ -20,7 +20,13 @@ export interface TransactionOptions {
   signal?: AbortSignal | undefined
 }
 
-const transactionOptions = new Set(['idempotencyKey', 'timeoutMs', 'signal'])
+export const transactionOptions = {
+  idempotencyKey: unchecked,
+  timeoutMs: optional(number({ min: 1, infinity: true })),
+  signal
+}
+
+const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
 
 /** One call of `transaction()`, from its first run to its end. */
 export class Call {
@@ -56,20 +62,15 @@ export class Call {
     defaultTimeoutMs: number,
     waitingFor: () => string
   ) {
-    assertOptions(options, transactionOptions)
-    const { timeoutMs, signal } = options
-    if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || !(timeoutMs >= 1))) {
-      throw new TypeError("The option 'timeoutMs' must be a number of milliseconds")
-    }
+    const { timeoutMs = defaultTimeoutMs, signal } = readOptions(options)
     this.fn = fn
     this.idempotencyKey = idempotencyKeyOf(options)
-    this.deadline = env.now() + (timeoutMs ?? defaultTimeoutMs)
-    assertSignal(signal)
+    this.deadline = env.now() + timeoutMs
     this.#waitingFor = waitingFor
     this.#timer = env.setTimer(() => {
       this.end(this.#lateError())
-    }, timeoutMs ?? defaultTimeoutMs)
-    this.#unlisten = signal == null
+    }, timeoutMs)
+    this.#unlisten = signal === undefined
       ? null
       : onAbort(signal, () => {
         this.end(abortError('The transaction was aborted by its signal, and not applied', signal.reason))

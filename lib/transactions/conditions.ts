@@ -1,5 +1,5 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { assertOptions } from '../base/options.ts'
 import type { Condition } from '../database/conditions.ts'
 import { conditionOf } from '../database/conditions.ts'
 import { keyBytesOf, namedIn } from '../database/decoder.ts'
@@ -8,8 +8,9 @@ import type { PrivateEncoding } from '../database/private-api.ts'
 import { privateApi } from '../database/private-api.ts'
 import { transactedKeysOf } from '../database/transacted-keys.ts'
 import type { ConditionOptions, In, PutOptions } from '../database/write-options.ts'
-import { lifetimeOptions } from '../database/write-options.ts'
+import { putOptions, writeOptions, writeOptionsWhere } from '../database/write-options.ts'
 import type { TransactionOptions } from './call.ts'
+import { transactionOptions } from './call.ts'
 import { Transaction } from './transaction.ts'
 
 export interface Encodings {
@@ -25,10 +26,10 @@ export type ConditionalOperation<K, V> = (
 
 export type Conditional<K, V> = ConditionOptions<V> & In<K, V> & Encodings & TransactionOptions
 
-const delOptions = ['db', 'sublevel', 'keyEncoding', 'valueEncoding', 'ifAbsent', 'ifValue', 'sync']
-const callOptions = new Set([...delOptions, ...lifetimeOptions, 'idempotencyKey', 'timeoutMs', 'signal'])
+const delOptions = writeOptionsWhere(({ del, ofCall }) => del === 'use' && ofCall !== true)
+const callOptions = new Set([...writeOptions, ...Object.keys(transactionOptions)])
 const operationOptions = {
-  put: new Set(['type', 'key', 'value', ...delOptions, ...lifetimeOptions]),
+  put: new Set(['type', 'key', 'value', ...delOptions, ...putOptions]),
   del: new Set(['type', 'key', ...delOptions])
 }
 
@@ -77,7 +78,7 @@ function prepare (
   const level = privateApi(db)
   const key = copyOf(level.keyEncoding(all.keyEncoding), all.key)
   const condition = conditionOf(level, { ...all, key })
-  const names = ['keyEncoding', 'valueEncoding', ...type === 'put' ? lifetimeOptions : []]
+  const names = ['keyEncoding', 'valueEncoding', ...type === 'put' ? putOptions : []]
   return {
     type,
     key,

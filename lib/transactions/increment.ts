@@ -1,12 +1,13 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { optionsOf, sublevelOptions, unchecked } from '../base/options.ts'
 import { nameOf } from '../database/conditions.ts'
 import { assertWithin, namedIn } from '../database/decoder.ts'
 import { privateApi } from '../database/private-api.ts'
 import type { In } from '../database/write-options.ts'
-import { lastingOf } from '../database/write-options.ts'
+import { ttlOption } from '../database/write-options.ts'
 import type { TransactionOptions } from './call.ts'
+import { transactionOptions } from './call.ts'
 import type { Encodings } from './conditions.ts'
 import { copyOf } from './conditions.ts'
 import type { Transaction } from './transaction.ts'
@@ -17,9 +18,9 @@ export interface IncrementOptions<K = any> extends TransactionOptions, In<K, any
   ttlMs?: number | undefined
 }
 
-const known = new Set([
-  'ttlMs', 'db', 'sublevel', 'keyEncoding', 'valueEncoding', 'idempotencyKey', 'timeoutMs', 'signal'
-])
+const readOptions = optionsOf<IncrementOptions>('any argument')({
+  ...transactionOptions, ...sublevelOptions, valueEncoding: unchecked, ttlMs: ttlOption
+})
 
 const decimal = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i
 
@@ -31,9 +32,7 @@ export function incrementing (
   whole: AnyLevel
 ): (tx: Transaction) => Promise<number> {
   if (!isSafe(by)) throw new TypeError("The second argument 'by' must be a number within ±(2^53 - 1)")
-  assertOptions(options, known)
-  const { ttlMs, keyEncoding, valueEncoding } = options
-  lastingOf(ttlMs, undefined)
+  const { ttlMs, keyEncoding, valueEncoding } = readOptions(options)
   const db: AnyLevel = namedIn(options) ?? whole
   assertWithin(db, whole)
   const key = copyOf(privateApi(db).keyEncoding(keyEncoding), given)

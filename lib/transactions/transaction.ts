@@ -15,7 +15,7 @@ import type {
   AbstractValueIteratorOptions
 } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { optionsOf, sublevelOptions } from '../base/options.ts'
 import { assertWithin, keyBytesOf, namedIn } from '../database/decoder.ts'
 import { privateApi } from '../database/private-api.ts'
 import { transactedKeysOf } from '../database/transacted-keys.ts'
@@ -34,7 +34,7 @@ export interface TimeLeftOptions extends In<any, any> {
   keyEncoding?: any
 }
 
-export const timeLeftOptions: ReadonlySet<string> = new Set(['db', 'sublevel', 'keyEncoding'])
+export const readTimeLeftOptions = optionsOf<TimeLeftOptions>('any argument')(sublevelOptions)
 
 /** A call on a database. Its options name no database any more. */
 type StepCall<Result> = (db: AnyLevel, options: any, step: TransactionStep) => Result
@@ -111,7 +111,7 @@ export class Transaction<KDefault = any, VDefault = any> {
   /** After how many milliseconds this key expires; null if it never does, or is absent. The key counts as read. */
   timeLeft<K = KDefault>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
     return this.#read(options, async (db, { keyEncoding }) => {
-      assertOptions(options, timeLeftOptions)
+      readTimeLeftOptions(options)
       const bytes = keyBytesOf(db, this.#db, key, keyEncoding)
       const [ttl] = await transactedKeysOf(this.#db).ttls(this.#view, [bytes])
       if (ttl == null) return null

@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream'
+import { checked, optional, optionsOf } from '../base/options.ts'
 import type { Transport } from '../net/transport.ts'
 import { MessageStream } from './message-stream.ts'
 
@@ -21,6 +22,14 @@ export interface WebSocketTransportOptions {
   WebSocket?: (new (url: string) => WebSocketLike) | undefined
 }
 
+const isFunction = (value: unknown): boolean => typeof value === 'function'
+const webSocketClass = checked('a class, for example that of ws, if there is no global one', isFunction)
+
+const readOptions = optionsOf<WebSocketTransportOptions>('any option')({
+  url: optional(checked('a function of port and host that returns a URL', isFunction), defaultUrl),
+  WebSocket: (given: unknown = globalThis.WebSocket, name: string) => webSocketClass(given, name)
+})
+
 const CONNECTING = 0
 const OPEN = 1
 /** Before the number of bytes taken: this side takes a wide window. To older versions, it is the sign of the number. */
@@ -32,19 +41,7 @@ const WIDE = '+'
  * `url` that is no function.
  */
 export function webSocketTransport (options: WebSocketTransportOptions = {}): Transport {
-  const {
-    url = defaultUrl,
-    WebSocket = globalThis.WebSocket as WebSocketTransportOptions['WebSocket'],
-    ...others
-  } = options
-  // Programs that have always passed more go on.
-  for (const name of Object.keys(others)) console.warn(`quorum-level: webSocketTransport() has no option '${name}'`)
-  if (typeof url !== 'function') {
-    throw new TypeError("The option 'url' must be a function of port and host that returns a URL")
-  }
-  if (typeof WebSocket !== 'function') {
-    throw new TypeError("The option 'WebSocket' must be a class, for example that of ws, if there is no global one")
-  }
+  const { url, WebSocket } = readOptions(options)
   return (port, host) => webSocketStream(new WebSocket(url(port, host)))
 }
 

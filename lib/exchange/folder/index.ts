@@ -3,6 +3,7 @@ import type { Folder } from '../../archive/folder.ts'
 import { DirectoryFolder, folderOf } from '../../archive/folder.ts'
 import type { Key } from '../../archive/seal.ts'
 import { readKey } from '../../archive/seal.ts'
+import { both, checked, number, optional } from '../../base/options.ts'
 import type { Courier, CourierHost } from '../courier.ts'
 import { FolderCourier } from './courier.ts'
 
@@ -19,13 +20,11 @@ export interface FolderOptions {
   readonly intervalMs?: number | undefined
 }
 
+const interval = optional(both(checked('a number', ms => typeof ms === 'number'), number({ min: 1, error: RangeError })))
+
 /** Throws if an option is invalid, before anything has started. */
 export function folderCourier (host: CourierHost, options: FolderOptions): Courier {
   const [folder, key] = [folderOf(options.folder), readKey(options.key)]
-  const { intervalMs = folder instanceof DirectoryFolder ? 1000 : 5000 } = options
-  if (typeof intervalMs !== 'number') throw new TypeError("The option 'intervalMs' must be a number")
-  if (!Number.isFinite(intervalMs) || intervalMs < 1) {
-    throw new RangeError("The option 'intervalMs' must be finite, and at least 1")
-  }
+  const intervalMs = interval(options.intervalMs, 'intervalMs') ?? (folder instanceof DirectoryFolder ? 1000 : 5000)
   return new FolderCourier(host, folder, key, intervalMs)
 }

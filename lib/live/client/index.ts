@@ -1,6 +1,6 @@
 import { assertSignal } from '../../base/abort-error.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { assertOptions } from '../../base/read-flags.ts'
+import { assertOptions } from '../../base/options.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Fetch, Settings } from './connection.ts'
 import type { CopyError } from './error.ts'

@@ -67,7 +67,7 @@ test('one monitor asks the others', { timeout }, async (t) => {
     [{ others: ['db2:9000'] }, /URLs like http:/],
     [{ others: 'http://db2:9000' }, /an array of URLs/],
     [{ other: [] }, /There is no option 'other'/],
-    [{ path: 'monitor' }, /must begin with a '\/'/],
+    [{ path: 'monitor' }, /begins with a '\/'/],
     [{ archive: '/backup' }, /must be an archive/],
     [{ registry: {} }, /a registry of prom-client/],
     [{ database: '' }, /'database' must be a name/]

@@ -39,7 +39,7 @@ test('errors without a listener: told once, there or on the console', { timeout:
 })
 
 test('a logger that throws does not disturb, and what is none is refused', { timeout }, async (t) => {
-  t.throws(() => Replicator(new MemoryLevel(), { logger: { info () {} } as never }), /'logger' must have the methods/)
+  t.throws(() => Replicator(new MemoryLevel(), { logger: { info () {} } as never }), /'logger' must be an object with the methods/)
   const thrown: Error[] = []
   const onError = (error: Error): void => { thrown.push(error) }
   process.on('uncaughtException', onError)

@@ -61,7 +61,7 @@ test('warns, once, of options of writes that mean nothing', { timeout }, async (
     await db.del(key, misspelt)
   }
   t.deepEqual(lines, [
-    "quorum-level: The option 'idempotencykey' of a write has no effect: write 'idempotencyKey'",
+    "quorum-level: The option 'idempotencykey' of a write has no effect: did you mean 'idempotencyKey'?",
     "quorum-level: The option 'ttl' of a write has no effect"
   ])
   const known = { keyEncoding: 'utf8', valueEncoding: 'json', sync: true, idempotencyKey: '1' } as const

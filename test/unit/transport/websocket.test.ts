@@ -58,7 +58,7 @@ test('webSocketTransport: tells of an option that it does not have', timeout, as
   webSocketTransport({ WebSocket: Fake, url: undefined })
   t.deepEqual(warnings(), [])
   webSocketTransport({ WebSocket: Fake, uri: () => 'ws://db1' } as object)
-  t.deepEqual(warnings().map(({ args }) => args), [["quorum-level: webSocketTransport() has no option 'uri'"]])
+  t.deepEqual(warnings().map(({ args }) => args), [["quorum-level: There is no option 'uri': did you mean 'url'?"]])
 })
 
 test('webSocketTransport: the global class', timeout, async (t) => {
