@@ -62,7 +62,7 @@ test('warns, once, of options of writes that mean nothing', { timeout }, async (
   }
   t.deepEqual(lines, [
     "quorum-level: The option 'idempotencykey' of a write has no effect: did you mean 'idempotencyKey'?",
-    "quorum-level: The option 'ttl' of a write has no effect"
+    "quorum-level: The option 'ttl' of a write has no effect: did you mean 'ttlMs'?"
   ])
   const known = { keyEncoding: 'utf8', valueEncoding: 'json', sync: true, idempotencyKey: '1' } as const
   await db.put('a', '1', known)
