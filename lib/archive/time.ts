@@ -1,4 +1,5 @@
 /** Reads times as people and programs write them. Unlike `Date.parse()`, it never guesses or rolls a date over. */
+import { parseDuration } from '../base/duration.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 
 const FORMS = "Write it like 2026-12-25T03:14:52Z, '2026-12-25 03:14:52 +0100', '2026-12-25 03:14' (local time), " +
@@ -9,13 +10,6 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 86_400_000
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.split(' ')
-const UNITS: ReadonlyArray<readonly [RegExp, number]> = [
-  [/^(s|secs?|seconds?)$/, 1000],
-  [/^(m|mins?|minutes?)$/, MINUTE_MS],
-  [/^(h|hrs?|hours?)$/, HOUR_MS],
-  [/^(d|days?)$/, DAY_MS],
-  [/^(w|weeks?)$/, 7 * DAY_MS]
-]
 
 /**
  * The zone abbreviations that `date` prints, in hours east of UTC. Of several offsets, that of the local zone is meant;
@@ -65,16 +59,13 @@ function relative (text: string, now: number): number | null {
   if (/^@\d{1,11}(\.\d+)?$/.test(text)) return Math.round(Number(text.slice(1)) * 1000)
   if (/^(yesterday|today|tomorrow)\b[ \d:.apm]*$/.test(text)) throw new Unreadable('it depends on the day and the zone')
   const amounts = text.replace(/ ago$/, '').replace(/\b(an?|one) /g, '1 ').replace(/,? and |, /g, ' ')
-  const terms = /^(\d+(\.\d+)? ?[a-z]+ ?)+$/.test(amounts) ? [...amounts.matchAll(/([\d.]+) ?([a-z]+)/g)] : []
-  const ms = terms.reduce((sum, [, count, unit = '']) => {
-    return sum + Number(count) * (UNITS.find(([names]) => names.test(unit))?.[1] ?? NaN)
-  }, terms.length === 0 ? NaN : 0)
+  const ms = parseDuration(amounts)
   if (!text.endsWith(' ago')) {
     if (!Number.isNaN(ms)) throw new Unreadable("a duration needs 'ago'")
     return null
   }
   if (Number.isNaN(ms)) throw new Unreadable("'ago' takes numbers of seconds, minutes, hours, days or weeks")
-  return now - Math.round(ms)
+  return now - ms
 }
 
 function absolute (whole: string): number | null {

@@ -4,15 +4,12 @@ import { archive as keep } from '../archive/index.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { quoted, quotedAddress } from '../base/quoted.ts'
 import { readAddress } from '../options/read-peers.ts'
-import { command, interruption, UsageError } from './command.ts'
+import { command, durationOf, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import { secretHint, secretOf } from './secret.ts'
 
 const HOUR_MS = 3_600_000
-/** No `m`: it could be minutes or months. */
-const UNITS: ReadonlyArray<readonly [name: RegExp, hours: number]> =
-  [[/^(h|hrs?|hours?)$/, 1], [/^(|d|days?)$/, 24], [/^(w|weeks?)$/, 7 * 24]]
 /** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
 const PATIENCE_MS = 5000
 const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
@@ -23,7 +20,7 @@ export const archive = command({
   words: 'FOLDER HOST:PORT…',
   options: {
     data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
-    keep: { value: 'AGE', what: 'delete older moments: 36h, 30d or 8w; a number alone is days (default: keep all)' },
+    keep: { value: 'AGE', what: 'delete older moments: 90m, 36h, 30d, 8w; a number alone is days (default: keep all)' },
     'secret-file': { value: 'FILE', what: 'the secret of the cluster: all bytes of the file, with a final newline' }
   },
   examples: [
@@ -113,12 +110,10 @@ function readNodes (word: string): Address[] {
   }
 }
 
-/** In milliseconds. Whole numbers only: 1.000 could be one or a thousand. */
+/** The retention in milliseconds. A whole number alone is days. */
 export function readAge (text: string): number {
-  const [, count, unit = ''] = /^([1-9]\d{0,4})\s*([a-z]*)$/.exec(text.trim().toLowerCase()) ?? []
-  const hours = UNITS.find(([name]) => name.test(unit))?.[1]
-  if (count === undefined || hours === undefined) {
-    throw new UsageError(`--keep takes a number of days, hours or weeks, like 30d, 36h or 8w, not ${quoted(text)}`)
-  }
-  return Number(count) * hours * HOUR_MS
+  const ms = durationOf('keep', /^\s*[1-9]\d*\s*$/.test(text) ? `${text}d` : text) as number
+  // Whoever writes 6m most likely means months, and would lose all but the last day.
+  if (ms < HOUR_MS) throw new UsageError(`--keep takes an hour or more, and m means minutes: not ${quoted(text)}`)
+  return ms
 }

@@ -1,3 +1,5 @@
+import { parseDuration } from '../base/duration.ts'
+import { quoted } from '../base/quoted.ts'
 import type { Output } from './output.ts'
 
 /** `--name`, or `--name VALUE` if it takes a value. */
@@ -67,6 +69,14 @@ export function wholeNumberOf (name: string, text: string | undefined): number |
   if (text === undefined) return undefined
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new UsageError(`--${name} takes a whole number from 1, not '${text}'`)
   return Number(text)
+}
+
+/** The milliseconds of an option that is a duration; undefined if it is not given. */
+export function durationOf (name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  const ms = parseDuration(text)
+  if (Number.isSafeInteger(ms) && ms >= 1) return ms
+  throw new UsageError(`--${name} takes a time with its unit, like 90s, 15m, 1h30m, 30d or 8w, not ${quoted(text)}`)
 }
 
 /** npm passes on the signal that the terminal has already sent. */

@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
+import { hintFor } from '../base/options.ts'
 import type { AdminError, Command, Commands, Given, Option, Options, Outcome } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Streams } from './output.ts'
@@ -40,7 +41,9 @@ export async function run (commands: Commands, typed: readonly string[], streams
     }
     const load = Object.hasOwn(commands, name) ? commands[name] : undefined
     if (load === undefined) {
-      throw new UsageError(`There is no command '${name}'. These are there: ${Object.keys(commands).join(', ')}`)
+      const names = Object.keys(commands)
+      const hint = hintFor(name, names) || '.'
+      throw new UsageError(`There is no command '${name}'${hint} These are there: ${names.join(', ')}`)
     }
     const command = await load()
     const { words, options: { json, help, ...options } } = read(name, command, rest)
@@ -104,7 +107,9 @@ function read (
     // What follows its first sentence is about words that begin with a hyphen.
     const [message = ''] = (error as Error).message.split(/\.\s/)
     const hint = /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
-    throw new UsageError(`${message}. ${hint}See 'quorum-level ${name} --help'`)
+    const [, unknown = ''] = /^Unknown option '--(.*)'$/.exec(message) ?? []
+    const meant = hintFor(unknown, Object.keys(options)).replace("'", "'--") || '.'
+    throw new UsageError(`${message}${meant} ${hint}See 'quorum-level ${name} --help'`)
   }
 }
 

@@ -28,6 +28,7 @@ export type Conditional<K, V> = ConditionOptions<V> & In<K, V> & Encodings & Tra
 
 const delOptions = writeOptionsWhere(({ del, ofCall }) => del === 'use' && ofCall !== true)
 const callOptions = new Set([...writeOptions, ...Object.keys(transactionOptions)])
+const allOptions = new Set(['type', 'key', 'value', ...callOptions])
 const operationOptions = {
   put: new Set(['type', 'key', 'value', ...delOptions, ...putOptions]),
   del: new Set(['type', 'key', ...delOptions])
@@ -71,6 +72,8 @@ function prepare (
 ): Prepared {
   const { type } = operation
   if (type !== 'put' && type !== 'del') throw new TypeError("The 'type' of an operation must be 'put' or 'del'")
+  // replicator.put() and del() make their options an operation, so a misspelt name may resemble one of the call.
+  assertOptions(operation, allOptions)
   assertOptions(operation, operationOptions[type])
   const db: AnyLevel = namedIn(operation) ?? namedIn(defaults) ?? whole
   const all: Conditional<any, any> & PutOptions & { key: unknown, value?: unknown } = { ...defaults, ...operation }

@@ -2,13 +2,11 @@ import { buffer } from 'node:stream/consumers'
 import { toJson } from '../../archive/dump.ts'
 import { bytesOf } from '../../monitor/admin/protocol.ts'
 import { duration } from '../../monitor/format.ts'
-import { command, UsageError } from '../command.ts'
+import { command, durationOf } from '../command.ts'
 import { base64, Client, nodeHelp, tokenOption } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, Keys, shortened, valueOption } from './keys.ts'
-
-const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 export const put = command({
   summary: 'Writes a key. It asks before it replaces a value.',
@@ -17,7 +15,7 @@ export const put = command({
   options: {
     ...keyOptions,
     ...valueOption,
-    ttl: { value: 'TIME', what: 'the key expires after this: 90s, 15m, 12h, 30d' },
+    ttl: { value: 'TIME', what: 'the key expires after this: 90s, 15m, 12h, 30d, 8w' },
     'if-absent': { what: 'only if there is no such key; else the exit code is 1' },
     ...yesOption,
     ...tokenOption
@@ -28,7 +26,7 @@ export const put = command({
   ],
   async run ([node = '', keyText = '', valueText = ''], options, output) {
     const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
-    const [key, ttlMs, ifAbsent] = [keys.read(keyText), ttlOf(options.ttl), options['if-absent']]
+    const [key, ttlMs, ifAbsent] = [keys.read(keyText), durationOf('ttl', options.ttl), options['if-absent']]
     const client = await Client.forChange(node, options)
     const input = valueText === '-' ? await buffer(output.input as AsyncIterable<Uint8Array>) : null
     const isRaw = input !== null && options['value-encoding'] === undefined
@@ -48,11 +46,3 @@ export const put = command({
     return written === 1
   }
 })
-
-function ttlOf (text: string | undefined): number | undefined {
-  if (text === undefined) return undefined
-  const [, number, unit = ''] = /^(\d{1,10}(?:\.\d+)?) ?(ms|[smhd])$/.exec(text) ?? []
-  const ms = Math.round(Number(number) * (unitsMs[unit] ?? NaN))
-  if (!(ms >= 1)) throw new UsageError(`--ttl takes a time with its unit, like 90s, 15m, 12h or 30d, not '${text}'`)
-  return ms
-}

@@ -30,11 +30,11 @@ test('help: all commands, and each', { timeout }, async (t) => {
 
 test('wrong words and options: one line, and code 2', { timeout }, async (t) => {
   const wrong: Array<[words: string[], message: string]> = [
-    [['stats'], `There is no command 'stats'. These are there: ${Object.keys(commands).join(', ')}`],
+    [['stats'], `There is no command 'stats': did you mean 'status'? These are there: ${Object.keys(commands).join(', ')}`],
     [['toString'], `There is no command 'toString'. These are there: ${Object.keys(commands).join(', ')}`],
     [['status'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
     [['status', 'http://a', 'http://b'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
-    [['status', 'http://a', '--jsno'], "Unknown option '--jsno'. See 'quorum-level status --help'"],
+    [['status', 'http://a', '--jsno'], "Unknown option '--jsno': did you mean '--json'? See 'quorum-level status --help'"],
     [['log', 'db1', '--last', '-5'], "Option '--last' argument is ambiguous. See 'quorum-level log --help'"],
     [['status', 'db1'], "An address is like db1:9000 or https://db1/monitor, not 'db1'"],
     [['get', 'db1:9000', '-1'], "Unknown option '-1'. Put -- before words that begin with a hyphen. See 'quorum-level get --help'"],

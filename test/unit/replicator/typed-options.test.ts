@@ -6,6 +6,8 @@ import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import type { ReplicatorOptions } from '../../../index.ts'
 import { readKey } from '../../../lib/archive/seal.ts'
+import { readTime } from '../../../lib/archive/time.ts'
+import { durationOf } from '../../../lib/command/command.ts'
 import { readAge } from '../../../lib/command/archive.ts'
 import { exchange } from '../../../lib/exchange/index.ts'
 import { readOptions } from '../../../lib/options/read-options.ts'
@@ -119,8 +121,21 @@ test('--keep', { timeout }, async (t) => {
   const units = Object.entries({ '': 24, d: 24, D: 24, ' days': 24, day: 24, h: 1, ' hours': 1, w: 168, ' Weeks': 168 })
   holds(t, 'ages', fc.property(fc.integer({ min: 1, max: 99_999 }), padded, (count, pad) =>
     units.every(([unit, hours]) => readAge(pad(`${count}${unit}`)) === count * hours * 3_600_000) &&
-    ['', 'd', '0', '0d', `-${count}`, `${count}m`, `${count}M`, `${count}y`, `${count}.000`, `${count},5d`, `${count}d1h`]
+    ['', 'd', '0', '0d', `-${count}`, `${count}M`, `${count}y`, `${count}.000`, `${count},5d`, `${count}d1`]
       .every(text => refusal(() => readAge(text)).endsWith(`not '${text}'`))))
+  t.match(refusal(() => readAge('6m')), /m means minutes/, 'what may be meant as months is refused')
+})
+
+test('--ttl, --keep and "ago" have one grammar', { timeout }, async (t) => {
+  const now = new Date(1e12)
+  const hours = { '90m': 1.5, '1w': 168, '1h30m': 1.5, '1.5 days': 36, '2 Weeks 1d': 360, '7200s': 2, '3600000ms': 1 }
+  for (const [text, count] of Object.entries(hours)) {
+    const read = [durationOf('ttl', text), readAge(text), now.getTime() - Number(readTime(`${text} ago`, now))]
+    t.deepEqual(read, read.map(() => count * 3_600_000), text)
+  }
+  for (const text of ['', '30', '0s', '0.1ms', '1M', '1y', '-1h', '1h30', `${'9'.repeat(400)}d`]) {
+    t.match(refusal(() => durationOf('ttl', text)), /--ttl takes a time with its unit/, text.slice(0, 9))
+  }
 })
 
 test('listen() and addPeer() take strings, too', { timeout }, async (t) => {
