@@ -20,7 +20,9 @@ export interface FolderOptions {
   readonly intervalMs?: number | undefined
 }
 
-const interval = optional(both(checked('a number', ms => typeof ms === 'number'), number({ min: 1, error: RangeError })))
+const interval = optional(
+  both(checked('a number', ms => typeof ms === 'number'), number({ min: 1, error: RangeError }))
+)
 
 /** Throws if an option is invalid, before anything has started. */
 export function folderCourier (host: CourierHost, options: FolderOptions): Courier {
