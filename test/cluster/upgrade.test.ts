@@ -42,6 +42,7 @@ for (const release of releases) {
   const old = { entry: releasedEntry(release) }
   /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
   const rises = release.level < AUTOMATIC_LEVEL
+  const finalLevel = Math.max(release.level, AUTOMATIC_LEVEL)
 
   // CI takes one order for each release, in turn.
   for (const order of ['followers', 'coordinator'].filter((_, i) => !isRest || i === releases.indexOf(release) % 2)) {
@@ -72,7 +73,7 @@ for (const release of releases) {
       load.start()
 
       await restart(third, 'close')
-      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
+      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === finalLevel)
       await load.operations(50)
       await load.stop()
       assertOthersWentOn(t, load)
@@ -101,7 +102,7 @@ for (const release of releases) {
     t.deepEqual(await third.leave(), { code: 0, signal: null }, 'it accepts the view without it')
     await cluster.forget(third)
     for (const node of [first, second]) {
-      const { members } = await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
+      const { members } = await node.whenStats(({ level }) => level === finalLevel)
       t.equal(members.length, 2)
     }
     await first.call('put', 'after', 'it')
@@ -155,16 +156,16 @@ for (const release of releases) {
     await writeOn(newObserver, 'with a member that went back')
 
     await restart(b)
-    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === AUTOMATIC_LEVEL)
+    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === finalLevel)
     if (!rises) {
       await writeOn(oldObserver, 'at new members')
       const { level, heldBackBy } = await a.call('stats')
       t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: [] }, 'a plain upgrade changes no level')
       await restart(b, old)
-      b.config.replicator.level = 3
+      b.config.replicator.level = release.level + 1
       await restart(b)
       delete b.config.replicator.level
-      for (const node of [a, b, c]) await node.whenStats(({ level }) => level === 3)
+      for (const node of [a, b, c]) await node.whenStats(({ level }) => level === release.level + 1)
     }
     await oldObserver.whenNotReady()
     // Before that, it may have found nobody.

@@ -17,7 +17,7 @@ import { observeSurface } from './observed-surface.ts'
 import { releasedSource } from './released.ts'
 import { scenes, scenesOf } from './released-scenes.ts'
 import type { Release } from './releases.ts'
-import { fixturePath, releases } from './releases.ts'
+import { fixturePath, releaseNamed, releases } from './releases.ts'
 import type { SceneName } from './scene.ts'
 import { casts, Scene } from './scene.ts'
 
@@ -43,7 +43,12 @@ async function makeScene (release: Release, name: SceneName): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'quorum-level-'))
   const { signal } = spawnSync(process.execPath, ['--import', 'tsx', import.meta.filename, release.name, name, directory], { stdio: 'inherit' })
   if (signal !== 'SIGKILL') throw new Error(`${name}: it should have been killed`)
-  console.log([`${release.name} ${name}`, ...await look(release, directory, name === 'sublevel' ? [] : Object.keys(casts[name]))].join('\n  '))
+  const found = await look(release, directory, name === 'sublevel' ? [] : Object.keys(casts[name]))
+  console.log([`${release.name} ${name}`, ...found].join('\n  '))
+  if (name === 'joining' && !found.some((line) => line.endsWith('accepted a view of 4, installed one of 3'))) {
+    rmSync(directory, { recursive: true })
+    throw new Error('joining: the kill has missed the change of members. Run this again')
+  }
   // Without what LevelDB tells people, and its lock.
   const folders = readdirSync(directory).filter((file) => file !== 'facts.json')
   execFileSync('tar', ['-cz', '--exclude=LOG*', '--exclude=LOCK', '--owner=0', '--group=0', '-f', fixturePath(release, `${name}.tar.gz`), '-C', directory, ...folders])
@@ -71,7 +76,7 @@ const [chosen, name, directory] = process.argv.slice(2) as [string, SceneName, s
 if (name === undefined || directory === undefined) {
   for (const release of releases) await makeMissing(release)
 } else {
-  const root = releasedSource(releases.find((release) => release.name === chosen) as Release)
+  const root = releasedSource(releaseNamed(chosen as string))
   const { Replicator } = await importEntry<typeof import('../../index.ts')>(root, 'quorum-level')
   await scenes[name](new Scene(Replicator, casts[name], directory), root)
 }

@@ -10,8 +10,11 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { bundle } from './cluster/compile.ts'
 import { commandFile, entryPoints, importEntry } from './entry-points.ts'
+import type { Package } from './packages.ts'
 import type { SceneNode } from './scene.ts'
 import { casts, Scene } from './scene.ts'
+
+const adminToken = 'the-admin-token-of-this-test'
 
 /** The names that were seen, by where. */
 export type Observed = Record<string, string[]>
@@ -51,7 +54,8 @@ async function observeCluster (root: string): Promise<Observed> {
   const { Replicator } = await importEntry<typeof import('../../index.ts')>(root, 'quorum-level')
   const scene = new Scene(Replicator, casts.expiring, mkdtempSync(join(tmpdir(), 'quorum-level-')))
   try {
-    const node = scene.start('a')
+    const secret = 'the secret of the cluster'
+    const node = scene.start('a', { secret })
     const events: string[] = []
     // Whether these come is a matter of timing; the declared surface has them.
     const isCertain = (event: string): boolean => !['sync', 'reconnect', 'fail', 'error', 'disconnect'].includes(event)
@@ -59,7 +63,7 @@ async function observeCluster (root: string): Promise<Observed> {
     Object.assign(node, { emit: (event: string, ...args: unknown[]) => { events.push(event); return emit(event, ...args) } })
     // Some are only emitted for a listener.
     node.on('change', () => {})
-    await Promise.all([node.ready(), scene.startAll(['b', 'c'])])
+    await Promise.all([node.ready(), scene.startAll(['b', 'c'], { secret })])
     await node.db.put('key', 'first', { idempotencyKey: 'once' })
     const error = await node.db.put('key', 'second', { idempotencyKey: 'once' }).catch((error: unknown) => error)
     const observed: Observed = {
@@ -81,12 +85,21 @@ async function observeMonitor (root: string, node: SceneNode, folder: string): P
   const { monitor } = await importEntry<typeof import('../../lib/monitor/index.ts')>(root, 'quorum-level/monitor')
   const { archive } = await importEntry<typeof import('../../lib/archive/index.ts')>(root, 'quorum-level/archive')
   const backup = archive(node, folder)
-  const { url, close } = await serve(monitor(node, { archive: backup }))
+  // The admin routes came with the exchange.
+  const sync = entryPoints(root).has('quorum-level/exchange')
+    ? (await importEntry<Package>(root, 'quorum-level/exchange')).exchange(node, { folder: `${folder}-exchange` })
+    : null
+  const { url, close } = await serve(monitor(node, { archive: backup, ...sync === null ? {} : { adminToken } }))
   try {
-    await backup.flush()
+    await Promise.all([backup.flush(), sync?.flush()])
+    const source = join(root, dirname(entryPoints(root).get('quorum-level/monitor') as string))
     const routes: string[] = []
     const observed: Observed = { routes, 'stats() of an archive': fieldsOf(backup.stats()) }
-    for (const path of pathsIn(join(root, dirname(entryPoints(root).get('quorum-level/monitor') as string)))) {
+    if (sync !== null) {
+      observed['stats() of an exchange'] = fieldsOf(sync.stats())
+      observed['admin routes'] = await adminRoutesOf(url, source)
+    }
+    for (const path of pathsIn(source)) {
       const response = await fetch(url + path)
       const body = await response.text()
       if (!response.ok) continue
@@ -98,8 +111,19 @@ async function observeMonitor (root: string, node: SceneNode, folder: string): P
     return observed
   } finally {
     close()
-    await backup.close()
+    await Promise.all([backup.close(), sync?.close()])
   }
+}
+
+/** Each word of the table of routes is tried with a GET, which runs nothing: a route answers that it needs POST. */
+async function adminRoutesOf (url: string, source: string): Promise<string[]> {
+  const routes: string[] = []
+  for (const word of new Set(readFileSync(join(source, 'admin/routes.ts'), 'utf8').match(/\b[a-z]+\b/g))) {
+    const response = await fetch(`${url}/admin/${word}`, { headers: { 'quorum-level-token': adminToken } })
+    await response.text()
+    if (response.status === 405) routes.push(word)
+  }
+  return routes
 }
 
 /** A monitor does not list its routes, so each string in its source that looks like a path is tried. */

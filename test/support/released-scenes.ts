@@ -3,10 +3,16 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { format } from 'node:util'
+import { ClassicLevel } from 'classic-level'
 import createDebug from 'debug'
 import { MemoryLevel } from 'memory-level'
 import type { Archive } from '../../lib/archive/index.ts'
 import { importEntry } from './entry-points.ts'
+import type { Package } from './packages.ts'
+import type { ConflictFacts, MirroringFacts } from './released-add-ons.ts'
+import {
+  adapterKeys, conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror
+} from './released-add-ons.ts'
 import type { ArchivingFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
 import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
 import type { Release } from './releases.ts'
@@ -51,8 +57,12 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     const nodes = await scene.startAll(['a', 'b', 'c'])
     await Promise.all(nodes.map((node, i) => scene.write('abc'.charAt(i), node, 20)))
     let accepted = 0
-    // The first to say so is the proposer, before its disk has it.
-    createDebug.log = (...parts: unknown[]) => { if (/ accepted /.test(format(...parts)) && ++accepted === 2) scene.die(nodes[0] as SceneNode) }
+    // A node says so before its disk has it. With the wires held, the disks finish, and nobody hears of it.
+    createDebug.log = (...parts: unknown[]) => {
+      if (!/ accepted /.test(format(...parts)) || ++accepted !== 2) return
+      scene.wires.hold()
+      setTimeout(() => { scene.die(nodes[0] as SceneNode) }, 500)
+    }
     createDebug.enable('quorum-level:trace')
     scene.start('d')
   },
@@ -152,11 +162,112 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
       facts.archives[name] = { verified: await verify(folder, { key }), moments: checked }
     }
     scene.die(b, facts)
+  },
+
+  /**
+   * Two sites share a plain and an encrypted folder, with adopted data, a tombstone, a TTL and a conflict. The folders
+   * have a write that x has not read, and each site has one that it has not sent.
+   */
+  async exchanging (scene, root) {
+    const released = await importEntry<Package>(root, 'quorum-level/exchange')
+    const [a, b, x] = await scene.startAll() as [SceneNode, SceneNode, SceneNode]
+    const start = (node: SceneNode, site: string): ReturnType<typeof startExchanges> => {
+      return startExchanges(released, node, { site, directory: scene.directory, onError: assert.ifError })
+    }
+    const put = async (node: SceneNode, key: string, value: string, ttlMs?: number): Promise<void> => {
+      for (const { name } of archives) await node.put(key, value, { db: node.db.sublevel(name), ttlMs })
+    }
+
+    await put(a, 'adopted', 'lisbon')
+    const lisbon = [...start(a, 'lisbon'), ...start(b, 'lisbon')]
+    let oslo = start(x, 'oslo')
+    await flushInTurn(lisbon, oslo)
+    await put(x, 'deleted', 'oslo')
+    await put(b, 'lasting', 'lisbon', LONG_TTL_MS)
+    await flushInTurn(oslo, lisbon)
+    for (const { name } of archives) await a.db.sublevel(name).del('deleted')
+    await flushInTurn(lisbon, oslo)
+
+    await Promise.all(oslo.map((one) => one.close()))
+    await put(a, 'both', 'lisbon')
+    await flushInTurn(lisbon)
+    await put(x, 'both', 'oslo')
+    oslo = start(x, 'oslo')
+    await flushInTurn(oslo, lisbon, oslo)
+    const conflicts = await Promise.all(oslo.map(conflictsOf))
+    assert.deepEqual(conflicts.map((list) => list.map(({ key }) => key)), [['both'], ['both']])
+
+    await Promise.all(oslo.map((one) => one.close()))
+    await put(x, 'unsent-oslo', 'oslo')
+    await put(a, 'unread', 'lisbon')
+    await flushInTurn(lisbon)
+    const type = 'put'
+    await a.db.batch(archives.map(({ name }) => {
+      return { type, sublevel: a.db.sublevel(name), key: 'unsent-lisbon', value: 'lisbon' }
+    }))
+    scene.die(a, { conflicts } satisfies ConflictFacts)
+  },
+
+  /** Two eventual nodes have a conflict and a tombstone, and each has writes that the other lacks. */
+  async eventual (scene) {
+    const [e, f] = await scene.startAll() as [SceneNode, SceneNode]
+    const exchange = exchangeOf(f)
+    await e.db.put('deleted', 'e')
+    await exchange.flush()
+    scene.wires.hold()
+    await e.db.put('both', 'e')
+    await delay(1500)
+    await f.db.batch([{ type: 'put', key: 'both', value: 'f' }, { type: 'del', key: 'deleted' }])
+    scene.wires.release()
+    await exchange.flush()
+    const conflicts = await conflictsOf(exchange)
+    assert.deepEqual(conflicts.map(({ key }) => key), ['both'])
+    scene.wires.hold()
+    await scene.write('e', e, 5)
+    await scene.write('f', f, 5)
+    scene.die(e, { conflicts: [conflicts] } satisfies ConflictFacts)
+  },
+
+  /** A client has stored a live copy with its position, in `copy`, and has missed the last writes. */
+  async mirroring (scene, root) {
+    const server = await importEntry<Package>(root, 'quorum-level/live')
+    const client = await importEntry<Package>(root, 'quorum-level/live/client')
+    const [a] = await scene.startAll() as [SceneNode]
+    const todos = a.db.sublevel('todos')
+    for (const key of ['bread', 'milk', 'x: out of range']) await todos.put(key, 'in the snapshot')
+    const { copy, close } = await startMirror(server, a, client, new ClassicLevel(join(scene.directory, 'copy')))
+    await copy.sync()
+    await todos.put('größer', 'from the log')
+    await copy.sync()
+    const entries = await copy.db.iterator().all()
+    await close()
+    await todos.batch([{ type: 'put', key: 'tea', value: 'missed' }, { type: 'del', key: 'milk' }])
+    scene.die(a, { entries } satisfies MirroringFacts)
+  },
+
+  /** Sessions, counted hits and cached values. */
+  async adapters (scene, root) {
+    const modules = ['session', 'rate-limit', 'keyv'].map((name) => importEntry(root, `quorum-level/${name}`))
+    const [a] = await scene.startAll() as [SceneNode]
+    const { sessions, hits, cache } = createAdapters(Object.assign({}, ...await Promise.all(modules)), a)
+    for (const [i, key] of adapterKeys.entries()) {
+      await sessions.set(key, { cookie: { path: '/' }, user: i })
+      for (let hit = 0; hit <= i; hit++) await hits.increment(key)
+      await cache.set(key, { cents: i, bytes: Buffer.from([0xff, i]) }, i % 2 === 0 ? LONG_TTL_MS : undefined)
+    }
+    await sessions.set('destroyed', { cookie: { path: '/' } })
+    await sessions.destroy('destroyed')
+    scene.die(a)
   }
 }
 
 export function scenesOf ({ level }: Release): SceneName[] {
-  return ['writing', 'copying', 'joining', 'sublevel', ...level < 2 ? [] : ['expiring', 'following', 'archiving'] as const]
+  const byLevel: SceneName[][] = [
+    ['writing', 'copying', 'joining', 'sublevel'],
+    ['expiring', 'following', 'archiving'],
+    ['exchanging', 'eventual', 'mirroring', 'adapters']
+  ]
+  return byLevel.slice(0, level).flat()
 }
 
 /** One write of each kind. The concurrent ones share a group of the log. */

@@ -42,7 +42,12 @@ export const casts = {
   sublevel: { a: { ...pair.a, within: 'shop' }, b: { ...pair.b, within: 'shop' } },
   expiring: trio,
   following: trio,
-  archiving: trio
+  archiving: trio,
+  /** Two sites: the pair, and x alone. */
+  exchanging: { ...pair, x: patience },
+  eventual: { e: { consistency: 'eventual' }, f: { consistency: 'eventual', peers: peersOf('e') } },
+  mirroring: pair,
+  adapters: pair
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

@@ -1,4 +1,4 @@
-/** Write pauses in simulated clusters in which some machines run the code of the last release. Needs the git history. */
+/** Write pauses in simulated clusters in which some machines run the code of a release. Needs the git history. */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'tape'
@@ -7,29 +7,32 @@ import type { SimMachine } from '../../../lib/sim/index.ts'
 import { pauseAfter, underFailingMinority } from '../../sim/failover.ts'
 import { pauseBound } from '../../sim/pauses.ts'
 import { releasedSource } from '../../support/released.ts'
-import type { Release } from '../../support/releases.ts'
 import { releases } from '../../support/releases.ts'
+
+interface Module { DatabaseReplicator: typeof DatabaseReplicator }
 
 const timeout = 3_600_000
 const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 2)
 const FROM = Number(process.env.FAILOVER_FROM ?? 1)
 const failureTimeoutMs = 1000
 
-const source = releasedSource(releases.find(({ name }) => name === '9eaaaaf') as Release)
-const released = await import(pathToFileURL(join(source, 'lib/replicator.ts')).href) as { DatabaseReplicator: typeof DatabaseReplicator }
-const downgrade = (machine: SimMachine): void => { machine.program = released.DatabaseReplicator }
+for (const release of releases.filter(({ level }) => level >= 2)) {
+  const source = releasedSource(release)
+  const released = await import(pathToFileURL(join(source, 'lib/replicator.ts')).href) as Module
+  const downgrade = (machine: SimMachine): void => { machine.program = released.DatabaseReplicator }
 
-test('with 9eaaaaf: the others go on after a kill', { timeout }, async (t) => {
-  for (const nodes of [3, 5]) {
-    for (const leads of [true, false]) {
-      const ms = await pauseAfter({ seed: FROM, nodes, failureTimeoutMs, downgrade }, leads, machine => { machine.kill() })
-      t.ok(ms <= pauseBound(1, failureTimeoutMs), `${leads ? 'the coordinator' : 'a participant'} of ${nodes}: ${Math.round(ms)} ms`)
+  test(`with ${release.name}: the others go on after a kill`, { timeout }, async (t) => {
+    for (const nodes of [3, 5]) {
+      for (const leads of [true, false]) {
+        const ms = await pauseAfter({ seed: FROM, nodes, failureTimeoutMs, downgrade }, leads, machine => { machine.kill() })
+        t.ok(ms <= pauseBound(1, failureTimeoutMs), `${leads ? 'the coordinator' : 'a participant'} of ${nodes}: ${Math.round(ms)} ms`)
+      }
     }
-  }
-})
+  })
 
-test('with 9eaaaaf: under a failing minority, write pauses are bounded', { timeout }, async (t) => {
-  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
-    t.equal(await underFailingMinority({ seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs, downgrade }), null, `seed ${seed}`)
-  }
-})
+  test(`with ${release.name}: under a failing minority, write pauses are bounded`, { timeout }, async (t) => {
+    for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+      t.equal(await underFailingMinority({ seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs, downgrade }), null, `seed ${seed}`)
+    }
+  })
+}
