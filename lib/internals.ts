@@ -26,14 +26,16 @@ export interface Internals {
   /** Default: that of the system. */
   readonly resolver?: Resolver
   /** Where the log of this database can be, if not in itself. Null, and the default: nowhere. */
-  readonly directory?: (path: string | null, onError: (error: Error) => void) => Directory | null
+  readonly directory?: (
+    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
+  ) => Directory | null
   /** About how much of the state a feed gives at once. */
   readonly feedBytes?: number
 }
 
 export const realInternals: Internals = {
   env: realEnvironment,
-  directory: (path, onError) => path === null ? null : new NodeDirectory(path, onError),
+  directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
   network: (settings, env) => {
     if (settings.transport === null && settings.peers.length + settings.discovery.length > 0) assertTcp()
     return new StreamNetwork({

@@ -89,8 +89,11 @@ export class Runner {
     const network = internals.network(settings, this.#env)
     const { keyBytesMax, valueBytesMax, writeBytesMax } = settings
     const settle = (): Promise<void> | null => this.directory?.settle() ?? null
-    this.interception = intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle })
-    this.directory = internals.directory?.(this.interception.directory, error => { this.emitError(error) }) ?? null
+    const onReadError = (error: unknown): void => { this.#run.node.integrity.onReadError(error) }
+    this.interception = intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError })
+    this.directory = internals.directory?.(
+      this.interception.directory, error => { this.emitError(error) }, message => { this.notices.warn(message) }
+    ) ?? null
     this.#run = this.#makeRun(network)
   }
 
@@ -349,6 +352,7 @@ export class Runner {
     try {
       const files = (await this.directory?.files()) ?? null
       const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
+      await this.directory?.guard?.forget()
       await purge(this.interception.store, log, force)
     } finally {
       await this.directory?.release()

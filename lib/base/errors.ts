@@ -42,6 +42,8 @@ export const codes = {
    * taking part.
    */
   storeFailed: 'LEVEL_STORE_FAILED',
+  /** The store's own files are damaged. */
+  corruption: 'LEVEL_CORRUPTION',
   /** An invariant is broken: a bug in this package. This node has stopped taking part. */
   internal: 'LEVEL_INTERNAL',
   /** This version does not support what was asked for, or the database cannot do it. */

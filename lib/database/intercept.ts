@@ -16,6 +16,7 @@ import { pointReads } from './point-reads.ts'
 import { privateApi, rootOf } from './private-api.ts'
 import { RangeReads } from './range-reads.ts'
 import { RawStore } from './raw-store.ts'
+import { ReadErrors } from './read-errors.ts'
 import { watchWrites } from './batches.ts'
 import { interceptCloseCalls } from './close-calls.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
@@ -42,6 +43,8 @@ const defaults = privateApi(AbstractLevel.prototype as AbstractLevel<unknown, un
 
 export interface InterceptOptions extends Partial<WriteLimits> {
   readonly settle?: Settle
+  /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
+  readonly onReadError?: (error: unknown) => void
 }
 
 export interface Interception {
@@ -86,6 +89,8 @@ export function intercept (
 
   const toData = dataOf(root)
   const store = new RawStore(root, rawApi(root, isRoot), rootPrefix, native, options.settle)
+  const readErrors = store.flushes && options.onReadError !== undefined ? new ReadErrors(options.onReadError) : null
+  store.readErrors = readErrors
   const keys = new TransactedKeys(store, () => gate.age)
   const submission = new Submission(gate, keys, localLength, {
     keyBytesMax: options.keyBytesMax ?? optionLimits.keyBytesMax.value,
@@ -95,9 +100,10 @@ export function intercept (
   const unapplied = new Unapplied(gate)
   const ranges = new RangeReads({ gate, store, submission, unapplied, rootPrefix, native: ownKinds(root), toData })
   const view = { db: level, prefix: new Uint8Array(0), rootPrefix }
+  const pointApi = pick(level, ['_get', '_getSync', '_getMany', '_has', '_hasMany'])
   const points = pointReads(
     level,
-    pick(level, ['_get', '_getSync', '_getMany', '_has', '_hasMany']),
+    readErrors?.watchPoints(level, pointApi) ?? pointApi,
     gate,
     store,
     unapplied,
@@ -105,6 +111,10 @@ export function intercept (
     toData
   )
   const original = pick(level, ['_open', '_close', '_snapshot', ...kinds])
+  if (readErrors !== null) {
+    const { _iterator } = original
+    original._iterator = options => readErrors.watchIterator(_iterator.call(level, options))
+  }
   const unregister = register(root, isRoot ? '' : level.prefixKey('', 'utf8', false))
   registerKeys(level, keys)
   if (!isRoot) watchWrites(root)

@@ -17,6 +17,8 @@ import { IndexedIterator } from './indexed-iterator.ts'
 import type { Noted } from './key-index.ts'
 import { KeyIndex } from './key-index.ts'
 import { rootRange } from './ranges.ts'
+import type { ReadErrors } from './read-errors.ts'
+import { StatusProbe } from './read-errors.ts'
 import { halfOpen } from './read-tracker.ts'
 import { Chains, StoreBatch } from './store-batch.ts'
 import { assertWhole } from './whole.ts'
@@ -72,6 +74,8 @@ export class RawStore implements Store {
   readonly snapshots: boolean
   readonly flushes: boolean
   isShared: boolean
+  /** Null unless the storage can report corruption. */
+  readErrors: ReadErrors | null = null
   /** `'released'`: nobody tells any more when the storage opens and closes. */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
@@ -166,14 +170,14 @@ export class RawStore implements Store {
 
   async get (key: Uint8Array): Promise<Uint8Array | undefined> {
     this.assertUsable()
-    const value = await this.#raw._get(this.#rootKey(key), this.#formats)
+    const value = await this.#watch(this.#raw._get(this.#rootKey(key), this.#formats))
     return value as Uint8Array | undefined
   }
 
   async getMany (keys: readonly Uint8Array[], snapshot: object | null = null): Promise<Array<Uint8Array | undefined>> {
     this.assertUsable()
     const options = snapshot === null ? this.#formats : { ...this.#formats, snapshot }
-    const values = await this.#raw._getMany(keys.map(key => this.#rootKey(key)), options)
+    const values = await this.#watch(this.#raw._getMany(keys.map(key => this.#rootKey(key)), options))
     return assertWhole(values) as Array<Uint8Array | undefined>
   }
 
@@ -210,20 +214,39 @@ export class RawStore implements Store {
     }
   }
 
-  /** The node reads until it has stopped, so `db.close()` must not end this. It would wait for a user's snapshot. */
+  /**
+   * The node reads until it has stopped, so `db.close()` must not end this. It would wait for a user's snapshot. If
+   * LevelDB has skipped a block, this throws at the latest when its caller leaves the loop.
+   */
   async * #chunks (
     range: ByteRange, options: RawRangeOptions, values: boolean, size: number
   ): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
-    const iterator = this.iterate(range, options, values)
+    const { signals } = (this.#root as unknown as AbstractLevel<unknown>).supports
+    const probe = this.flushes && signals?.iterators === true ? new StatusProbe() : null
+    const iterator = this.iterate(range, options, values, probe)
+    const { limit = -1 } = options
+    // False once the iterator has ended or failed, and so has given its status.
+    let mayHideError = false
     if (this.#state === 'open' && options.snapshot == null) {
       this.#root.detachResource(iterator)
       this.#iterators.add(iterator)
     }
     try {
-      for (let chunk; (chunk = await nextOf(iterator, size)).length > 0;) yield chunk as Array<[Uint8Array, Uint8Array]>
+      for (let left = limit < 0 ? Infinity : limit; left > 0;) {
+        mayHideError = false
+        const chunk = await nextOf(iterator, Math.min(size, left))
+        if (chunk.length === 0) break
+        left -= chunk.length
+        mayHideError = !(iterator instanceof IndexedIterator)
+        yield chunk as Array<[Uint8Array, Uint8Array]>
+      }
     } finally {
-      await iterator.close()
-      this.#iterators.delete(iterator)
+      try {
+        if (mayHideError && probe !== null) await probe.ask(() => nextOf(iterator, 1))
+      } finally {
+        await iterator.close()
+        this.#iterators.delete(iterator)
+      }
     }
   }
 
@@ -239,8 +262,10 @@ export class RawStore implements Store {
       [valueEncoding]: this.#root.valueEncoding(options.valueEncoding as string)
     } as PrivateRangeOptions)
     if (this.#root.status === 'closing') this.#iterators.add(iterator)
-    return iterator
+    return this.readErrors?.watchIterator(iterator) ?? iterator
   }
+
+  get prefix (): Uint8Array { return this.#prefix }
 
   /** Whether the storage is open. Native stores crash the process if they are used when it is not. */
   get usable (): boolean {
@@ -285,8 +310,10 @@ export class RawStore implements Store {
     if (failure !== null) throw failure.error
   }
 
-  /** Its items are bytes, and the keys those of the root. */
-  iterate (range: ByteRange, options: RawRangeOptions, values = true): PrivateIterator {
+  /** Its items are bytes, and the keys those of the root. With a `probe`, the caller must keep the limit. */
+  iterate (
+    range: ByteRange, options: RawRangeOptions, values = true, probe: StatusProbe | null = null
+  ): PrivateIterator {
     const { reverse = false, limit = -1, snapshot = null, within, isShort = within !== undefined } = options
     // Only a store that compacts keeps deleted keys.
     if (isShort && this.flushes && this.#state === 'open') {
@@ -302,11 +329,16 @@ export class RawStore implements Store {
       ...this.#formats,
       ...snapshot === null ? null : { snapshot },
       reverse,
-      limit,
+      limit: probe === null ? limit : -1,
+      ...probe === null ? null : { signal: probe as unknown as AbortSignal },
       keys: true,
       values,
       highWaterMarkBytes
     } as PrivateRangeOptions)
+  }
+
+  #watch<Result> (read: Promise<Result>): Promise<Result> {
+    return this.readErrors?.watch(read) ?? read
   }
 
   #rootKey (key: Uint8Array): Uint8Array {

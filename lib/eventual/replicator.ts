@@ -40,7 +40,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
       ...internals,
       // Only the settings of the node say that, not those of an exchange.
       network: (settings, env) => settings.consistency === 'eventual' ? noNetwork : internals.network(settings, env),
-      directory: (path, onError) => internals.directory?.(path, onError) ?? tabLockOf(db, internals.env)
+      directory: (...args) => internals.directory?.(...args) ?? tabLockOf(db, internals.env)
     })
     this.#runner = (insides.get(this) as Kernel).runner
     this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#runner.connectionEvents)

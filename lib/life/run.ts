@@ -83,7 +83,8 @@ export class Run implements NodeLife {
   async lock (): Promise<void> {
     if (this.stopping) return
     await this.#host.context(() => {
-      const locking = this.#host.directory?.take()
+      const { directory } = this.#host
+      const locking = directory?.take().then(() => directory.guard?.inspect(false))
       this.#locking = Promise.allSettled([locking])
       return locking
     })

@@ -19,6 +19,7 @@ import type { RecoveredDisk } from '../store/recovery.ts'
 import { intactBatch, recover, staleBatch, startBatch } from '../store/recovery.ts'
 import type { Store } from '../store/store.ts'
 import { damageError, neglectError, storeError } from '../store/store-error.ts'
+import type { StoreGuard } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import { HISTORY_MAX, nonceBytes } from '../wire/identity.ts'
@@ -47,6 +48,7 @@ export class Disk {
   /** This node's id, and the number and the nonces of this start. */
   readonly identity: { readonly id: string, readonly start: number, readonly history: readonly string[] }
   readonly #store: Store
+  readonly #guard: StoreGuard | undefined
   readonly #files: FileLog | null
   readonly #log: LogMedium
   readonly #applier: Applier
@@ -79,8 +81,11 @@ export class Disk {
     try {
       const place = directory === null ? null : await directory.files()
       files = place === null ? null : fileLog(place, logBytesMax, env)
+      const guard = directory?.guard
+      if (guard !== undefined) await guard.inspect(true)
       const found = await recover(store, files, isStopping)
       if (isStopping()) return null
+      guard?.assertKept(found.identity, found.recovered)
       checkDisk(found, settings)
       const { identity, recovered, applied, again, inFiles } = found
 
@@ -97,10 +102,13 @@ export class Disk {
       doing = 'The start of this node could not be noted in the store'
       // As long as everything is synced, a crash takes nothing.
       await store.batch(startBatch({ id, start, history }, sync && recovered.intact, part), { sync: true })
+      guard?.onStarted({ id, start }, found.recovered)
+      // A founder's data are in no log of ours, so they must not depend on the store's.
+      if (guard !== undefined && identity === null && recovered.data !== '') await store.flush()
       doing = 'The log could not be prepared, or moved to where it is to be'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
       const log = await openLog(store, { log: files, isThere: inFiles, isWanted, base: recovered.base }, env)
-      if (!isStopping()) return new Disk(store, files, log, found, { id, start, history }, going, settings, host)
+      if (!isStopping()) return new Disk(store, guard, files, log, found, { id, start, history }, going, settings, host)
       await files?.close()
       return null
     } catch (error) {
@@ -111,6 +119,7 @@ export class Disk {
 
   private constructor (
     store: Store,
+    guard: StoreGuard | undefined,
     files: FileLog | null,
     log: LogMedium,
     found: RecoveredDisk,
@@ -124,6 +133,7 @@ export class Disk {
     this.found = found
     this.identity = identity
     this.#store = store
+    this.#guard = guard
     this.#files = files
     this.#log = log
     this.#going = going
@@ -144,7 +154,8 @@ export class Disk {
     this.#writer = new LogWriter(
       store, log, this.#applier, this.#sync, unsyncedMax,
       (id, applied) => { host.input({ type: 'persisted', id, applied }) },
-      error => { host.fail(storeError('The log, or the state of this node, could not be written', error)) }
+      error => { host.fail(storeError('The log, or the state of this node, could not be written', error)) },
+      guard
     )
   }
 
@@ -189,7 +200,8 @@ export class Disk {
       case 'chunk':
         this.#read(
           'The data could not be read for a copy',
-          readChunk(this.#store, effect.after, effect.bytes),
+          this.#guard?.readChunk(this.#store, effect.to, effect.after, effect.bytes) ??
+            readChunk(this.#store, effect.after, effect.bytes),
           chunk => { this.#host.input({ type: 'chunk', to: effect.to, after: effect.after, ...chunk }) }
         )
         break

@@ -25,6 +25,7 @@ import { beginsWithout, coreConfig } from './core-config.ts'
 import { BUSY_STORE, describePause, describeWaiting } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
+import { Integrity } from './integrity.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { NodeEvents, NodeLife } from './node-events.ts'
 import { OwnerSession } from './owner-session.ts'
@@ -60,6 +61,7 @@ export class Node {
   readonly requests: Requests
   readonly changes: Changes
   readonly session: OwnerSession
+  readonly integrity: Integrity
 
   readonly #links: Links
   readonly #notes: NoteWriter
@@ -104,6 +106,7 @@ export class Node {
     this.#settling = new Conditions(env, () => { this.onWaiting() })
     this.standing = new Standing(settings, env)
     this.session = new OwnerSession(env, () => this.standing.ownedMs, () => { this.#armTimer() })
+    this.integrity = new Integrity(this, store, directory?.guard)
     this.#tracer = new Tracer(trace)
     this.#ticker = new Ticker(env, settings.failureTimeoutMs / 5, (now, lateMs) => {
       this.#onTick(now, lateMs)
@@ -246,6 +249,7 @@ export class Node {
   fail (error: ReplicatorError): void {
     if (this.#failure !== null) return
     this.#failure = error
+    if (error.code === codes.corruption) this.#directory?.guard?.markDamaged(error)
     this.#tracer.onFailed(error)
     debug('%s failed: %s', this.standing.label, error.message)
     this.#events.onFailed(error)

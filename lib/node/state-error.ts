@@ -5,6 +5,7 @@ import type { Node } from './node.ts'
 /** Why the data in this node's store are no state of the database; null if they are one. */
 export function whyNoState ({ standing, failure }: Pick<Node, 'standing' | 'failure'>): ReplicatorError | null {
   if (standing.isWitness) return witnessError()
+  if (failure?.code === codes.corruption) return failure
   // It could not start: what a power cut has taken was not applied again.
   if (standing.core === null) return failure
   return standing.complete

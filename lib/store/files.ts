@@ -1,3 +1,5 @@
+import type { StoreGuard } from './store-guard.ts'
+
 /** A directory, as far as a log needs one. What does not resolve may have happened, or in part. */
 export interface Files {
   /** The names of what is in it; none if the directory does not exist. */
@@ -33,6 +35,8 @@ export interface WritableFile {
 
 /** The directory of a node beside its store, where its log can be. */
 export interface Directory {
+  /** Absent where the store has no files that could be checked. Use it only while the directory is taken. */
+  readonly guard?: StoreGuard
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
   /** Once the store is open. Null: it only keeps other nodes out. */

@@ -28,6 +28,7 @@ import {
 } from './layout.ts'
 import type { LogMedium } from './log-medium.ts'
 import type { Store } from './store.ts'
+import type { StoreGuard } from './store-guard.ts'
 
 type Reset = NonNullable<Persist['reset']>
 
@@ -48,6 +49,7 @@ export class LogWriter {
   readonly #sync: boolean
   readonly #onPersisted: (id: number, applied: number) => void
   readonly #onError: (error: unknown) => void
+  readonly #guard: StoreGuard | undefined
   #steps: Step[] = []
   #writing = false
   #stopped = false
@@ -71,8 +73,10 @@ export class LogWriter {
     sync: boolean,
     unsyncedMax: number,
     onPersisted: (id: number, applied: number) => void,
-    onError: (error: unknown) => void
+    onError: (error: unknown) => void,
+    guard?: StoreGuard
   ) {
+    this.#guard = guard
     this.#store = store
     this.#log = log
     this.#sync = sync
@@ -149,7 +153,11 @@ export class LogWriter {
       if (vow !== null) operations.push({ type: 'put', key: vowKey, value: encodeVow(vow) })
       if (accepted !== null) operations.push({ type: 'put', key: acceptedKey, value: encodeView(accepted) })
       if (view !== null) operations.push({ type: 'put', key: viewKey, value: encodeView(view) })
-      if (copied) operations.push({ type: 'del', key: copyKey })
+      if (copied) {
+        // No log of ours has the copy, and LevelDB skips a damaged part of its own log without an error.
+        if (this.#guard !== undefined) await this.#store.flush()
+        operations.push({ type: 'del', key: copyKey })
+      }
       if (truncate !== null) truncated = truncate
       appended.push(...groups)
       for (const group of groups) this.#unsynced += groupBytes(group)
@@ -169,6 +177,7 @@ export class LogWriter {
       this.#applier.onSynced(position)
       this.#unsynced = 0
     }
+    if (operations.length > 0) for (const { persist } of steps) this.#guard?.onDurable(persist)
     if (reset !== null) this.#applier.reset(reset.base, reset.seeded, reset.lineage.stamp)
     if (steps.some(({ persist }) => persist.copied)) this.#applier.copying = false
     this.#onPersisted((steps[steps.length - 1] as Step).id, this.#applier.durable)

@@ -2,11 +2,14 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Directory, Files } from './files.ts'
+import { LevelDbGuard } from './leveldb/guard.ts'
 import { neglectError } from './store-error.ts'
 import { makeDirectory, nodeFiles, removeIfEmpty, unless, untilFree } from './system-files.ts'
 import { toHex } from '../wire/hex.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/
+/** A node that has died within this time of its start may die again. */
+const EARLY_MS = 10 * 60_000
 
 /** As long as a node runs, it has a file of its own in this directory, and holds it open. */
 interface Held {
@@ -19,14 +22,17 @@ interface Held {
  * share a database, nor callers that write its path differently. See `spec/storage.md`, "One node at a time".
  */
 export class NodeDirectory implements Directory {
+  readonly guard: LevelDbGuard
   readonly #directory: string
   readonly #onError: (error: Error) => void
   #held: Held | null = null
+  #crashedEarly = false
 
   /** `onError`: gets failures that do no harm. */
-  constructor (directory: string, onError: (error: Error) => void) {
+  constructor (directory: string, onError: (error: Error) => void, onWarning: (message: string) => void) {
     this.#directory = path.resolve(directory)
     this.#onError = onError
+    this.guard = new LevelDbGuard(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
   }
 
   async take (): Promise<void> {
@@ -38,8 +44,11 @@ export class NodeDirectory implements Directory {
     try {
       // The length tells others the descriptor. Each node looks for others after that: so of two, one sees the other.
       await handle.truncate(handle.fd)
+      this.#crashedEarly = false
       for (const other of await this.#others()) {
         if (await isHeld(this.#at(other))) throw takenError(path.dirname(this.#directory))
+        const left = await unless(['ENOENT'], fs.promises.stat(this.#at(other)))
+        this.#crashedEarly ||= left !== undefined && Date.now() - (left.birthtimeMs || left.mtimeMs) < EARLY_MS
       }
     } catch (error) {
       await this.release()
@@ -71,6 +80,7 @@ export class NodeDirectory implements Directory {
     if (held === null) return
     this.#held = null
     try {
+      await this.guard.settled()
       await held.handle.close()
       await this.#remove(held.name)
       await removeIfEmpty(this.#directory)

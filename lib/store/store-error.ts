@@ -1,8 +1,11 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { systemAdvice } from './system-advice.ts'
 
-/** The store, or the files beside it, refused something without which a node cannot take part. */
-export function storeError (what: string, cause: unknown): ReplicatorError {
+/** The store, or the files beside it, refused something. `stops`: the node cannot take part without it. */
+export function storeError (what: string, cause: unknown, stops = true): ReplicatorError {
+  const damage = corruptionIn(cause)
+  if (damage !== null) return damage instanceof ReplicatorError ? damage : corruptionError(damage)
+  if (!stops) return neglectError(what, cause)
   const reason = reasonOf(cause)
   const advice = systemAdvice(reason)
   return new ReplicatorError(
@@ -26,6 +29,24 @@ export function damageError (cause: Error): ReplicatorError {
     `The log is damaged: ${cause.message}. This node has stopped. ${damageRemedy}`,
     { cause }
   )
+}
+
+/** The store's own files are damaged. `cause` says how. */
+export function corruptionError (cause: Error): ReplicatorError {
+  return new ReplicatorError(
+    codes.corruption,
+    `The store is damaged: ${reasonOf(cause)}. This node has stopped. ${damageRemedy}. ` +
+      'If there are none, restore a backup',
+    { cause }
+  )
+}
+
+/** The error, or that of its causes, which says that the store is damaged; null if there is none. */
+export function corruptionIn (error: unknown): Error | null {
+  if (!(error instanceof Error)) return null
+  // classic-level's getSync() throws LevelDB's message without a code.
+  const isCorruption = (error as { code?: unknown }).code === codes.corruption || /^Corruption: /.test(error.message)
+  return isCorruption ? error : corruptionIn(error.cause)
 }
 
 /** Something was refused that can be missed. */

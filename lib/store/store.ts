@@ -26,6 +26,8 @@ export interface Store {
   readonly snapshots: boolean
   /** Its data can be read past the replicator: through a parent database, or from another thread. */
   readonly isShared?: boolean
+  /** What precedes each key in the storage, if this is a sublevel. */
+  readonly prefix?: Uint8Array
   /** About how many bytes the user's entries after a key take; 0 if the store cannot tell. */
   sizeAfter (key: Uint8Array): Promise<number>
   /** In key order, in chunks of at most `size` entries, from one snapshot where the store has them. */

@@ -1,0 +1,121 @@
+import type { FileHandle } from 'node:fs/promises'
+import { open, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { named, unless, untilFree } from '../system-files.ts'
+import { Damage } from './format.ts'
+import type { Table } from './manifest.ts'
+import { Manifest } from './manifest.ts'
+import type { OnRead } from './table.ts'
+import { checkTable } from './table.ts'
+
+/** Files that only RocksDB has. Its other files are named like LevelDB's. */
+const FOREIGN = /^(IDENTITY|OPTIONS-\d+)$/
+
+/** Checks the files of a LevelDB directory, whether the database is closed, or open and compacting. Only reads. */
+export class TableChecker {
+  readonly #location: string
+  #manifest: Manifest | null = null
+
+  constructor (location: string) {
+    this.#location = location
+  }
+
+  /** The name of the MANIFEST that was read last; empty if there is none. */
+  get manifestName (): string { return this.#manifest?.name ?? '' }
+
+  /**
+   * Checks CURRENT and all of the MANIFEST against the directory, and returns the tables. Null if the directory holds
+   * no LevelDB database. Throws a `Damage` if LevelDB could not open it, or would lose data in doing so.
+   */
+  survey (): Promise<Table[] | null> {
+    return twice(async () => {
+      if ((await this.#names()).some(name => FOREIGN.test(name))) return null
+      const manifest = new Manifest(this.#location)
+      await manifest.update()
+      const before = { log: manifest.log, tables: [...manifest.tables.keys()] }
+      const names = await this.#names()
+      // A file counts as missing only if the MANIFEST listed it both before and after the directory was read.
+      await manifest.update()
+      if (!manifest.isKnown) return null
+      const tables = numbersIn(names, /^(\d+)\.(ldb|sst)$/)
+      if (manifest.name === '') {
+        if (tables.size === 0) return null
+        throw new Damage('CURRENT is missing, and LevelDB would delete the tables')
+      }
+      if (before.log === manifest.log && isTruncated(manifest, tables, numbersIn(names, /^(\d+)\.log$/))) {
+        throw new Damage(`${manifest.name} is truncated, and LevelDB would delete the tables that it no longer lists`)
+      }
+      const missing = before.tables.find(number => manifest.tables.has(number) && !tables.has(number))
+      if (missing !== undefined) throw new Damage(`${nameOf(missing)} is missing`)
+      this.#manifest = manifest
+      return [...manifest.tables.values()]
+    })
+  }
+
+  /** Like `survey()`, but reads only what the MANIFEST has gained since the last call of either. */
+  async tables (): Promise<Table[] | null> {
+    const manifest = this.#manifest
+    if (manifest === null) return await this.survey()
+    await twice(() => manifest.update())
+    return manifest.name === '' || !manifest.isKnown ? await this.survey() : [...manifest.tables.values()]
+  }
+
+  /** Throws a `Damage` if the table is damaged. False if it was not checked: a compaction has deleted it. */
+  async check ({ number, size }: Table, onRead: OnRead): Promise<boolean> {
+    const name = nameOf(number)
+    const file = await this.#open(name) ?? await this.#open(name.replace('.ldb', '.sst'))
+    if (file === undefined) {
+      if ((await this.tables())?.some(table => table.number === number) !== true) return false
+      throw new Damage(`${name} is missing`)
+    }
+    try {
+      // Damage counts even if the table is deleted meanwhile: the compaction has copied it.
+      return await twice(() => checkTable(file, size, onRead))
+    } catch (error) {
+      if (error instanceof Damage) throw new Damage(`${name}: ${error.message}`)
+      throw isUnreadable(error) ? named(error, join(this.#location, name)) : error
+    } finally {
+      await file.close()
+    }
+  }
+
+  #open (name: string): Promise<FileHandle | undefined> {
+    return unless(['ENOENT'], untilFree(() => open(join(this.#location, name))))
+  }
+
+  async #names (): Promise<string[]> {
+    return await unless(['ENOENT', 'ENOTDIR'], readdir(this.#location)) ?? []
+  }
+}
+
+export function isUnreadable (error: unknown): boolean {
+  return (error as NodeJS.ErrnoException | null)?.code === 'EIO'
+}
+
+/**
+ * LevelDB deletes a write-ahead log only after the MANIFEST has recorded its table and the next log. So if the recorded
+ * log is gone, while a later log and a later, unlisted table exist, the MANIFEST has lost that record.
+ */
+function isTruncated (manifest: Manifest, tables: ReadonlySet<number>, logs: ReadonlySet<number>): boolean {
+  return !logs.has(manifest.log) &&
+    [...logs].some(number => number > manifest.log) &&
+    [...tables].some(number => number > manifest.log && !manifest.tables.has(number))
+}
+
+/** One bad read is no proof: memory can fail too, and another process may be opening the database. */
+async function twice<Result> (attempt: () => Promise<Result>): Promise<Result> {
+  try {
+    return await attempt()
+  } catch (error) {
+    if (!(error instanceof Damage) && !isUnreadable(error)) throw error
+    return await attempt()
+  }
+}
+
+function numbersIn (names: readonly string[], pattern: RegExp): Set<number> {
+  return new Set(names.flatMap(name => pattern.exec(name)?.[1] ?? []).map(Number))
+}
+
+function nameOf (table: number): string {
+  return `${String(table).padStart(6, '0')}.ldb`
+}

@@ -1,0 +1,190 @@
+import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { DataChunk } from '../copy.ts'
+import type { Store } from '../store.ts'
+import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
+import type { KeptRecords, StoreGuard, TableCheck, TableCheckOptions } from '../store-guard.ts'
+import { unless } from '../system-files.ts'
+import { TableChecker } from './checker.ts'
+import { Damage } from './format.ts'
+import { readOpening } from './info-log.ts'
+import type { Table } from './manifest.ts'
+import { CheckedTransfers, overlaps, rootKey } from './transfers.ts'
+import { Watermark } from './watermark.ts'
+
+/** Every start checks this much of the tables, beginning with those that LevelDB compacts first. */
+const START_BYTES = 32 * 1024 * 1024
+/** A start after an early crash goes on for this long, which is well within a supervisor's timeout. */
+const AFTER_CRASH_MS = 5000
+/** The MANIFEST of a database that this opening has created. */
+const FIRST_MANIFEST = 'MANIFEST-000002'
+
+export interface GuardHost {
+  /** Whether the last node on this database died soon after its start. */
+  crashedEarly (): boolean
+  /** Gets failures that do no harm. */
+  onError (error: Error): void
+  onWarning (message: string): void
+}
+
+/** The guard of a LevelDB database. It keeps two files in the node's directory: `watermark` and `damaged`. */
+export class LevelDbGuard implements StoreGuard {
+  readonly #location: string
+  readonly #damagedPath: string
+  readonly #host: GuardHost
+  readonly #watermark: Watermark
+  #checker: TableChecker
+  #transfers: CheckedTransfers
+  #isInspected = false
+  #writing: Promise<void> = Promise.resolve()
+
+  /** `directory`: the node's own, inside that of the database. */
+  constructor (directory: string, host: GuardHost) {
+    this.#location = dirname(directory)
+    this.#damagedPath = join(directory, 'damaged')
+    this.#host = host
+    this.#watermark = new Watermark(join(directory, 'watermark'))
+    this.#checker = new TableChecker(this.#location)
+    this.#transfers = new CheckedTransfers(this.#checker)
+  }
+
+  async inspect (isOpen: boolean): Promise<void> {
+    // What was known may be of a database that has been replaced since.
+    this.#checker = new TableChecker(this.#location)
+    this.#transfers = new CheckedTransfers(this.#checker)
+    const wasInspected = isOpen && this.#isInspected
+    this.#isInspected = false
+    await this.#assertNotMarked()
+    await this.#judge(async () => {
+      const tables = await this.#checker.survey()
+      if (tables === null) return
+      if (isOpen) await this.#reviewOpening(wasInspected)
+      if (!wasInspected) await this.#checkAtStart(tables)
+    })
+    if (isOpen) await this.#watermark.load()
+    this.#isInspected = !isOpen
+  }
+
+  assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void {
+    const lost = this.#watermark.findLost(identity, records)
+    if (lost === null) return
+    throw new ReplicatorError(
+      codes.logCorrupt,
+      `The state of the replicator is damaged: its record '${lost}' is missing, or older than it was. ${damageRemedy}`
+    )
+  }
+
+  onStarted (identity: { id: string, start: number }, records: KeptRecords): void {
+    this.#watermark.begin(identity)
+    this.#watermark.raise(records)
+    this.#saveWatermark()
+  }
+
+  onDurable (records: KeptRecords): void {
+    if (this.#watermark.raise(records)) this.#saveWatermark()
+  }
+
+  checkTables (store: Store, { range, pace = () => {} }: TableCheckOptions): Promise<TableCheck | null> {
+    return this.#judge(async () => {
+      const all = await (range == null ? this.#checker.survey() : this.#checker.tables())
+      if (all === null) return null
+      const [from, to] = range?.map(key => rootKey(store, key)) ?? []
+      const result = { tables: 0, bytes: 0 }
+      for (const table of all) {
+        if (from !== undefined && to !== undefined && !overlaps(table, from, to)) continue
+        if (!await this.#checker.check(table, pace)) continue
+        result.tables++
+        result.bytes += table.size
+      }
+      return result
+    })
+  }
+
+  readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk> {
+    return this.#judge(() => this.#transfers.readChunk(store, peer, after, bytesMax))
+  }
+
+  markDamaged (error: Error): void {
+    const reason = error.cause instanceof Error ? error.cause.message : error.message
+    this.#write('The damage of the store could not be noted', async () => {
+      // The first finding stays.
+      await unless(['EEXIST'], writeFile(this.#damagedPath, `${reason}\n`, { flag: 'wx', flush: true }))
+    })
+  }
+
+  async forget (): Promise<void> {
+    await this.settled()
+    await this.#watermark.remove()
+  }
+
+  /** Resolves when the guard's files are written. */
+  settled (): Promise<void> {
+    return this.#writing
+  }
+
+  async #assertNotMarked (): Promise<void> {
+    const marked = await unless(['ENOENT'], stat(this.#damagedPath))
+    if (marked === undefined) return
+    // LevelDB creates LOCK with the database, and `destroy()` deletes it but leaves the node's directory.
+    const lock = await unless(['ENOENT'], stat(join(this.#location, 'LOCK')))
+    if (lock === undefined || lock.mtimeMs > marked.mtimeMs) return await unlink(this.#damagedPath)
+    const reason = (await readFile(this.#damagedPath, 'utf8')).trim()
+    throw corruptionError(new Damage(`${reason} (found earlier, and noted in ${this.#damagedPath})`))
+  }
+
+  async #reviewOpening (wasInspected: boolean): Promise<void> {
+    const { deletedOlderTables, droppedBytes } = await readOpening(this.#location)
+    if (!wasInspected && deletedOlderTables && this.#checker.manifestName === FIRST_MANIFEST) {
+      throw new Damage(
+        'CURRENT was missing, so LevelDB has made a new database and deleted the old tables. ' +
+          'A replicator prevents that only if it wraps the root database before that opens'
+      )
+    }
+    if (droppedBytes === 0) return
+    this.#host.onWarning(
+      `LevelDB skipped ${droppedBytes} damaged bytes of its write-ahead log in ${this.#location}. ` +
+        'This node repeats the writes that its own log has. In a cluster, a scrub finds any others'
+    )
+  }
+
+  /**
+   * A damaged block can abort the process, even in a compaction that begins with the opening. If the last run may have
+   * ended so, more is checked, in random order, so that the next starts reach the block in a database of any size.
+   */
+  async #checkAtStart (tables: readonly Table[]): Promise<void> {
+    const left = [...tables].sort((a, b) => b.level - a.level)
+    for (let bytes = 0; bytes < START_BYTES && left.length > 0;) {
+      const table = left.pop() as Table
+      await this.#checker.check(table, () => {})
+      bytes += table.size
+    }
+    if (!this.#host.crashedEarly()) return
+    for (const end = performance.now() + AFTER_CRASH_MS; left.length > 0 && performance.now() < end;) {
+      const [table] = left.splice(Math.floor(Math.random() * left.length), 1)
+      await this.#checker.check(table as Table, () => {}).catch((error: unknown) => {
+        // The next start would not look here.
+        if (error instanceof Damage) this.markDamaged(error)
+        throw error
+      })
+    }
+  }
+
+  async #judge<Result> (check: () => Promise<Result>): Promise<Result> {
+    try {
+      return await check()
+    } catch (error) {
+      throw error instanceof Damage ? corruptionError(error) : error
+    }
+  }
+
+  #saveWatermark (): void {
+    this.#write('The watermark of the store could not be written', () => this.#watermark.save())
+  }
+
+  #write (what: string, write: () => Promise<void>): void {
+    this.#writing = this.#writing.then(write).catch((error: unknown) => {
+      this.#host.onError(neglectError(what, error))
+    })
+  }
+}

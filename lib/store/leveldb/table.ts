@@ -1,0 +1,115 @@
+import type { FileHandle } from 'node:fs/promises'
+import { crc32c } from '../../wire/crc32c.ts'
+import { toHex } from '../../wire/hex.ts'
+import { Cursor, Damage, isChecksum, readAt } from './format.ts'
+import { uncompress } from './snappy.ts'
+
+const FOOTER_BYTES = 48
+const MAGIC = '57fb808b247547db'
+/** A block is followed by its compression type and its checksum. */
+const TRAILER_BYTES = 5
+const UNCOMPRESSED = 0
+const SNAPPY = 1
+/** One read, and with it one turn of the event loop, takes this much: about a millisecond of checksums. */
+const READ_BYTES = 512 * 1024
+
+interface Block {
+  readonly offset: number
+  readonly size: number
+}
+
+/** Called after each read with its length. The check waits for it, and ends if it throws. */
+export type OnRead = (bytes: number) => Promise<void> | void
+
+/**
+ * Checks the checksum of every block of a complete table: data, Bloom filter and indexes. Throws a `Damage` for the
+ * first that fails. Returns false, without a verdict, for an index with an unknown compression.
+ */
+export async function checkTable (file: FileHandle, size: number, onRead: OnRead): Promise<boolean> {
+  const reader = new TableReader(file, size, onRead)
+  const footer = await reader.read(size - FOOTER_BYTES, FOOTER_BYTES)
+  if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
+  const cursor = new Cursor(footer)
+  const metaIndex = blockAt(cursor)
+  const index = blockAt(cursor)
+  // The footer has no checksum, but the two indexes lie directly before it.
+  if (endOf(metaIndex) !== index.offset || endOf(index) !== size - FOOTER_BYTES) {
+    throw new Damage('its footer is damaged')
+  }
+  const filters = await reader.contents(metaIndex)
+  const data = await reader.contents(index)
+  if (data === null || filters === null) return false
+  for (const list of [data, filters]) {
+    for (const block of blocksIn(list)) await reader.check(block)
+  }
+  return true
+}
+
+function blockAt (cursor: Cursor): Block {
+  return { offset: cursor.varint(), size: cursor.varint() }
+}
+
+function endOf ({ offset, size }: Block): number {
+  return offset + size + TRAILER_BYTES
+}
+
+/** The blocks that an index lists. Its entries are followed by an array of restart points and the array's length. */
+function * blocksIn (index: Uint8Array): Generator<Block> {
+  const restarts = new Cursor(index.subarray(-4)).fixed(4)
+  const entries = new Cursor(index.subarray(0, -4 * (restarts + 1)))
+  while (!entries.isAtEnd) {
+    entries.varint() // How much of the key is shared with the one before.
+    const keyLength = entries.varint()
+    const valueLength = entries.varint()
+    entries.bytes(keyLength)
+    yield blockAt(new Cursor(entries.bytes(valueLength)))
+  }
+}
+
+/** Reads a table through one buffer, so that neither a large table nor a large block takes more memory. */
+class TableReader {
+  readonly #file: FileHandle
+  readonly #buffer: Uint8Array
+  readonly #onRead: OnRead
+  #start = 0
+  #filled: Uint8Array = new Uint8Array(0)
+
+  constructor (file: FileHandle, size: number, onRead: OnRead) {
+    this.#file = file
+    this.#buffer = new Uint8Array(Math.min(size, READ_BYTES))
+    this.#onRead = onRead
+  }
+
+  /** At most `READ_BYTES`. The result is valid until the next call. */
+  async read (position: number, length: number): Promise<Uint8Array> {
+    if (position < this.#start || position + length > this.#start + this.#filled.length) {
+      this.#start = position
+      this.#filled = await readAt(this.#file, this.#buffer, position)
+      if (this.#filled.length < length) throw new Damage('it is truncated')
+      await this.#onRead(this.#filled.length)
+    }
+    return this.#filled.subarray(position - this.#start, position - this.#start + length)
+  }
+
+  /** Throws unless the block has the right checksum. `copy` gets the block and its compression type. */
+  async check ({ offset, size }: Block, copy?: Uint8Array): Promise<void> {
+    const length = size + 1
+    let crc = 0
+    for (let done = 0; done < length; done += READ_BYTES) {
+      const piece = await this.read(offset + done, Math.min(length - done, READ_BYTES))
+      crc = crc32c(piece, crc)
+      copy?.set(piece, done)
+    }
+    if (!isChecksum(await this.read(offset + length, 4), crc)) {
+      throw new Damage(`its block at byte ${offset} fails its checksum`)
+    }
+  }
+
+  /** The checked and decompressed block; null if its compression is unknown. */
+  async contents (block: Block): Promise<Uint8Array | null> {
+    const copy = new Uint8Array(block.size + 1)
+    await this.check(block, copy)
+    const [stored, compression] = [copy.subarray(0, -1), copy[block.size]]
+    return compression === UNCOMPRESSED ? stored : compression === SNAPPY ? uncompress(stored) : null
+  }
+}

@@ -1,0 +1,43 @@
+import type { Persist } from '../core/model/effects.ts'
+import type { KeyRange } from '../core/model/read-set.ts'
+import type { DataChunk } from './copy.ts'
+import type { Store } from './store.ts'
+
+/** What a table check has read. */
+export interface TableCheck {
+  readonly tables: number
+  readonly bytes: number
+}
+
+export interface TableCheckOptions {
+  /** Only the tables that overlap this range. Default: all, and CURRENT and the MANIFEST. */
+  readonly range?: KeyRange | null | undefined
+  /** Awaited after each read, of at most 1 MiB. The check ends if it throws. */
+  readonly pace?: ((bytes: number) => Promise<void> | void) | undefined
+}
+
+/** The state records that a node must never lose. */
+export type KeptRecords = Pick<Persist, 'vow' | 'view' | 'accepted'>
+
+/**
+ * Finds damage in a store's own files, which the store would serve or make worse. Methods reject with LEVEL_CORRUPTION
+ * if they find some, and do nothing for a store whose files are unknown. See `spec/leveldb.md`.
+ */
+export interface StoreGuard {
+  /** Checks the files at a start. Call it before the store opens, if possible, and again afterwards. */
+  inspect (isOpen: boolean): Promise<void>
+  /** Throws LEVEL_LOG_CORRUPT if the store has lost a record that this node had made durable. */
+  assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void
+  /** The identity of this start is durable. */
+  onStarted (identity: { id: string, start: number }, records: KeptRecords): void
+  /** Those of these records that are not null are durable. */
+  onDurable (records: KeptRecords): void
+  /** Null if the store is not LevelDB. */
+  checkTables (store: Store, options: TableCheckOptions): Promise<TableCheck | null>
+  /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
+  readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
+  /** Makes every later start fail too, even if a compaction hides the damage. */
+  markDamaged (error: Error): void
+  /** The node's records are about to be purged. */
+  forget (): Promise<void>
+}
