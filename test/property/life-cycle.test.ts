@@ -1,12 +1,14 @@
 /**
  * Random sequences of open, failed open, hooks, close, refused close, leave() and release(), with every public call in
- * flight. `LIFE_SEED=N` replays one, `LIFE_SEEDS=N` runs that many.
+ * flight, and with add-ons on top. `LIFE_SEED=N` replays one, `LIFE_SEEDS=N` runs that many.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import { onAbort, retry } from '../../lib/base/wait.ts'
 import { acquire, runOnOne } from '../../lib/lock/index.ts'
 import { Random } from '../support/check/random.ts'
+import type { AddOn } from '../support/life-add-ons.ts'
+import { addOns } from '../support/life-add-ons.ts'
 import { injected, LifeScene } from '../support/life-scene.ts'
 import { scaled } from '../support/tier.ts'
 
@@ -55,6 +57,7 @@ async function play (seed: number): Promise<string[]> {
   const story = [JSON.stringify(setting)]
   const pending = new Map<Promise<unknown>, string>()
   const acknowledged: string[] = []
+  const started = new Map<string, AddOn>()
   const state = { hasFaults: false, isClosed: false, isReleased: false, mayLeave: false, listens: false, tasks: 0, keys: 0 }
 
   const track = (name: string, call: () => unknown): Promise<unknown> => {
@@ -127,6 +130,11 @@ async function play (seed: number): Promise<string[]> {
       const shutdown = maybeShutdown()
       void track('job', () => runOnOne(r, 'job', signal => work(signal, shutdown), { queue: true }))
     },
+    addOns: () => {
+      for (const [name, start] of Object.entries(addOns)) {
+        if (random.next() < 0.6 && !started.has(name) && !state.isClosed) started.set(name, start(r))
+      }
+    },
     calls: () => {
       for (const name of random.sample(Object.keys(calls), random.integer(1, 21))) {
         const key = `k${state.keys++}`
@@ -138,7 +146,7 @@ async function play (seed: number): Promise<string[]> {
     }
   }
   // Final steps are rare, so that most sequences go on.
-  const common = ['open', 'closeRoot', 'closeAndOpen', 'refuseClose', 'calls', 'calls', 'calls', 'listen', 'task', 'job']
+  const common = ['open', 'closeRoot', 'closeAndOpen', 'refuseClose', 'calls', 'calls', 'calls', 'listen', 'task', 'job', 'addOns']
   const names = [...Object.keys(steps), ...common, ...common]
 
   if (random.next() < 0.2) fault('open')
@@ -184,6 +192,9 @@ async function play (seed: number): Promise<string[]> {
         else if (r.status !== 'notready') throw new Error(`it is ${r.status}`)
         if (state.listens && !await scene.isListening()) throw new Error('it does not listen again')
         if (setting.peers !== 'down' && (await db.getMany([...acknowledged])).includes(undefined)) violations.push('a write is lost')
+        if (setting.peers !== 'down') for (const addOn of started.values()) await addOn.works?.()
+        // Only the shutdown can bring this one into an archive.
+        if (setting.peers !== 'down') await db.put('after the flush', '1').then(() => acknowledged.push('after the flush'))
       }
       // A hook or a task from before may still close it, a few times.
       const [ended] = await Promise.allSettled([within(() => 'recover', works())])
@@ -201,6 +212,9 @@ async function play (seed: number): Promise<string[]> {
     if (db.status !== 'closed' && state.isReleased) pending.clear()
     await within(() => [...pending.values()].join(), (async () => { while (pending.size > 0) await Promise.all(pending.keys()) })())
     await closeRoot()
+    for (const [name, { ended }] of started) {
+      await within(() => name, ended(acknowledged).then(problem => problem !== null && violations.push(problem)))
+    }
     if (r.status !== 'closed') violations.push(`it is ${r.status}`)
     if (await scene.isListening()) violations.push('its port is open')
     if (scene.locks.length > 0) violations.push('it holds its directory')
