@@ -1,11 +1,11 @@
 import { codes, ReplicatorError } from './base/errors.ts'
 import { HIDDEN_LEVEL } from './core/model/level.ts'
 import type { KeyRange } from './core/model/read-set.ts'
-import type { Kernel } from './kernel.ts'
-import { kernelOf } from './kernel.ts'
+import type { KernelParts } from './kernel-parts.ts'
 import { fixedLimits } from './limits.ts'
 import { reachLevel } from './node/reach-level.ts'
 import { HIDDEN, hiddenOwners } from './store/keys.ts'
+import { decodeGoing, decodeRow, goingKey, originKey } from './store/layout.ts'
 import { Transaction } from './transactions/transaction.ts'
 import { compareBytes } from './wire/bytes.ts'
 import type { Operation } from './wire/operations.ts'
@@ -24,33 +24,27 @@ export function hiddenRange (owner: Owner): KeyRange {
 
 /** Reads and writes the hidden key space of a replicator, for locks and archives. No hook or event sees that. */
 export class HiddenSpace {
-  readonly #kernel: Kernel
+  readonly #parts: KernelParts
 
-  private constructor (kernel: Kernel) {
-    this.#kernel = kernel
-  }
-
-  /** Of a replicator, a user's wrapper of one, or a wrapped database; null for anything else. */
-  static of (owner: { readonly db?: unknown }): HiddenSpace | null {
-    const kernel = kernelOf(owner)
-    return kernel && new HiddenSpace(kernel)
+  constructor (parts: KernelParts) {
+    this.#parts = parts
   }
 
   /** The level of the cluster; 0 while this node knows of none. */
-  get level (): number { return this.#kernel.runner.node.core?.knownView?.level ?? 0 }
+  get level (): number { return this.#parts.runner.node.core?.knownView?.level ?? 0 }
 
   /** This node knows that the cluster has a hidden space. */
   get exists (): boolean { return this.level >= HIDDEN_LEVEL }
 
   /** Makes the cluster rise to that. `what` needs it. */
   async create (what: string): Promise<void> {
-    await this.#kernel.runner.opened()
-    await reachLevel(this.#kernel.runner.node, what, HIDDEN_LEVEL)
+    await this.#parts.runner.opened()
+    await reachLevel(this.#parts.runner.node, what, HIDDEN_LEVEL)
   }
 
   /** One write, in order with the other writes of this node. None of its keys is ephemeral. */
   async write (operations: readonly Operation[]): Promise<void> {
-    const { runner } = this.#kernel
+    const { runner } = this.#parts
     if (!runner.isOpen) await runner.opened()
     const body = encodeOperations(operations)
     const { value: bytesMax } = fixedLimits[runner.node.standing.isObserver ? 'observerWriteBytes' : 'hiddenWriteBytes']
@@ -62,7 +56,7 @@ export class HiddenSpace {
   }
 
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
-    return this.#kernel.transaction(fn)
+    return this.#parts.transaction(fn)
   }
 
   /** Adds a write to a transaction. */
@@ -81,7 +75,7 @@ export class HiddenSpace {
     const options = { reverse: true, limit, snapshot, isShort: true, ...within && { within } }
     snapshot?.ref()
     try {
-      for await (const keys of this.#kernel.runner.interception.store.keys({ gte: range[0], lt: range[1] }, options)) {
+      for await (const keys of this.#parts.runner.interception.store.keys({ gte: range[0], lt: range[1] }, options)) {
         for (const key of keys) {
           if (writes.get(key) === undefined && (last === undefined || compareBytes(key, last) > 0)) last = key
         }
@@ -94,12 +88,26 @@ export class HiddenSpace {
     return last
   }
 
+  /** The keys of a range that are applied on this node, some at a time. */
+  keys ([gte, lt]: KeyRange): AsyncIterable<Uint8Array[]> {
+    return this.#parts.runner.interception.store.keys({ gte, lt })
+  }
+
+  /** The id of the node that owns an ephemeral key; null for any other key. */
+  async ownerOf (key: Uint8Array): Promise<string | null> {
+    const { store } = this.#parts.runner.interception
+    const record = await store.get(goingKey(key))
+    const going = record && decodeGoing(record)
+    const row = going?.by === 'owner' ? await store.get(originKey(going.at)) : undefined
+    return row === undefined ? null : decodeRow(row).node
+  }
+
   /** Deletes a range, some keys at a time. */
-  async clear ([gte, lt]: KeyRange): Promise<void> {
-    const { runner } = this.#kernel
+  async clear (range: KeyRange): Promise<void> {
+    const { runner } = this.#parts
     await runner.opened()
     await runner.node.requests.sync()
-    for await (const keys of runner.interception.store.keys({ gte, lt })) await this.#delete(keys)
+    for await (const keys of this.keys(range)) await this.#delete(keys)
   }
 
   async #delete (keys: readonly Uint8Array[]): Promise<void> {

@@ -4,12 +4,11 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
 import { captureContext } from './base/context.ts'
-import { insides } from './base/insides.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
-import type { Kernel } from './kernel.ts'
+import type { KernelParts } from './kernel-parts.ts'
+import { kernelParts } from './kernel-parts.ts'
 import type { TaskOptions } from './life/tasks.ts'
-import { environments } from './base/env.ts'
 import { closedError, codes, notWritten, ReplicatorError } from './base/errors.ts'
 import type { ReplicatorEvents } from './events.ts'
 import type { Changed, ChangesOptions, LogNews, Piece } from './feeds/changes.ts'
@@ -58,7 +57,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   readonly #runner: Runner
   /** What the calls of `release()` have come to, one after the other. */
   #released: Promise<Released> = Promise.resolve('no')
-  readonly #exchanges: Kernel['exchanges'] = new Map()
+  readonly #exchanges: KernelParts['exchanges'] = new Map()
   #transacting: Transactions | null = null
   #feeds: Changes | null = null
 
@@ -74,7 +73,6 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     this.#internals = internals
     this.db = db as T
     this.#level = db
-    environments.set(this, internals.env)
     this.#runner = new Runner(db, this.#settings, internals, {
       emit: (event, ...args) => {
         ;(this as EventEmitter).emit(event, ...args)
@@ -82,8 +80,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       hears: event => this.listenerCount(event) > 0,
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
-    const kernel: Kernel = {
-      db,
+    const parts: KernelParts = {
       runner: this.#runner,
       settings: this.#settings,
       internals,
@@ -91,7 +88,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       feeds: () => this.#feedsOf(),
       transaction: fn => this.transaction(fn)
     }
-    insides.set(this, kernel).set(db, kernel)
+    kernelParts.set(this, parts).set(db, parts)
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
 
@@ -466,7 +463,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (purged) await this.#runner.purge(force)
     this.#transacting?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
-    insides.delete(this.#level)
+    kernelParts.delete(this.#level)
     return purged ? 'purged' : 'released'
   }
 

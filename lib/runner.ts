@@ -182,9 +182,9 @@ export class Runner {
    */
   async resumed (stop: AbortSignal): Promise<boolean> {
     const acceptsTasks = (): boolean => {
-      const { life, failure } = this.#run
+      const { life, node } = this.#run
       const isUp = life.is === 'running' || life.is === 'waiting'
-      return isUp && failure === null && (this.db.status === 'opening' || (this.isOpen && life.is === 'running'))
+      return isUp && node.failure === null && (this.db.status === 'opening' || (this.isOpen && life.is === 'running'))
     }
     // The wait rejects only when it is aborted.
     await Promise.allSettled([this.#changed.until(() => this.closed || acceptsTasks(), { signal: stop })])

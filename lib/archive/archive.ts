@@ -1,14 +1,16 @@
 import { asyncDispose } from '../base/async-dispose.ts'
-import { environmentOf } from '../base/env.ts'
+import type { Environment } from '../base/env.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
-import { abortable, Conditions, onAbort, retry } from '../base/wait.ts'
+import { abortable, retry, sleep, withSignal } from '../base/wait.ts'
+import type { Kernel } from '../kernel.ts'
+import { requireKernel } from '../kernel.ts'
 import { assertName } from '../lock/name.ts'
 import type { ArchiveOptions, ArchiveStats } from './archive-options.ts'
 import { putCheckpoint } from './checkpoint.ts'
 import type { Folder } from './folder.ts'
 import { folderOf } from './folder.ts'
-import { Keeper, realClock } from './keeper.ts'
+import { Uploader } from './uploader.ts'
 import { pruneBeside } from './prune.ts'
 import { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
@@ -23,17 +25,18 @@ const SNAPSHOT_LOOK_MS = 20
 /** Keeps copying the writes of a database into a folder. This is its life cycle: `Rounds` does the work. */
 export class Archive {
   readonly #replicator: Replicated
+  readonly #kernel: Kernel
   readonly #folder: Folder
-  readonly #keeper: Keeper
+  readonly #uploader: Uploader
   readonly #rounds: Rounds
   readonly #closing = new AbortController()
   /** Resolves, once the archive has ended for good, with why it lacks writes; null if it does not. */
   readonly #done: Promise<Error | null>
-  /** Checked while the database is closed, for a sign that it may be open again. */
-  readonly #stirred: Conditions
-  #stirs = 0
+  /** Aborted by `flush()` and `close()`, which do not wait for a closed database to open. */
+  #idle = new AbortController()
 
-  constructor (replicator: Replicated, folder: Folder | string, options: ArchiveOptions = {}, clock = realClock) {
+  /** `env`: for tests of the archive's own timing. */
+  constructor (replicator: Replicated, folder: Folder | string, options: ArchiveOptions = {}, env?: Environment) {
     assertOptions(options, new Set(['key', 'delayMs', 'stateEveryMs', 'keepMs', 'onError']))
     const { key, delayMs = 10_000, stateEveryMs = 86_400_000, keepMs, onError = warn } = options
     for (const [name, ms] of Object.entries({ delayMs, stateEveryMs, keepMs: keepMs ?? 1 })) {
@@ -42,18 +45,15 @@ export class Archive {
       }
     }
     if (typeof onError !== 'function') throw new TypeError("The option 'onError' must be a function")
-    if (typeof replicator?.log !== 'function') {
-      throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
-    }
+    this.#kernel = requireKernel(replicator)
     this.#replicator = replicator
     this.#folder = folderOf(folder)
     if (this.#folder.toString() === '[object Object]') {
       throw new TypeError("The argument 'folder' must have a toString() that names it, the same on all nodes")
     }
     const secret = readKey(key)
-    this.#keeper = new Keeper(this.#folder, secret, clock, onError)
-    this.#stirred = new Conditions(this.#keeper.timers)
-    this.#rounds = new Rounds(replicator, this.#folder, new Reader(this.#folder, secret), this.#keeper, {
+    this.#uploader = new Uploader(this.#folder, secret, env ?? this.#kernel.env, onError)
+    this.#rounds = new Rounds(replicator, this.#folder, new Reader(this.#folder, secret), this.#uploader, {
       delayMs,
       stateEveryMs,
       prune: async history => keepMs === undefined || await pruneBeside(history, this.#folder, { keepMs, key })
@@ -62,7 +62,7 @@ export class Archive {
   }
 
   stats (): ArchiveStats {
-    return { folder: this.#folder.toString(), ...this.#rounds.stats(), error: this.#keeper.error?.message ?? null }
+    return { folder: this.#folder.toString(), ...this.#rounds.stats(), error: this.#uploader.error?.message ?? null }
   }
 
   /**
@@ -77,11 +77,10 @@ export class Archive {
 
   /** A failure ends the wait: it goes to `onError`, and a write must not hang on a folder. */
   async #awaitSnapshot (): Promise<void> {
-    await this.#replicator.sync()
-    const isOver = (): boolean =>
-      this.#rounds.hasSnapshot || this.#keeper.error !== null || this.#closing.signal.aborted
-    while (!await this.#keepAlive(this.#stirred.until(isOver, { timeoutMs: SNAPSHOT_LOOK_MS })) && !isOver()) {
+    for (;;) {
       await this.#replicator.sync()
+      if (this.#rounds.hasSnapshot || this.#uploader.error !== null || this.#closing.signal.aborted) return
+      await sleep(this.#kernel.env, SNAPSHOT_LOOK_MS)
     }
   }
 
@@ -89,7 +88,7 @@ export class Archive {
   async flush (): Promise<void> {
     if (this.#closing.signal.aborted) throw closedError()
     const flushed = this.#rounds.flush()
-    this.#stir()
+    this.#idle.abort()
     await this.#keepAlive(flushed)
   }
 
@@ -97,7 +96,7 @@ export class Archive {
   async close (): Promise<void> {
     this.#rounds.onClose()
     this.#closing.abort()
-    this.#stir()
+    this.#idle.abort()
     const failure = await this.#keepAlive(this.#done)
     if (failure !== null) throw failure
   }
@@ -108,85 +107,68 @@ export class Archive {
 
   /** The timers of an archive keep no process alive, but a caller that waits does. */
   async #keepAlive<Result> (promise: Promise<Result>): Promise<Result> {
-    const timer = environmentOf(this.#replicator).setTimer(() => {}, Number.MAX_SAFE_INTEGER)
+    const timer = this.#kernel.env.setTimer(() => {}, Number.MAX_SAFE_INTEGER)
     return await promise.finally(() => { timer.cancel() })
-  }
-
-  readonly #stir = (): void => {
-    this.#stirs++
-    this.#stirred.check()
   }
 
   /** One task for each time that the database is open. */
   async #run (): Promise<Error | null> {
-    const replicator = this.#replicator
-    // A user's wrapper of a replicator may lack task(). A shutdown then does not wait for the archive.
-    const serve = (shutdown = new AbortController().signal): Promise<Error | null> => this.#serve(shutdown)
+    const closing = this.#closing.signal
     let failure: Error | null | undefined
-    for (;;) {
-      const isLast = this.#closing.signal.aborted
-      const stirs = this.#stirs
-      let reason: unknown
+    for (let isLast = false; !isLast;) {
+      const { signal: idle } = this.#idle = new AbortController()
+      isLast = closing.aborted
       try {
-        failure = await (replicator.task?.(serve, { readOnly: true }) ?? serve())
-        if (this.#closing.signal.aborted) break
+        failure = await this.#kernel.task(shutdown => this.#serve(shutdown), true)
+        isLast = closing.aborted
       } catch (error) {
-        reason = (error as { reason?: unknown }).reason
-        // The node was refused a task: only if it has ended with one is it known what the folder has.
+        // The node has refused the task: only if it has ended with one is it known what the folder has.
         if (failure === undefined) failure = this.#fail(error as Error)
       }
       this.#rounds.refuse(closedError(failure ?? undefined))
-      if (isLast || reason === 'replicator') break
-      for (const event of ['ready', 'change'] as const) replicator.on(event, this.#stir)
-      await this.#stirred.until(() => this.#stirs > stirs)
-      for (const event of ['ready', 'change'] as const) replicator.off(event, this.#stir)
+      if (isLast) break
+      // A node that runs on would accept the next task at once, and that might fail in the same way.
+      if (failure !== null && ['ready', 'notready'].includes(this.#kernel.status)) await this.#uploader.pause(idle)
+      await this.#kernel.resumed(idle)
+      isLast = this.#kernel.isClosed
     }
     this.#closing.abort()
     this.#rounds.refuse(closedError(failure ?? undefined))
-    return failure
+    return failure ?? null
   }
 
   /** Resolves when the node shuts down or fails, or the archive is closed: with why it lacks writes, or null. */
   async #serve (shutdown: AbortSignal): Promise<Error | null> {
-    const ending = new AbortController()
-    const unlisten = [shutdown, this.#closing.signal].map(signal => onAbort(signal, () => { ending.abort() }))
     try {
       // A node that has never had data has nothing to lose.
-      if (await this.#start(shutdown) || this.#replicator.stats().applied > 0) await this.#rounds.run(ending.signal)
+      if (await this.#start(shutdown) || this.#replicator.stats().applied > 0) {
+        await withSignal([shutdown, this.#closing.signal], ending => this.#rounds.run(ending))
+      }
       return null
     } catch (error) {
       return this.#fail(error as Error)
-    } finally {
-      for (const each of unlisten) each()
     }
   }
 
   /** Resolves with true when the node has caught up with its cluster, with false if the archive ends before. */
   async #start (shutdown: AbortSignal): Promise<boolean> {
-    const over = new AbortController()
-    const ends = [onAbort(shutdown, () => { over.abort() })]
-    ends.push(onAbort(this.#closing.signal, () => {
-      ends.push(this.#keeper.clock.setTimer(() => { over.abort() }, START_MS))
-    }))
-    const catchUp = async (): Promise<void> => {
+    const catchUp = async (): Promise<true> => {
       await this.#replicator.ready()
       await this.#replicator.sync()
-    }
-    try {
-      await abortable(retry(catchUp, { when: isReadTimeout, signal: over.signal }), over.signal)
       return true
-    } catch (error) {
-      if (!over.signal.aborted) throw error
-      return false
-    } finally {
-      for (const end of ends) end()
     }
+    const timeout = { env: this.#uploader.timers, ms: START_MS, after: this.#closing.signal }
+    return await withSignal([shutdown], signal => abortable(retry(catchUp, { when: isReadTimeout, signal }), signal)
+      .catch((error: unknown) => {
+        if (!signal.aborted) throw error
+        return false
+      }), timeout)
   }
 
   #fail (cause: Error): Error {
     const message = `The archive ${this.#folder.toString()} has stopped, and may lack the last writes: ${cause.message}`
     const error = new ReplicatorError(codes.archiveBehind, message, { cause })
-    this.#keeper.report(error)
+    this.#uploader.report(error)
     return error
   }
 }

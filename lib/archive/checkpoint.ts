@@ -1,4 +1,5 @@
-import { HiddenSpace, hiddenKey } from '../hidden.ts'
+import { hiddenKey } from '../hidden.ts'
+import { requireKernel } from '../kernel.ts'
 import { ARCHIVE_SUBLEVEL, beginsWith } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationsOf } from '../wire/operations.ts'
@@ -15,15 +16,15 @@ const PREFIXES = [Buffer.from(hiddenKey('archive', KEY)), PREFIX, OLD_PREFIX]
 const BYTES_MAX = 4096
 
 export async function putCheckpoint (replicator: Replicated, name: string): Promise<void> {
-  const space = HiddenSpace.of(replicator)
-  if (space?.level === 0) await replicator.sync()
+  const space = requireKernel(replicator).hidden
+  if (space.level === 0) await replicator.sync()
   const key = `${KEY}${name}`
-  if (space?.exists === true) {
+  if (space.exists) {
     return await space.write([{ type: 'put', key: hiddenKey('archive', key), value: Buffer.from('0') }])
   }
   await ownKeysOf(replicator.db).put(key, 0)
   // The level has risen meanwhile.
-  if (HiddenSpace.of(replicator)?.exists === true) await ownKeysOf(replicator.db).del(key)
+  if (space.exists) await ownKeysOf(replicator.db).del(key)
 }
 
 /**
@@ -31,7 +32,7 @@ export async function putCheckpoint (replicator: Replicated, name: string): Prom
  * put them again would name another moment.
  */
 export async function dropOldCheckpoints (replicator: Replicated): Promise<boolean> {
-  if (HiddenSpace.of(replicator)?.exists !== true) return false
+  if (!requireKernel(replicator).hidden.exists) return false
   const [own, range] = [ownKeysOf(replicator.db), { gte: KEY, lt: 'checkpoint0' }]
   // Even an empty `clear()` is an event of the database.
   if ((await own.keys({ ...range, limit: 1 }).all()).length > 0) await own.clear(range)

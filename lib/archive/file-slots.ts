@@ -5,7 +5,7 @@
 import type { Environment } from '../base/env.ts'
 import { realEnvironment } from '../base/env.ts'
 import { secondsOf } from '../base/errors.ts'
-import { abortable, Conditions } from '../base/wait.ts'
+import { abortable, backgroundTimers, Conditions, withSignal } from '../base/wait.ts'
 
 export class FileSlots {
   readonly #env: Pick<Environment, 'setTimer'>
@@ -18,7 +18,7 @@ export class FileSlots {
   readonly #running: string[] = []
 
   constructor (threads: number, env: Pick<Environment, 'setTimer'> = realEnvironment) {
-    this.#env = env
+    this.#env = backgroundTimers(env)
     this.#freed = new Conditions(env)
     this.#total = Math.max(1, threads - 1)
     this.#each = Math.max(1, Math.floor(threads / 2))
@@ -29,21 +29,16 @@ export class FileSlots {
    * that waits never begins then, and one that has begun keeps its slot until it ends.
    */
   async run<Result> (directory: string, timeoutMs: number, operation: () => Promise<Result>): Promise<Result> {
-    const controller = new AbortController()
-    const { signal } = controller
-    const timer = this.#env.setTimer(() => { controller.abort() }, timeoutMs, false)
-    try {
-      await this.#freed.until(() => this.#take(directory), { signal })
-      return await abortable(this.#runAndFree(directory, operation), signal)
-    } catch (error) {
-      if (!signal.aborted) throw error
+    const error = (): Error => {
       const others = [...new Set(this.#running)].join(' and ')
       const why = this.#running.includes(directory) ? 'has not answered' : `has waited behind ${others}`
       const message = `${directory} ${why} for ${secondsOf(timeoutMs)}: does a disk or a network share hang?`
-      throw Object.assign(new Error(message), { code: 'ETIMEDOUT' })
-    } finally {
-      timer.cancel()
+      return Object.assign(new Error(message), { code: 'ETIMEDOUT' })
     }
+    return await withSignal([], async signal => {
+      await this.#freed.until(() => this.#take(directory), { signal })
+      return await abortable(this.#runAndFree(directory, operation), signal)
+    }, { env: this.#env, ms: timeoutMs, error })
   }
 
   #take (directory: string): boolean {

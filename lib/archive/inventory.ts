@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { History } from './catalog.ts'
 import { Catalog, isIn } from './catalog.ts'
 import type { Folder } from './folder.ts'
-import type { Keeper } from './keeper.ts'
+import type { Uploader } from './uploader.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import type { Reader } from './reader.ts'
 import { isUnread, UNREAD_MAX } from './reader.ts'
@@ -19,7 +19,7 @@ export interface Place {
 export class Inventory {
   readonly #folder: Folder
   readonly #reader: Reader
-  readonly #keeper: Keeper
+  readonly #uploader: Uploader
   /** By name. `next`: it was written or read here, so it is whole, and the log goes on from there. */
   readonly #files = new Map<string, { readonly file: ArchiveFile, next: string | undefined }>()
   /** The time of the first part of that snapshot. */
@@ -35,10 +35,10 @@ export class Inventory {
   /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
   origins: Point[] = []
 
-  constructor (folder: Folder, reader: Reader, keeper: Keeper) {
+  constructor (folder: Folder, reader: Reader, uploader: Uploader) {
     this.#folder = folder
     this.#reader = reader
-    this.#keeper = keeper
+    this.#uploader = uploader
   }
 
   /** This node has stored a file. */
@@ -65,13 +65,13 @@ export class Inventory {
     // Names begin with their time.
     const first = new Date(from).toISOString().replace(/[:.]/g, '-')
     const listing = from > 0 ? this.#folder.listFrom?.(first) : undefined
-    const names = new Set((await this.#keeper.inTime(listing ?? this.#folder.list(), end)).filter(n => n >= first))
+    const names = new Set((await this.#uploader.inTime(listing ?? this.#folder.list(), end)).filter(n => n >= first))
     const expected = known.filter(({ time }) => time >= Math.max(from, this.#from))
     await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)
     const listed = await Catalog.of([...names, ...this.#files.keys()])
     const pruned = new Set<string>()
     for (const file of from > 0 ? [] : listed.files.filter(({ kind }) => kind === 'gone')) {
-      const content = await this.#keeper.inTime(this.#reader.read(file), end).catch(unlessDamaged)
+      const content = await this.#uploader.inTime(this.#reader.read(file), end).catch(unlessDamaged)
       for (const name of content?.head.files ?? []) pruned.add(name)
     }
     for (const name of pruned) this.#files.delete(name)
@@ -86,7 +86,7 @@ export class Inventory {
   /** A listing may show new files late, but those can be read. */
   async #assertThere (unlisted: readonly ArchiveFile[], ending: AbortSignal): Promise<void> {
     for (const file of unlisted) {
-      await this.#keeper.inTime(this.#reader.read(file), ending).catch((cause: unknown) => {
+      await this.#uploader.inTime(this.#reader.read(file), ending).catch((cause: unknown) => {
         for (const { name } of unlisted) this.#files.delete(name)
         this.place = null
         const others = unlisted.length > 1 ? ` and ${unlisted.length - 1} more` : ''
@@ -117,7 +117,7 @@ export class Inventory {
       const doubtful = isEmpty ? [] : [last, ...parts.filter(({ isLast }) => isLast), ...ends]
       const file = doubtful.find(({ name }) => nexts.get(name) === undefined)
       if (file !== undefined) {
-        const content = await this.#keeper.inTime(this.#reader.read(file), ending).catch((error: Error) => {
+        const content = await this.#uploader.inTime(this.#reader.read(file), ending).catch((error: Error) => {
           if (isUnread(error)) unread.push(error)
           return unlessDamaged(error)
         })

@@ -5,8 +5,8 @@ import type { History } from './catalog.ts'
 import { dropOldCheckpoints } from './checkpoint.ts'
 import type { Folder } from './folder.ts'
 import { Inventory } from './inventory.ts'
-import type { Keeper } from './keeper.ts'
-import { ATTEMPTS } from './keeper.ts'
+import type { Uploader } from './uploader.ts'
+import { ATTEMPTS } from './uploader.ts'
 import type { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
 import { Turn } from './turn.ts'
@@ -32,7 +32,7 @@ const UPLOAD_MS = 10_000
  */
 export class Rounds {
   readonly #replicator: Replicated
-  readonly #keeper: Keeper
+  readonly #uploader: Uploader
   readonly #schedule: Schedule
   readonly #inventory: Inventory
   readonly #writer: Writer
@@ -54,20 +54,20 @@ export class Rounds {
   /** What was applied when the archive was told to close. */
   #closedAt: number | null = null
 
-  constructor (replicator: Replicated, folder: Folder, reader: Reader, keeper: Keeper, schedule: Schedule) {
+  constructor (replicator: Replicated, folder: Folder, reader: Reader, uploader: Uploader, schedule: Schedule) {
     this.#replicator = replicator
-    this.#keeper = keeper
+    this.#uploader = uploader
     this.#schedule = schedule
-    this.#changed = new Conditions(keeper.timers)
+    this.#changed = new Conditions(uploader.timers)
     const wake = (): void => { this.#changed.check() }
-    this.#flushes = new Positions(keeper.timers, wake)
-    this.#inventory = new Inventory(folder, reader, keeper)
-    this.#writer = new Writer(replicator, folder, keeper, this.#inventory, wake)
-    this.#turn = new Turn(replicator, folder.toString(), error => { error ? keeper.report(error) : wake() })
+    this.#flushes = new Positions(uploader.timers, wake)
+    this.#inventory = new Inventory(folder, reader, uploader)
+    this.#writer = new Writer(replicator, folder, uploader, this.#inventory, wake)
+    this.#turn = new Turn(replicator, folder.toString(), error => { error ? uploader.report(error) : wake() })
     this.#safe = { number: -1, time: this.#now }
   }
 
-  get #now (): number { return this.#keeper.clock.wall() }
+  get #now (): number { return this.#uploader.env.wall() }
 
   /** The folder is known to have a snapshot from which the log goes on. */
   get hasSnapshot (): boolean { return this.#inventory.place !== null }
@@ -98,7 +98,7 @@ export class Rounds {
 
   /** Until `ending` aborts and all is stored. Rejects if it could not be, or if the node fails. */
   async run (ending: AbortSignal): Promise<void> {
-    const keeper = this.#keeper
+    const uploader = this.#uploader
     const unlisten = onAbort(ending, () => { this.#changed.check() })
     let lastAttempts = 0
     const when = (error: Error & { code?: unknown }): boolean => {
@@ -107,10 +107,10 @@ export class Rounds {
       const { status } = this.#replicator.stats()
       if (status === 'failed' || status === 'closed') return false
       if (ending.aborted && (++lastAttempts >= ATTEMPTS || error.code === codes.timeout)) return false
-      keeper.report(error)
+      uploader.report(error)
       // The writer has the same time to repair a loss as to begin.
       if (error.code === codes.archiveGap && !this.#running) this.#waitingSince = this.#now
-      if (keeper.failures >= ATTEMPTS) this.#resign()
+      if (uploader.failures >= ATTEMPTS) this.#resign()
       return true
     }
     this.#waitingSince = this.#now
@@ -119,9 +119,9 @@ export class Rounds {
         if (!ending.aborted) this.#tidy(ending)
         const [asked, isLast, { applied }] = [this.#asked, ending.aborted, this.#replicator.stats()]
         const wanted = isLast || this.#flushes.size > 0 ? applied : null
-        const isDone = await retry(() => this.#round(wanted, ending), { when, pause: () => keeper.pause(ending) })
-        keeper.failures = 0
-        if (this.#aside === null) keeper.error = null
+        const isDone = await retry(() => this.#round(wanted, ending), { when, pause: () => uploader.pause(ending) })
+        uploader.failures = 0
+        if (this.#aside === null) uploader.clearError()
         if (isDone) this.#flushes.advance(asked)
         if (isDone && isLast && applied >= (this.#closedAt ?? 0)) return
         if (isLast && ++lastAttempts >= ATTEMPTS) throw new Error('The folder does not show what was stored')
@@ -142,7 +142,7 @@ export class Rounds {
     dropOldCheckpoints(this.#replicator).then(isDone => { this.#isTidy = isDone }, (error: Error) => {
       this.#isTidy = false
       // The next round tries again.
-      if (!ending.aborted && this.#replicator.stats().status === 'ready') this.#keeper.report(error)
+      if (!ending.aborted && this.#replicator.stats().status === 'ready') this.#uploader.report(error)
     })
   }
 
@@ -240,11 +240,11 @@ export class Rounds {
   /** In the background, once a snapshot is stored. */
   #prune (stored: Promise<void>, ending: AbortSignal): void {
     this.#aside = stored
-      .then(async () => { await this.#keeper.inTime(this.#schedule.prune(this.#writer.history), ending) })
+      .then(async () => { await this.#uploader.inTime(this.#schedule.prune(this.#writer.history), ending) })
       .catch(async (error: Error) => {
         if (ending.aborted) return
-        this.#keeper.report(error)
-        await this.#keeper.pause(ending)
+        this.#uploader.report(error)
+        await this.#uploader.pause(ending)
       })
       .finally(() => { this.#aside = null })
   }

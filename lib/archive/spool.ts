@@ -2,7 +2,7 @@ import { checkpointIn } from './checkpoint.ts'
 import type { Head } from './content.ts'
 import { ContentWriter } from './content.ts'
 import type { Place } from './inventory.ts'
-import { randomId } from './keeper.ts'
+import { randomId } from './uploader.ts'
 import type { Point, Unnamed } from './names.ts'
 import type { Logged } from './replicated.ts'
 

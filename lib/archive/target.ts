@@ -1,6 +1,8 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { hiddenRange, HiddenSpace } from '../hidden.ts'
+import type { HiddenSpace } from '../hidden.ts'
+import { hiddenRange } from '../hidden.ts'
+import { kernelOf } from '../kernel.ts'
 import { isHidden, isOwnedBy, RESERVED } from '../store/keys.ts'
 import { isArchiveKey } from '../store/own-keys.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -51,7 +53,7 @@ export class Target {
       throw new TypeError("The option 'into' must be a database, or its replicator")
     }
     this.#own = ownKeysOf(this.#db)
-    this.#space = HiddenSpace.of({ db: this.#db })
+    this.#space = kernelOf({ db: this.#db })?.hidden ?? null
   }
 
   get db (): AnyLevel { return this.#db }

@@ -1,6 +1,6 @@
 import { codes } from '../base/errors.ts'
 import { onAbort } from '../base/wait.ts'
-import { HiddenSpace } from '../hidden.ts'
+import { requireKernel } from '../kernel.ts'
 import type { Lock } from '../lock/index.ts'
 import { acquire } from '../lock/index.ts'
 import type { Replicated } from './replicated.ts'
@@ -41,7 +41,7 @@ export class Turn {
     else if (lock !== null && lock !== 'unsupported') release(lock)
   }
 
-  get #isHidden (): boolean { return HiddenSpace.of(this.#replicator)?.exists === true }
+  get #isHidden (): boolean { return requireKernel(this.#replicator).hidden.exists }
 
   #ask (): void {
     this.#isOld = !this.#isHidden

@@ -1,4 +1,4 @@
-import { rawRange } from '../base/insides.ts'
+import { requireKernel } from '../kernel.ts'
 import { HIDDEN_END } from '../store/keys.ts'
 import { encodeOperations } from '../wire/operations.ts'
 import type { History } from './catalog.ts'
@@ -6,17 +6,14 @@ import type { Head } from './content.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from './folder.ts'
 import type { Inventory, Place } from './inventory.ts'
-import type { Keeper } from './keeper.ts'
-import { ATTEMPTS, randomId } from './keeper.ts'
+import type { Uploader } from './uploader.ts'
+import { ATTEMPTS, randomId } from './uploader.ts'
 import type { Point, Unnamed } from './names.ts'
 import { forgetOrigin, originsOf } from './origin.ts'
 import { Reach } from './reach.ts'
-import type { Logged, Replicated, Rest } from './replicated.ts'
+import type { Item, Logged, Replicated, Rest } from './replicated.ts'
 import { operationsIn } from './replicated.ts'
 import { FILE_BYTES, Spool } from './spool.ts'
-
-/** With the hidden space. */
-const EVERYTHING = { keyEncoding: 'view', valueEncoding: 'view', [rawRange]: [new Uint8Array(0), HIDDEN_END] } as const
 
 /** Reads the log into a spool. */
 interface Cursor {
@@ -26,21 +23,21 @@ interface Cursor {
   isLate: boolean
 }
 
-/** Stores what the inventory lacks: logs, snapshots and links. In all methods, `ending` is as for a `Keeper`. */
+/** Stores what the inventory lacks: logs, snapshots and links. In all methods, `ending` is as for an `Uploader`. */
 export class Writer {
   readonly #replicator: Replicated
   readonly #folder: Folder
-  readonly #keeper: Keeper
+  readonly #uploader: Uploader
   readonly #inventory: Inventory
   readonly #onLate: () => void
   readonly reach = new Reach()
   #cursor: Cursor | null = null
 
   /** `onLate`: `isLate` has become true. */
-  constructor (replicator: Replicated, folder: Folder, keeper: Keeper, inventory: Inventory, onLate: () => void) {
+  constructor (replicator: Replicated, folder: Folder, uploader: Uploader, inventory: Inventory, onLate: () => void) {
     this.#replicator = replicator
     this.#folder = folder
-    this.#keeper = keeper
+    this.#uploader = uploader
     this.#inventory = inventory
     this.#onLate = onLate
   }
@@ -64,7 +61,7 @@ export class Writer {
       }
       return 'gone'
     }
-    return await this.#keeper.inTime(find(), ending, 'The cluster')
+    return await this.#uploader.inTime(find(), ending, 'The cluster')
   }
 
   /** Stores all writes after a place that are applied here. False if the log does not reach back. */
@@ -82,7 +79,7 @@ export class Writer {
     let stored: Promise<true> | null = null
     for (;;) {
       const next = cursor.feed.next()
-      const { done, value: news } = await (ending.aborted ? this.#keeper.inTime(next, ending, 'The cluster') : next)
+      const { done, value: news } = await (ending.aborted ? this.#uploader.inTime(next, ending, 'The cluster') : next)
       if (done === true) break
       if (!('late' in news)) {
         const adding = cursor.spool.add(news)
@@ -113,12 +110,12 @@ export class Writer {
 
   /** Stores a snapshot of all data. `signal` abandons it. */
   async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
-    const feed = this.#replicator.changes({ ...EVERYTHING, ...signal && { signal } })
+    const feed: AsyncIterable<Item> = requireKernel(this.#replicator).follow([new Uint8Array(0), HIDDEN_END], signal)
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
     try {
       for (;;) {
-        const { done, value: item } = await this.#keeper.inTime(items.next(), ending, 'The cluster')
+        const { done, value: item } = await this.#uploader.inTime(items.next(), ending, 'The cluster')
         if (done === true) throw new RangeError('The feed has ended')
         const range = 'entries' in item ? item.range : null
         if (range !== null && range.gte === undefined) [id, part, content] = [randomId(), 0, new ContentWriter()]
@@ -161,7 +158,8 @@ export class Writer {
   }
 
   async #store (file: Unnamed, content: ContentWriter, head: Head, ending: AbortSignal, tries?: number): Promise<void> {
-    this.#inventory.add(await this.#keeper.create(file, content.finish(head), ending, tries, content.format), head.next)
+    const stored = await this.#uploader.create(file, content.finish(head), ending, tries, content.format)
+    this.#inventory.add(stored, head.next)
   }
 
   /** Another node has stored more than is applied here. To read the log there, this one would need the cluster. */

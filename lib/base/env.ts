@@ -47,13 +47,6 @@ export const realEnvironment: Environment = {
   randomBytes: (length) => crypto.getRandomValues(new Uint8Array(length))
 }
 
-/** The environment of each replicator, for what is built on it: in a simulator, its timers are virtual, too. */
-export const environments = new WeakMap<object, Environment>()
-
-export function environmentOf (replicator: object): Environment {
-  return environments.get(replicator) ?? realEnvironment
-}
-
 // Browsers have no setImmediate, and their setTimeout waits 4 ms when nested.
 function viaMessageChannel (): (fn: () => void) => void {
   if (typeof MessageChannel !== 'function') return (fn) => { setTimeout(fn, 0) }

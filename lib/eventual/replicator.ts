@@ -1,16 +1,15 @@
 import type { Duplex } from 'node:stream'
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { insides } from '../base/insides.ts'
 import { Exchange } from '../exchange/exchange.ts'
 import type { Internals, ServedNetwork } from '../internals.ts'
 import { realInternals } from '../internals.ts'
 import type { Kernel } from '../kernel.ts'
+import { requireKernel } from '../kernel.ts'
 import { EVENTUAL_NAME } from '../net/kinds.ts'
 import type { Listener } from '../net/stream-network.ts'
 import type { ListenTarget, PeerAddress } from '../options/options.ts'
 import { DatabaseReplicator } from '../replicator.ts'
-import type { Runner } from '../runner.ts'
 import type { KeyOf, ValueOf } from '../transactions/transaction.ts'
 import type { EventualOptions } from './options.ts'
 import { splitOptions } from './options.ts'
@@ -32,7 +31,7 @@ const noNetwork: ServedNetwork = {
 /** A single node, and an exchange of all its data with its peers. */
 export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
   readonly #exchange: Exchange<KeyOf<T>, ValueOf<T>>
-  readonly #runner: Runner
+  readonly #kernel: Kernel
 
   constructor (db: AnyLevel, options?: EventualOptions, internals: Internals = realInternals) {
     const { node, exchange } = splitOptions(options)
@@ -42,8 +41,8 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
       network: (settings, env) => settings.consistency === 'eventual' ? noNetwork : internals.network(settings, env),
       directory: (...args) => internals.directory?.(...args) ?? tabLockOf(db, internals.env)
     })
-    this.#runner = (insides.get(this) as Kernel).runner
-    this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#runner.connectionEvents)
+    this.#kernel = requireKernel(this)
+    this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)
   }
 
   /** Waits for the other nodes, and shows conflicts. */
@@ -52,8 +51,8 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
   override createServer (): Duplex { return this.#exchange.createServer() }
 
   override async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
-    if (others.length > 0) this.#runner.notices.warn('listen() takes one argument: a port, or { port, host }')
-    this.#runner.assertNotFailed()
+    if (others.length > 0) this.#kernel.warn('listen() takes one argument: a port, or { port, host }')
+    this.#kernel.assertNotFailed()
     return await this.#exchange.listen(options)
   }
 

@@ -25,8 +25,8 @@ export async function * conflictsOf<K, V> (
   const head = await site.settle()
   for (let from: Uint8Array | null = head.lists.conflicts.count === 0 ? null : scope.range[0]; from !== null;) {
     const start: Uint8Array = from
-    const page = await site.steps.read(async moment => {
-      const draft = new Draft(moment, scope, { ...head }, () => assert(false, 'a read makes no version') as never)
+    const page = await site.steps.read(async snapshot => {
+      const draft = new Draft(snapshot, scope, { ...head }, () => assert(false, 'a read makes no version') as never)
       let bytes = 0
       const slots = (await draft.load(await listedFrom(draft, 'conflicts', start, PAGE_KEYS))).filter(({ row }, i) => {
         for (const version of row.versions) bytes += version.bytes

@@ -10,7 +10,7 @@ import type { Author, Row, Version, Visible } from './model/row.ts'
 import { afterShow, finderOf, isLive, NO_ROW } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { sameDot } from './model/vector.ts'
-import type { Moment } from './moment.ts'
+import type { RawSnapshot } from '../raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
 /** One key in one step. */
@@ -33,7 +33,7 @@ const NOTHING = new Uint8Array(0)
 
 /** What one step has read, and is going to write. */
 export class Draft {
-  readonly moment: Moment
+  readonly snapshot: RawSnapshot
   readonly scope: Scope
   /** A copy, which the step changes. */
   readonly head: Head
@@ -52,13 +52,13 @@ export class Draft {
   readonly #erased: Uint8Array[] = []
   #cost = 0
 
-  constructor (moment: Moment, scope: Scope, head: Head, newDot: () => Dot) {
+  constructor (snapshot: RawSnapshot, scope: Scope, head: Head, newDot: () => Dot) {
     const { site, keepMs, leaseMs } = scope
-    this.moment = moment
+    this.snapshot = snapshot
     this.scope = scope
     this.head = head
     this.#keys = scope.keys
-    const now = Math.max(1, moment.age + head.offset)
+    const now = Math.max(1, snapshot.age + head.offset)
     this.author = { site, now, keepMs, leaseMs, newDot }
   }
 
@@ -87,7 +87,7 @@ export class Draft {
     names.forEach((name, i) => { if (!this.slots.has(name)) missing.set(name, keys[i] as Uint8Array) })
     const records = [...missing.values()].map(key => this.#keys.row(key))
     const isNew = areNeighbours && records.length > 1 && await this.#isEmptyAround(records)
-    const found = isNew ? [] : await this.moment.getMany(records)
+    const found = isNew ? [] : await this.snapshot.getMany(records)
     let i = 0
     for (const [name, key] of missing) {
       const [record, bytes] = [records[i] as Uint8Array, found[i++]]
@@ -101,7 +101,7 @@ export class Draft {
   async #isEmptyAround (records: readonly Uint8Array[]): Promise<boolean> {
     const least = records.reduce((a, b) => compareBytes(b, a) < 0 ? b : a)
     const greatest = records.reduce((a, b) => compareBytes(b, a) > 0 ? b : a)
-    return (await this.moment.entries([least, after(greatest)], 1)).entries.length === 0
+    return (await this.snapshot.entries([least, after(greatest)], 1)).entries.length === 0
   }
 
   /** `added`: the value of a version that is new in this row. */
@@ -118,7 +118,7 @@ export class Draft {
     const missing = slots.flatMap(slot => slot.row.versions
       .filter(version => isLive(version) && findValue(slot, version) === undefined)
       .map(dot => ({ slot, dot })))
-    const records = await this.moment.getMany(missing.map(({ dot }) => this.#keys.value(dot)))
+    const records = await this.snapshot.getMany(missing.map(({ dot }) => this.#keys.value(dot)))
     missing.forEach(({ slot, dot }, i) => { slot.values.push({ dot, value: decodeValue(needed(records[i])).value }) })
   }
 

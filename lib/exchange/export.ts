@@ -1,4 +1,4 @@
-/** Reads a delta from one moment of a site whose head is whole. */
+/** Reads a delta from one snapshot of a site whose head is whole. */
 import { assert } from '../base/errors.ts'
 import type { Outgoing } from './courier.ts'
 import type { Draft } from './draft.ts'
@@ -12,7 +12,7 @@ import type { Row } from './model/row.ts'
 import { isLive, writeOf } from './model/row.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, hasDot, sameDot } from './model/vector.ts'
-import type { Moment } from './moment.ts'
+import type { RawSnapshot } from '../raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
 type Encoded = Awaited<ReturnType<Outgoing['piece']>>
@@ -36,7 +36,7 @@ const NOTHING = new Uint8Array(0)
 
 export class Export implements Outgoing {
   readonly header: Header
-  readonly #moment: Moment
+  readonly #snapshot: RawSnapshot
   readonly #scope: Scope
   readonly #offset: number
   /** Those with something new, in key order; null: all rows are read instead, in key order. */
@@ -45,11 +45,11 @@ export class Export implements Outgoing {
   /** How many rows are read at once: few, where values are large. */
   #rows: number
 
-  /** Closes `moment`. `offset`: of the site's clock. */
-  constructor (moment: Moment, scope: Scope, header: Header, offset: number) {
+  /** Closes `snapshot`. `offset`: of the site's clock. */
+  constructor (snapshot: RawSnapshot, scope: Scope, header: Header, offset: number) {
     const { since, vector } = header
     this.header = header
-    this.#moment = moment
+    this.#snapshot = snapshot
     this.#scope = scope
     this.#offset = offset
     this.#rows = scope.batchKeys + 1
@@ -70,7 +70,7 @@ export class Export implements Outgoing {
     return { bytes: encodePiece({ id: this.header.id, number, isLast, items: await this.#itemsOf(planned) }), isLast }
   }
 
-  close (): Promise<void> { return this.#moment.close() }
+  close (): Promise<void> { return this.#snapshot.close() }
 
   /** The items of one piece, and where the next begins; null if there is none. */
   async #plan (start: Cursor): Promise<{ planned: Planned[], next: Cursor | null }> {
@@ -92,7 +92,7 @@ export class Export implements Outgoing {
     const { keys, range } = this.#scope
     const isListing = isFull(this.header)
     for (;;) {
-      const { entries, isEnd } = await this.#moment.entries([from, keys.row(range[1])], this.#rows)
+      const { entries, isEnd } = await this.#snapshot.entries([from, keys.row(range[1])], this.#rows)
       const batch: Planned[] = []
       for (const [record, bytes] of entries) {
         const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
@@ -116,9 +116,9 @@ export class Export implements Outgoing {
     for (const writer of writers.slice(writers.indexOf(first))) {
       const end = keys.value({ writer, counter: (this.header.vector.get(writer) as number) + 1 })
       for (let from = writer === first ? start : this.#firstOf(writer); ;) {
-        const { entries, isEnd } = await this.#moment.entries([from, end], this.#scope.batchKeys + 1)
+        const { entries, isEnd } = await this.#snapshot.entries([from, end], this.#scope.batchKeys + 1)
         const values = entries.map(([, bytes]) => decodeValue(bytes))
-        const rows = await this.#moment.getMany(values.map(({ key }) => keys.row(key)))
+        const rows = await this.#snapshot.getMany(values.map(({ key }) => keys.row(key)))
         yield values.map(({ key, value }, i) => {
           const [record, row] = [entries[i]?.[0] as Uint8Array, decodeRow(needed(rows[i]))]
           const dot = { writer, counter: keys.counterOfValue(record) }
@@ -142,9 +142,9 @@ export class Export implements Outgoing {
       const version = item.index === null || item.value !== null ? undefined : item.row.versions[item.index]
       return version !== undefined && isLive(version) ? [{ item, record: keys.value(version) }] : []
     })
-    const records = await this.#moment.getMany(missing.map(({ record }) => record))
+    const records = await this.#snapshot.getMany(missing.map(({ record }) => record))
     missing.forEach(({ item }, i) => { item.value = decodeValue(needed(records[i])).value })
-    const now = this.#moment.age + this.#offset
+    const now = this.#snapshot.age + this.#offset
     return planned.map(({ key, row, index, value }) =>
       ({ key, dots: row.versions, write: index === null ? null : writeOf(row, index, value ?? NOTHING, now, leaseMs) }))
   }
@@ -177,7 +177,7 @@ export function latestOf (before: Head, draft: Draft): Latest | null {
 /** Null if the header asks for more than that. */
 export function exportLatest ({ before, draft }: Latest, header: Header): Outgoing | null {
   if (isFull(header) || !covers(header.since, before)) return null
-  const now = draft.moment.age + draft.head.offset
+  const now = draft.snapshot.age + draft.head.offset
   const items: Item[] = []
   for (const slot of draft.slots.values()) {
     const { key, row } = slot

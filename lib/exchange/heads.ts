@@ -1,6 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { onAbort } from '../base/wait.ts'
-import type { Watch } from '../feeds/hub.ts'
+import type { Kernel, RangeWatch } from '../kernel.ts'
 import { ARCHIVE_SUBLEVEL } from '../store/own-keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Draft } from './draft.ts'
@@ -9,7 +8,7 @@ import { isSameRange } from './model/admission.ts'
 import type { Base, Head } from './model/head.ts'
 import { baseIdOf, decodeBase, decodeHead, FIRST_BASE } from './model/head.ts'
 import { after, decodeRegistration, encodeRegistration } from './model/records.ts'
-import type { Moment } from './moment.ts'
+import type { RawSnapshot } from '../raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
 /** The key that is there while `restore()` writes. */
@@ -26,28 +25,30 @@ export interface Stored {
 /** Reads the head of an exchange, and keeps the one of the last step until another node writes it. */
 export class Heads {
   last: Stored | null = null
+  readonly #kernel: Kernel
   readonly #scope: Scope
   readonly #signal: AbortSignal
   /** On the keys that `at()` reads. */
-  #watches: Watch[] | null = null
+  #watches: RangeWatch[] | null = null
   #isKept = false
 
-  constructor (scope: Scope, signal: AbortSignal) {
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal) {
+    this.#kernel = kernel
     this.#scope = scope
     this.#signal = signal
   }
 
   /** Null if there is none. Throws if no step may run. */
-  async at (moment: Moment): Promise<Stored | null> {
-    const isUntouched = this.#isKept && this.#watches?.every(({ touched }) => touched === null) === true
-    if (isUntouched && moment.isExact && moment.position === moment.hub.applied) return this.last
+  async at (snapshot: RawSnapshot): Promise<Stored | null> {
+    const isUntouched = this.#isKept && this.#watches?.every(({ isTouched }) => !isTouched) === true
+    if (isUntouched && snapshot.isExact && snapshot.position === snapshot.applied) return this.last
     const { keys, name, range } = this.#scope
-    const [bytes, registration, restoring] = await moment.getMany([keys.head, keys.registration, RESTORING])
+    const [bytes, registration, restoring] = await snapshot.getMany([keys.head, keys.registration, RESTORING])
     if (restoring !== undefined) {
       throw new ReplicatorError(codes.incomplete, 'This database is being restored: the exchange waits until that ends')
     }
     if (bytes === undefined) return null
-    const stored = await this.#decode(moment, bytes)
+    const stored = await this.#decode(snapshot, bytes)
     if (stored.head.wiping === 'purge') return stored
     const known = decodeRegistration(needed(registration))
     if (known.name === name && isSameRange(known.range, range)) return stored
@@ -56,40 +57,34 @@ export class Heads {
   }
 
   /** Empty if there is none. */
-  async bytesAt (moment: Moment): Promise<Uint8Array> {
-    return (await moment.getMany([this.#scope.keys.head]))[0] ?? new Uint8Array(0)
+  async bytesAt (snapshot: RawSnapshot): Promise<Uint8Array> {
+    return (await snapshot.getMany([this.#scope.keys.head]))[0] ?? new Uint8Array(0)
   }
 
   /** A step has ended with this head; null: it has deleted it. `isNewest`: nothing else has been applied since. */
-  keep (stored: Stored | null, { hub }: Moment, isNewest: boolean): void {
+  keep (stored: Stored | null, isNewest: boolean): void {
     this.last = stored
     this.#isKept = isNewest && stored !== null && !this.#signal.aborted
     if (!this.#isKept) return
-    if (this.#watches === null) {
-      const watches = this.#watches = [this.#scope.keys.head, RESTORING].map(key => hub.watch([key, after(key)]))
-      onAbort(this.#signal, () => {
-        this.#isKept = false
-        for (const watch of watches) hub.unwatch(watch)
-      })
-    }
-    for (const watch of this.#watches) watch.touched = null
+    this.#watches ??= [this.#scope.keys.head, RESTORING].map(key => this.#kernel.watch([key, after(key)], this.#signal))
+    for (const watch of this.#watches) watch.reset()
   }
 
-  async #decode (moment: Moment, bytes: Uint8Array): Promise<Stored> {
+  async #decode (snapshot: RawSnapshot, bytes: Uint8Array): Promise<Stored> {
     const known = this.last
     if (known !== null && compareBytes(known.bytes, bytes) === 0) return known
     const id = baseIdOf(bytes)
     const base = [FIRST_BASE, known?.base].find(base => base?.id === id) ??
-      decodeBase(needed((await moment.getMany([this.#scope.keys.base]))[0]))
+      decodeBase(needed((await snapshot.getMany([this.#scope.keys.base]))[0]))
     return { bytes, base, head: decodeHead(bytes, base) }
   }
 }
 
 /** Two exchanges of one key would each take the imports of the other for nothing, and lose them. */
 export async function register (draft: Draft): Promise<void> {
-  const { moment, scope: { keys, name, range } } = draft
+  const { snapshot, scope: { keys, name, range } } = draft
   for (let from = keys.registry[0], isEnd = false; !isEnd;) {
-    const found = await moment.entries([from, keys.registry[1]], Infinity)
+    const found = await snapshot.entries([from, keys.registry[1]], Infinity)
     for (const [key, bytes] of found.entries) {
       const other = decodeRegistration(bytes)
       from = after(key)

@@ -78,8 +78,8 @@ export function dropInbox (draft: Draft): void {
 
 /** Applies the next items of a delta that has arrived whole. The last step raises the vector. */
 export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<Inbox['next']>): Promise<void> {
-  const { head, moment, scope: { keys, range } } = draft
-  const records = await moment.getMany([keys.inbox, keys.piece(next.piece)])
+  const { head, snapshot, scope: { keys, range } } = draft
+  const records = await snapshot.getMany([keys.inbox, keys.piece(next.piece)])
   const [header, piece] = [decodeHeader(needed(records[0])), decodePiece(needed(records[1]))]
   let end = next.item
   while (end < piece.items.length && draft.take(costOfItem(draft, piece.items[end] as Item))) end++
@@ -91,7 +91,7 @@ export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<
     // The sender has no version of the keys that it does not list.
     const last = items.at(-1)
     let to = piece.isLast && end === piece.items.length ? range[1] : last === undefined ? key : after(last.key)
-    const rows = await moment.entries([keys.row(key), keys.row(to)], draft.scope.batchKeys)
+    const rows = await snapshot.entries([keys.row(key), keys.row(to)], draft.scope.batchKeys)
     const own = rows.entries.map(([record]) => keys.keyOfRow(record))
     isListed = rows.isEnd
     if (!isListed) to = after(own.at(-1) as Uint8Array)

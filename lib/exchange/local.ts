@@ -11,14 +11,14 @@ import { beginAudit, isSuspect } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, isDeletable } from './model/row.ts'
-import type { LocalGroup } from './moment.ts'
+import type { LocalGroup } from '../raw-snapshot.ts'
 
 /** A group that takes several steps, so that it is not read from the log for each. */
 export interface Unfinished {
   group: (LocalGroup & { readonly line: string }) | null
 }
 
-/** Resolves with true if every local write up to the step's moment has its version now. */
+/** Resolves with true if every local write up to the step's snapshot has its version now. */
 export async function versionLocalWrites (draft: Draft, unfinished: Unfinished): Promise<boolean> {
   const { head } = draft
   if (!await followLog(draft, unfinished)) return false
@@ -30,9 +30,9 @@ export async function versionLocalWrites (draft: Draft, unfinished: Unfinished):
 }
 
 async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean> {
-  const { head, moment, scope: { range } } = draft
+  const { head, snapshot, scope: { range } } = draft
   try {
-    if (!moment.knows(head.place)) throw new GapError()
+    if (!snapshot.knows(head.place)) throw new GapError()
     const { taken, isEnd } = await takeWrites(draft, unfinished)
     const slots = await draft.load(taken.flatMap(({ changes }) => changes.map(({ operation }) => operation.key)))
     let i = 0
@@ -56,20 +56,20 @@ async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean
     beginAudit(head)
     draft.isDirty = true
   }
-  head.place = moment.placeAt(moment.position + 1)
-  head.time = moment.stamp.time
-  head.now = Math.max(1, moment.stamp.age + head.offset)
+  head.place = snapshot.placeAt(snapshot.position + 1)
+  head.time = snapshot.stamp.time
+  head.now = Math.max(1, snapshot.stamp.age + head.offset)
   return true
 }
 
 /** As many as fit, in whole groups unless the first is too large. If these are not all, moves the place behind them. */
 async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ taken: LocalGroup[], isEnd: boolean }> {
-  const { head, moment } = draft
+  const { head, snapshot } = draft
   const { line, first, done } = head.place
   const known = unfinished.group?.first === first && unfinished.group.line === line ? unfinished.group : null
   async function * groups (): AsyncGenerator<LocalGroup> {
     if (known !== null) yield known
-    for await (const group of moment.localWrites(draft.scope.range, first)) {
+    for await (const group of snapshot.localWrites(draft.scope.range, first)) {
       if (group.first !== known?.first) yield group
     }
   }
@@ -85,7 +85,7 @@ async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ take
     if (fits) while (end < group.changes.length && draft.take(costAt(group, end))) end++
     if (end > start) taken.push({ ...group, changes: group.changes.slice(start, end) })
     if (end === group.changes.length) continue
-    head.place = moment.placeAt(group.first, end)
+    head.place = snapshot.placeAt(group.first, end)
     unfinished.group = { ...group, line: head.place.line }
     return { taken, isEnd: false }
   }
@@ -95,10 +95,10 @@ async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ take
 
 /** Compares the next keys with their rows. */
 async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
-  const { head, moment, scope: { keys, range, batchKeys } } = draft
-  const data = await moment.entries([from, range[1]], 2 * batchKeys)
+  const { head, snapshot, scope: { keys, range, batchKeys } } = draft
+  const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
   let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
-  const rows = await moment.entries([keys.row(from), keys.row(end)], 2 * batchKeys)
+  const rows = await snapshot.entries([keys.row(from), keys.row(end)], 2 * batchKeys)
   if (!rows.isEnd) end = after(keys.keyOfRow(rows.entries.at(-1)?.[0] as Uint8Array))
   const part: KeyRange = [from, end]
 
@@ -106,7 +106,7 @@ async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: 
   for (const [record] of rows.entries) found.set(nameOf(keys.keyOfRow(record)), [keys.keyOfRow(record), null])
   for (const entry of data.entries) if (compareBytes(entry[0], end) < 0) found.set(nameOf(entry[0]), entry)
   const entries = [...found.values()].filter(([key]) => !isLegacyOwnKey(key)).sort((a, b) => compareBytes(a[0], b[0]))
-  const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), moment.lastingIn(part)])
+  const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), snapshot.lastingIn(part)])
   for (const [i, [key, value]] of entries.entries()) {
     const slot = slots[i] as Slot
     const lasts = lasting.size === 0 ? undefined : lasting.get(toHex(key))

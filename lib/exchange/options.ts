@@ -55,7 +55,7 @@ export function readScope<K, V> (
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   assertOptions(options, known)
   const { name = 'default', site, direction = 'both', merge, keepMs = 30 * 86_400_000, leaseMs = 60_000 } = options
-  const { settings, runner, db } = kernel
+  const { settings, db } = kernel
   assertLabel(name, 'name')
   if (site !== undefined) assertLabel(site, 'site')
   assertDuration(keepMs, 'keepMs', 1)
@@ -100,14 +100,11 @@ export function readScope<K, V> (
   }
   const scope: Scope = {
     name,
-    get site () { return site ?? runner.node.standing.cluster.slice(0, 8) },
-    get schema () {
-      const { oldest } = settings.schema
-      return { current: runner.node.standing.knownView?.schema ?? oldest, oldest }
-    },
+    get site () { return site ?? kernel.cluster.slice(0, 8) },
+    get schema () { return { current: kernel.schema, oldest: settings.schema.oldest } },
     range,
     keys: new Keys(PREFIX, name),
-    env: kernel.internals.env,
+    env: kernel.env,
     keepMs,
     leaseMs,
     batchKeys: PIECE_ITEMS,

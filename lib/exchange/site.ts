@@ -18,7 +18,7 @@ import { beginAudit, isWhole } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
-import { Moment } from './moment.ts'
+import type { RawSnapshot } from '../raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 import type { Work } from './steps.ts'
 import { newHead, Steps } from './steps.ts'
@@ -82,8 +82,8 @@ export class Site implements Replica {
     if (current !== null && isWhole(current) && !this.isLate) return Promise.resolve(current)
     this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
       for (let target: number | undefined; ;) {
-        const { head, moment } = await this.#step(null)
-        target ??= moment.position
+        const { head, snapshot } = await this.#step(null)
+        target ??= snapshot.position
         assertNotHeld(head, this.name)
         if (isWhole(head) && head.place.first > target) return head
       }
@@ -105,8 +105,8 @@ export class Site implements Replica {
       if (quick !== null) return quick
       const outgoing = this.#kernel.db.supports.explicitSnapshots === true
         ? await this.#exportFromSnapshot(since)
-        : await this.steps.alone(() => this.steps.read(async moment => {
-          const source = await this.#exportAt(moment, since)
+        : await this.steps.alone(() => this.steps.read(async snapshot => {
+          const source = await this.#exportAt(snapshot, since)
           return source && await spooled(source)
         }))
       if (outgoing !== null) return outgoing
@@ -189,9 +189,11 @@ export class Site implements Replica {
     }
   }
 
-  async #step<Result> (task: Task<Result> | null): Promise<{ head: Head, moment: Moment, result: Result | null }> {
+  async #step<Result> (
+    task: Task<Result> | null
+  ): Promise<{ head: Head, snapshot: RawSnapshot, result: Result | null }> {
     let result: Result | null = null
-    const { head, moment } = await this.steps.run(async (draft, attempt) => {
+    const { head, snapshot } = await this.steps.run(async (draft, attempt) => {
       const { head } = draft
       result = null
       draft.isDirty ||= this.isLate
@@ -208,32 +210,32 @@ export class Site implements Replica {
       if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
       return undefined
     })
-    return { head, moment, result }
+    return { head, snapshot, result }
   }
 
   async #wipe (draft: Draft): Promise<'erase' | undefined> {
     if (!await wipe(draft)) return undefined
     if (draft.head.wiping === 'purge') return 'erase'
-    Object.assign(draft.head, newHead(draft.moment, this.#scope))
+    Object.assign(draft.head, newHead(draft.snapshot, this.#scope))
     return undefined
   }
 
   async #exportFromSnapshot (since: Vector): Promise<Outgoing | null> {
-    const moment = await Moment.take(this.#kernel, this.#signal)
+    const snapshot = await this.#kernel.snapshot(this.#signal)
     let outgoing: Outgoing | null = null
     try {
-      outgoing = await this.#exportAt(moment, since)
+      outgoing = await this.#exportAt(snapshot, since)
       return outgoing
     } finally {
-      if (outgoing === null) await moment.close()
+      if (outgoing === null) await snapshot.close()
     }
   }
 
   /** Null if a step has come in between, and left no whole head. */
-  async #exportAt (moment: Moment, known: Vector): Promise<Outgoing | null> {
-    const { head } = await this.steps.heads.at(moment) ?? {}
+  async #exportAt (snapshot: RawSnapshot, known: Vector): Promise<Outgoing | null> {
+    const { head } = await this.steps.heads.at(snapshot) ?? {}
     if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
-    return new Export(moment, this.#scope, this.#headerOf(head, known), head.offset)
+    return new Export(snapshot, this.#scope, this.#headerOf(head, known), head.offset)
   }
 
   #headerOf ({ vector, horizon }: Head, known: Vector): Header {

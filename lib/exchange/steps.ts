@@ -13,7 +13,7 @@ import { ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
 import { union, WRITER_BYTES } from './model/vector.ts'
-import { Moment } from './moment.ts'
+import type { RawSnapshot } from '../raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
 /** The records of all exchanges begin with this. */
@@ -43,26 +43,20 @@ export class Steps {
 
   /** `signal`: ends the step that is under way, and no other begins. */
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
-    this.heads = new Heads(scope, signal)
+    this.heads = new Heads(kernel, scope, signal)
     this.#kernel = kernel
     this.#scope = scope
     this.#signal = signal
     this.#onHead = onHead
-    const { run } = kernel.runner
-    // A founder's data pass through the log before it is ready. If the run ends before, there is no step.
-    run.changed.until(() => {
-      if (run.status === 'ready') this.#began ??= run.node.core?.visible ?? null
-      return this.#began !== null
-    }, { signal }).catch(() => {})
+    // If this rejects, the run has ended before its first step.
+    kernel.readyPosition(signal).then(position => { this.#began ??= position }, () => {})
   }
 
   /** The head, if nothing can have been written since its last step; else null. */
   get current (): Head | null {
     const { head } = this.heads.last ?? {}
-    const { core, standing } = this.#kernel.runner.node
-    return head !== undefined && head.place.first - 1 === core?.applied && standing.passes && !this.#signal.aborted
-      ? head
-      : null
+    const isCurrent = head !== undefined && head.place.first - 1 === this.#kernel.currentPosition
+    return isCurrent && !this.#signal.aborted ? head : null
   }
 
   /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
@@ -77,44 +71,44 @@ export class Steps {
     return this.alone(async () => {
       for (let attempt = 0; ; attempt++) {
         this.#signal.throwIfAborted()
-        const draft = await this.read(async moment => await this.#attempt(moment, work, attempt, wiping))
+        const draft = await this.read(async snapshot => await this.#attempt(snapshot, work, attempt, wiping))
         if (draft !== null) return draft
         if (attempt > 1) await sleep(this.#scope.env, Math.min(attempt, PAUSE_MS_MAX), this.#signal)
       }
     })
   }
 
-  /** Calls `fn` with a new moment, and closes that. Null if another node has changed the exchange under it. */
-  async read<Result> (fn: (moment: Moment) => Promise<Result>): Promise<Result | null> {
-    const moment = await Moment.take(this.#kernel, this.#signal)
+  /** Calls `fn` with a new snapshot, and closes that. Null if another node has changed the exchange under it. */
+  async read<Result> (fn: (snapshot: RawSnapshot) => Promise<Result>): Promise<Result | null> {
+    const snapshot = await this.#kernel.snapshot(this.#signal)
     try {
-      const before = moment.hasSnapshot ? null : await this.heads.bytesAt(moment)
-      const [outcome] = await Promise.allSettled([fn(moment)])
+      const before = snapshot.isIsolated ? null : await this.heads.bytesAt(snapshot)
+      const [outcome] = await Promise.allSettled([fn(snapshot)])
       // A step that has committed was validated by the coordinator.
-      const isValid = before === null || (outcome.status === 'fulfilled' && moment.hasCommitted)
-      if (!isValid && compareBytes(before, await this.heads.bytesAt(moment)) !== 0) return null
+      const isValid = before === null || (outcome.status === 'fulfilled' && snapshot.hasCommitted)
+      if (!isValid && compareBytes(before, await this.heads.bytesAt(snapshot)) !== 0) return null
       if (outcome.status === 'fulfilled') return outcome.value
       throw outcome.reason instanceof WireError ? corruptError(outcome.reason) : outcome.reason
     } finally {
-      await moment.close()
+      await snapshot.close()
     }
   }
 
   /** Null after a conflict. */
-  async #attempt (moment: Moment, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
+  async #attempt (snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
     const { env, keys } = this.#scope
     const began = env.now()
-    const stored = wiping === null ? await this.heads.at(moment) : await this.#purging(moment, wiping)
-    const head = stored === null ? await this.#firstHead(moment, wiping) : withClockOf(moment, stored.head)
+    const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
+    const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
     if ((head.vector.get(this.#writer.id) ?? 0) !== this.#writer.counter) this.#drawWriter()
     const writer = { ...this.#writer }
-    const draft = new Draft(moment, this.#scope, head, () => ({ writer: writer.id, counter: ++writer.counter }))
+    const draft = new Draft(snapshot, this.#scope, head, () => ({ writer: writer.id, counter: ++writer.counter }))
     // There is nothing left to purge.
     if (wiping === 'purge' && head.wiping === null) return draft
     const isErased = await work(draft, attempt) === 'erase'
     if (stored === null && wiping !== 'purge') await register(draft)
     if (!draft.isDirty && stored !== null) {
-      this.#keep({ ...stored, head }, moment, moment.position)
+      this.#keep({ ...stored, head }, snapshot, snapshot.position)
       return draft
     }
 
@@ -129,7 +123,7 @@ export class Steps {
     // Transactions of the program, and steps of other nodes, cannot keep it out for long.
     const claimMs = attempt === 0 ? 0 : Math.ceil(2 * (env.now() - began)) + CLAIM_MS_MIN
     try {
-      await moment.commit(out.finish(), [keys.head, RESTORING, ...draft.overwritten], draft.ranges, claimMs)
+      await snapshot.commit(out.finish(), [keys.head, RESTORING, ...draft.overwritten], draft.ranges, claimMs)
     } catch (error) {
       const { code, outcome } = error as ReplicatorError
       if (code === codes.conflict) return null
@@ -139,13 +133,13 @@ export class Steps {
     }
     this.#writer = writer
     this.latest = stored && latestOf(stored.head, draft)
-    this.#keep(isErased ? null : { bytes, base, head }, moment, moment.position + 1)
+    this.#keep(isErased ? null : { bytes, base, head }, snapshot, snapshot.position + 1)
     return draft
   }
 
   /** The head, if a purge is under way. Any other is given up, so it may be damaged. */
-  async #purging (moment: Moment, wiping: 'reset' | 'purge'): Promise<Stored | null> {
-    const stored = await this.heads.at(moment).catch((error: ReplicatorError) => {
+  async #purging (snapshot: RawSnapshot, wiping: 'reset' | 'purge'): Promise<Stored | null> {
+    const stored = await this.heads.at(snapshot).catch((error: ReplicatorError) => {
       if (error instanceof WireError || error.code === codes.logCorrupt) return null
       if (wiping === 'purge' && error.code === codes.exchangeMismatch) return null
       throw error
@@ -153,22 +147,22 @@ export class Steps {
     return wiping === 'purge' && stored?.head.wiping === wiping ? stored : null
   }
 
-  async #firstHead (moment: Moment, wiping: Head['wiping']): Promise<Head> {
-    const head = newHead(moment, this.#scope)
-    if (wiping === 'purge' && (await this.heads.bytesAt(moment)).length === 0) return head
+  async #firstHead (snapshot: RawSnapshot, wiping: Head['wiping']): Promise<Head> {
+    const head = newHead(snapshot, this.#scope)
+    if (wiping === 'purge' && (await this.heads.bytesAt(snapshot)).length === 0) return head
     const began = this.#began ?? Infinity
-    if (wiping !== null || began >= moment.position) return { ...head, wiping }
+    if (wiping !== null || began >= snapshot.position) return { ...head, wiping }
     // What a restore has written meanwhile is old.
-    return await moment.wasWritten(RESTORING, began + 1) ? head : { ...head, place: moment.placeAt(began + 1) }
+    return await snapshot.wasWritten(RESTORING, began + 1) ? head : { ...head, place: snapshot.placeAt(began + 1) }
   }
 
-  /** `end`: where the log ends if nothing but this step has been applied since its moment. */
-  #keep (stored: Stored | null, moment: Moment, end: number): void {
-    const isNewest = moment.hub.applied === end
+  /** `end`: where the log ends if nothing but this step has been applied since its snapshot. */
+  #keep (stored: Stored | null, snapshot: RawSnapshot, end: number): void {
+    const isNewest = snapshot.applied === end
     // Its own write needs no version.
-    if (isNewest && stored?.head.place.first === moment.position + 1) stored.head.place = moment.placeAt(end + 1)
+    if (isNewest && stored?.head.place.first === snapshot.position + 1) stored.head.place = snapshot.placeAt(end + 1)
     this.#began = Infinity
-    this.heads.keep(stored, moment, isNewest)
+    this.heads.keep(stored, isNewest)
     if (stored !== null) this.#onHead(stored.head)
   }
 
@@ -178,14 +172,15 @@ export class Steps {
 }
 
 /** That of a site that adopts all its data. */
-export function newHead (moment: Moment, { range }: Scope): Head {
-  return firstHead(moment.placeAt(moment.position + 1), moment.stamp.time, Math.max(1, moment.stamp.age), range[0])
+export function newHead (snapshot: RawSnapshot, { range }: Scope): Head {
+  const { position, stamp } = snapshot
+  return firstHead(snapshot.placeAt(position + 1), stamp.time, Math.max(1, stamp.age), range[0])
 }
 
 /** A copy. After a restore, the age of the log has begun anew: the site's clock goes on by the wall clock. */
-function withClockOf (moment: Moment, head: Head): Head {
-  if (moment.knows(head.place)) return { ...head }
-  return { ...head, offset: head.now + Math.max(0, moment.stamp.time - head.time) - moment.stamp.age }
+function withClockOf (snapshot: RawSnapshot, head: Head): Head {
+  if (snapshot.knows(head.place)) return { ...head }
+  return { ...head, offset: head.now + Math.max(0, snapshot.stamp.time - head.time) - snapshot.stamp.age }
 }
 
 function corruptError (cause: WireError): ReplicatorError {

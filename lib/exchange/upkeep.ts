@@ -51,11 +51,11 @@ export async function doWhatIsDue (draft: Draft): Promise<void> {
 
 /** The first rows of a list that are due, as many as fit. */
 async function takeDue (draft: Draft, list: Timed): Promise<Slot[]> {
-  const { head, moment, scope, scope: { keys, batchKeys } } = draft
+  const { head, snapshot, scope, scope: { keys, batchKeys } } = draft
   const { count, first } = head.lists[list]
   const dueBy = draft.author.now - waitOf(list, scope)
   if (count === 0 || first > dueBy) return []
-  const { entries } = await moment.entries([keys.listed(list, first), keys.listed(list, NUMBER_MAX)], batchKeys)
+  const { entries } = await snapshot.entries([keys.listed(list, first), keys.listed(list, NUMBER_MAX)], batchKeys)
   const listed = entries.map(([record]) => keys.readListed(record))
   const due = await draft.load(listed.filter(({ time }) => time <= dueBy).map(({ key }) => key))
   const bytesOf = ({ row }: Slot): number =>
@@ -73,19 +73,19 @@ async function takeDue (draft: Draft, list: Timed): Promise<Slot[]> {
 
 /** The keys of a list without times, from a key on. */
 export async function listedFrom (
-  { moment, scope: { keys } }: Pick<Draft, 'moment' | 'scope'>, list: List, from: Uint8Array, limit: number
+  { snapshot, scope: { keys } }: Pick<Draft, 'snapshot' | 'scope'>, list: List, from: Uint8Array, limit: number
 ): Promise<Uint8Array[]> {
-  const { entries } = await moment.entries([keys.listed(list, 0, from), keys.listed(list, 1)], limit)
+  const { entries } = await snapshot.entries([keys.listed(list, 0, from), keys.listed(list, 1)], limit)
   return entries.map(([record]) => keys.readListed(record).key)
 }
 
 /** Deletes the next keys: for a reset those of the data, then those of the state. Resolves with true at the end. */
 export async function wipe (draft: Draft): Promise<boolean> {
-  const { head, moment, scope: { keys, range, batchKeys } } = draft
+  const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const from = head.scan?.from ?? range[0]
   const isData = head.wiping === 'reset' && compareBytes(from, range[1]) < 0
   const start = isData || compareBytes(from, keys.state[0]) > 0 ? from : keys.state[0]
-  const { entries, isEnd } = await moment.entries([start, isData ? range[1] : keys.state[1]], batchKeys)
+  const { entries, isEnd } = await snapshot.entries([start, isData ? range[1] : keys.state[1]], batchKeys)
   for (const [key] of entries) {
     if (!isData) draft.store(key, null)
     else if (!isLegacyOwnKey(key)) draft.erase(key)

@@ -7,7 +7,6 @@ import { decoderOf, namedIn } from '../database/decoder.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
 import { abortError } from '../base/abort-error.ts'
 import type { Environment } from '../base/env.ts'
-import { rawRange } from '../base/insides.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
 import type { Node } from '../node/node.ts'
 import { reachLevel } from '../node/reach-level.ts'
@@ -137,8 +136,8 @@ export class Changes {
     this.#pieceBytes = pieceBytes
   }
 
-  /** Ends at once when its caller does, also while it waits. */
-  follow<K, V> (options: ChangesOptions<K, V>): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+  /** Ends at once when its caller does, also while it waits. `raw` replaces the range, and may be hidden. */
+  follow<K, V> (options: ChangesOptions<K, V>, raw?: KeyRange): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
     const { signal } = readOptions(options)
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
@@ -159,7 +158,7 @@ export class Changes {
     // Its caller may not ask for more then.
     if (signal != null) unlisten = onAbort(signal, () => { void end() })
     const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {
-      const { news, ahead, range, decoder } = await (beginning ??= this.#begin(options, controller.signal))
+      const { news, ahead, range, decoder } = await (beginning ??= this.#begin(options, controller.signal, raw))
       if (isEnded) return
       if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
       const next = ahead.shift()
@@ -189,7 +188,7 @@ export class Changes {
   }
 
   async #begin<K, V> (
-    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal
+    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: KeyRange
   ): Promise<Feed<K, V>> {
     const decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
     const { range } = decoder
@@ -201,8 +200,7 @@ export class Changes {
       )
     }
     const followed = await this.#followed(stop, live)
-    // Its positions are those of the whole database.
-    const raw = (options as { [rawRange]?: KeyRange })[rawRange]
+    // The positions of a raw range are those of the whole database.
     return { news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
   }
 

@@ -4,9 +4,10 @@ import { captureContext } from '../base/context.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
+import { requireKernel } from '../kernel.ts'
 import { assertName } from './name.ts'
 import type { Replicated } from './place.ts'
-import { isClosed, isGone, isLeaving, pauseOf, Place, spaceOf } from './place.ts'
+import { isClosed, isGone, isLeaving, pauseOf, Place } from './place.ts'
 
 export type { Replicated }
 
@@ -191,7 +192,7 @@ async function stand (
   options: LockOptions,
   waits: boolean
 ): Promise<Lock | null> {
-  spaceOf(replicator)
+  requireKernel(replicator)
   if (replicator.stats().consistency === 'eventual') {
     throw new ReplicatorError(
       codes.notSupported,

@@ -1,7 +1,6 @@
 import type { AnyLevel } from '../base/any-level.ts'
-import { rawRange } from '../base/insides.ts'
-import type { HiddenSpace } from '../hidden.ts'
 import { hiddenKey, hiddenRange } from '../hidden.ts'
+import type { Kernel } from '../kernel.ts'
 import type { OwnSublevel } from '../base/own-sublevel.ts'
 import { ownSublevel } from '../base/own-sublevel.ts'
 
@@ -57,30 +56,27 @@ const EMPTY = new Uint8Array(0)
 /** From level 3 on. */
 export class HiddenLine implements Line {
   readonly isHidden = true
-  readonly #replicator: Watched
-  readonly #space: HiddenSpace
+  readonly #kernel: Kernel
 
-  constructor (replicator: Watched, space: HiddenSpace) {
-    this.#replicator = replicator
-    this.#space = space
+  constructor (kernel: Kernel) {
+    this.#kernel = kernel
   }
 
   async last (tx: any, gte: string, lt: string): Promise<string> {
-    const last = await this.#space.lastIn(tx, [keyOf(gte), keyOf(lt)], ALL)
+    const last = await this.#kernel.hidden.lastIn(tx, [keyOf(gte), keyOf(lt)], ALL)
     return new TextDecoder().decode(last?.subarray(ALL[0].length))
   }
 
   async has (tx: any, key: string): Promise<boolean> { return await this.last(tx, key, `${key}\0`) !== '' }
 
   put (tx: any, key: string): void {
-    this.#space.writeIn(tx, { type: 'put', key: keyOf(key), value: EMPTY, lasts: 'owned' })
+    this.#kernel.hidden.writeIn(tx, { type: 'put', key: keyOf(key), value: EMPTY, lasts: 'owned' })
   }
 
-  async del (key: string): Promise<void> { await this.#space.write([{ type: 'del', key: keyOf(key) }]) }
+  async del (key: string): Promise<void> { await this.#kernel.hidden.write([{ type: 'del', key: keyOf(key) }]) }
 
   changes (key: string, signal: AbortSignal): AsyncIterable<News> {
-    const options = { [rawRange]: [keyOf(key), keyOf(`${key}\0`)], keyEncoding: 'view', valueEncoding: 'view', signal }
-    return this.#replicator.changes(options as never)
+    return this.#kernel.follow([keyOf(key), keyOf(`${key}\0`)], signal)
   }
 }
 

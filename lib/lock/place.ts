@@ -1,10 +1,9 @@
 import type { Context } from '../base/context.ts'
 import { captureContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
-import { environmentOf } from '../base/env.ts'
 import { codes } from '../base/errors.ts'
-import { abortable, backoff, nextTurnOf, onAbort, retry } from '../base/wait.ts'
-import { HiddenSpace } from '../hidden.ts'
+import { abortable, backoff, nextTurnOf, retry, withSignal } from '../base/wait.ts'
+import { requireKernel } from '../kernel.ts'
 import { isLegacyPlace } from '../store/own-keys.ts'
 import { Arrivals } from './arrivals.ts'
 import type { Line, Watched } from './line.ts'
@@ -53,7 +52,7 @@ export class Place implements Spot {
     signal: AbortSignal | undefined,
     forget: () => void
   ): Promise<Place> {
-    const id = randomId(environmentOf(replicator))
+    const id = randomId(requireKernel(replicator).env)
     const entrant: Entrant = { id, spot: null, signal, context: captureContext() }
     const { done, isShared } = await arrivalsOf(replicator, name).join(entrant)
     const entered = done.catch(async (error: { code?: unknown }) => {
@@ -73,7 +72,7 @@ export class Place implements Spot {
     })
     const spot = entrant.spot as Spot
     // It may have committed after the rise: then a hidden place may hold the lock already.
-    if (!spot.line.isHidden && spaceOf(replicator).exists) {
+    if (!spot.line.isHidden && requireKernel(replicator).hidden.exists) {
       await abortable(spot.line.del(spot.key).catch(takeBack), signal)
       return await Place.take(replicator, name, signal, forget)
     }
@@ -118,16 +117,9 @@ export class Place implements Spot {
       { signal }
     )
     if (!isThere) return null
-    const done = new AbortController()
-    const unlisten = signal && onAbort(signal, () => { done.abort() })
-    try {
-      const gone = isGone(this, done.signal).then(() => null)
-      this.#owning = await Promise.race([this.#replicator.owning(), gone])
-      return this.#owning
-    } finally {
-      done.abort()
-      unlisten?.()
-    }
+    this.#owning = await withSignal([signal], done =>
+      Promise.race([this.#replicator.owning(), isGone(this, done).then(() => null)]))
+    return this.#owning
   }
 
   /**
@@ -193,8 +185,9 @@ function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
 async function enter (replicator: Replicated, prefix: string, entrants: readonly Entrant[]): Promise<void> {
   await replicator.transaction(
     async tx => {
-      const space = spaceOf(replicator)
-      const line = space.exists ? new HiddenLine(replicator, space) : new OldLine(replicator)
+      const kernel = requireKernel(replicator)
+      const space = kernel.hidden
+      const line = space.exists ? new HiddenLine(kernel) : new OldLine(replicator)
       const last = await line.last(tx, prefix, `${prefix}~`)
       let number = Number(last.slice(prefix.length).split('-')[0])
       for (const entrant of entrants) {
@@ -220,7 +213,7 @@ async function persist (replicator: Replicated, action: () => Promise<void>): Pr
 }
 
 export function pauseOf (replicator: Replicated): ReturnType<typeof backoff> {
-  return backoff(environmentOf(replicator), 20, 1000)
+  return backoff(requireKernel(replicator).env, 20, 1000)
 }
 
 /** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
@@ -231,7 +224,7 @@ export function isLeaving (error: unknown): boolean {
 /** Null unless this node owns its keys already: it may never do so again. */
 async function ownsNow (replicator: Replicated): Promise<AbortSignal | null> {
   if (replicator.ownedMs === 0) return null
-  return await Promise.race([replicator.owning(), nextTurnOf(environmentOf(replicator)).then(() => null)])
+  return await Promise.race([replicator.owning(), nextTurnOf(requireKernel(replicator).env).then(() => null)])
 }
 
 /** A program may close the database, and the replicator with it. */
@@ -245,13 +238,6 @@ function randomId (env: Environment): string {
   const hex = Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
   // By the shape of a UUID, dump() of every version tells a place from a user's key.
   return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
-}
-
-/** Throws unless this is a replicator, or stands for one. */
-export function spaceOf (replicator: Replicated): HiddenSpace {
-  const space = typeof replicator?.owning === 'function' ? HiddenSpace.of(replicator) : null
-  if (space === null) throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
-  return space
 }
 
 function prefixOf (name: string): string {

@@ -47,9 +47,9 @@ export const deferralMutants: readonly Mutant[] = [
   {
     name: 'deferral: an exchange takes deferred writes for new ones',
     slow: true,
-    file: 'lib/exchange/steps.ts',
-    find: 'core?.visible ?? null',
-    replace: 'core?.applied ?? null',
+    file: 'lib/kernel.ts',
+    find: 'core?.visible ?? -1',
+    replace: 'core?.applied ?? -1',
     test
   }
 ]

@@ -83,7 +83,7 @@ async function run (seed: number): Promise<string[]> {
   const check = async (machine: SimMachine, { site, scope }: Running) => {
     const entries = await site.steps.read(async moment => {
       const head = (await site.steps.heads.at(moment))?.head
-      if (head === undefined || !moment.hasSnapshot || !isWhole(head) || head.lists.pending.count > 0) return null
+      if (head === undefined || !moment.isIsolated || !isWhole(head) || head.lists.pending.count > 0) return null
       return (await moment.entries(scope.range, Infinity)).entries
     })
     if (entries === null) return

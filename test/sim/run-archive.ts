@@ -103,13 +103,9 @@ export async function runArchive (settings: SimSettings, onLine: ((line: string)
 }
 
 function archiveOn (machine: SimMachine, folder: SharedFolder): Archive {
-  const { process, replicator } = machine
-  const setTimer = (fn: () => void, delayMs: number): () => void => {
-    const timer = process.setTimer(fn, delayMs)
-    return () => { timer.cancel() }
-  }
+  const { replicator } = machine
   const options = { delayMs: 2000, stateEveryMs: 60_000, onError: () => {} }
-  return new Archive(replicator, folder.on(machine), options, { wall: () => process.wall(), setTimer })
+  return new Archive(replicator, folder.on(machine), options)
 }
 
 /** A client that writes for as long as its process lives. */

@@ -1,17 +1,18 @@
-import { kernelOf } from '../../lib/kernel.ts'
+import { kernelParts } from '../../lib/kernel-parts.ts'
+import { requireKernel } from '../../lib/kernel.ts'
 import type { Owner } from '../../lib/hidden.ts'
 import { hiddenRange } from '../../lib/hidden.ts'
 import type { Node } from '../../lib/node/node.ts'
 
 export function nodeOf (replicator: object): Node {
-  return kernelOf(replicator)!.runner.node
+  return kernelParts.get(replicator)!.runner.node
 }
 
 /** The hidden keys of an owner that are applied on this node, as text and without their prefix. */
 export async function hiddenKeys (replicator: object, owner: Owner): Promise<string[]> {
   const [gte, lt] = hiddenRange(owner)
   const found: string[] = []
-  for await (const keys of kernelOf(replicator)!.runner.interception.store.keys({ gte, lt })) {
+  for await (const keys of requireKernel(replicator).hidden.keys([gte, lt])) {
     for (const key of keys) found.push(Buffer.from(key.subarray(gte.length)).toString())
   }
   return found

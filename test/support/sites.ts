@@ -1,4 +1,5 @@
 /** Sites of an exchange in virtual time, whose deltas a test carries itself. */
+import { ErrorReporter } from '../../lib/base/error-reporter.ts'
 import type { Receipt } from '../../lib/exchange/courier.ts'
 import type { Header } from '../../lib/exchange/model/delta.ts'
 import { decodeHeader, encodeHeader } from '../../lib/exchange/model/delta.ts'
@@ -7,9 +8,10 @@ import type { Vector } from '../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../lib/exchange/options.ts'
 import { readScope } from '../../lib/exchange/options.ts'
 import type { Scope } from '../../lib/exchange/scope.ts'
-import { Shift } from '../../lib/exchange/shift.ts'
+import { ExchangeRun } from '../../lib/exchange/run.ts'
 import type { Site } from '../../lib/exchange/site.ts'
 import { conflictsOf } from '../../lib/exchange/conflicts.ts'
+import { kernelParts } from '../../lib/kernel-parts.ts'
 import { kernelOf } from '../../lib/kernel.ts'
 import type { DatabaseReplicator } from '../../lib/replicator.ts'
 
@@ -33,16 +35,16 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const shift = new Shift({ kernel, scope, options, direction, events: {}, onError, onHead })
+  const run = new ExchangeRun({ kernel, scope, options, direction, events: {}, errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
-  const done = kernel.runner.opened().then(() => shift.run(stopping.signal)).catch(onError)
+  const done = kernelParts.get(replicator)!.runner.opened().then(() => run.run(stopping.signal)).catch(onError)
   return {
-    site: shift.site,
+    site: run.site,
     scope,
     errors,
     async conflicts () {
       const all = []
-      for await (const conflict of conflictsOf(shift.site, scope, decoder)) all.push(conflict)
+      for await (const conflict of conflictsOf(run.site, scope, decoder)) all.push(conflict)
       return all
     },
     async stop () {

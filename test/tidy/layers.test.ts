@@ -38,14 +38,14 @@ const rooms: Record<string, string[]> = {
   'lib/monitor/admin/': ['index.ts', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/archive/', 'lib/feeds/place.ts', 'lib/database/decoder.ts', 'lib/core/model/', 'lib/store/', 'node:'],
   'lib/monitor/': ['lib/monitor/admin/index.ts', 'index.ts', 'node:'],
   'lib/adapters/': ['index.ts', 'events'],
-  'lib/archive/': ['lib/lock/', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
-  'lib/lock/': ['lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
-  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/life/', 'lib/core/core.ts', 'events', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
+  'lib/archive/': ['lib/lock/', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
+  'lib/lock/': ['lib/kernel.ts', 'lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
+  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/raw-snapshot.ts', 'lib/life/ports.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
   'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
   'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/factory.ts': ['lib/eventual/', 'lib/replicator.ts', 'lib/options/'],
-  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/replicator.ts', 'lib/runner.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
+  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
   'lib/sim/': ['lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
@@ -82,6 +82,17 @@ test('each folder imports only what it may', { timeout }, async (t) => {
       const target = targetOf(source.path, name)
       if (roomOf(target) === room || [base, ...rooms[room] ?? []].some(allowed => target.startsWith(allowed))) continue
       t.fail(`${at(source, node)} may not import ${name}`)
+    }
+  }
+})
+
+test('add-ons reach the replicator through its public API and the Kernel alone', { timeout }, async (t) => {
+  const addOns = library.filter(({ path }) => /^lib\/(adapters|archive|eventual|exchange|live|lock|monitor)\//.test(path))
+  const inside = /^lib\/(runner\.ts|kernel-parts\.ts|node\/|life\/run\.ts|feeds\/hub\.ts|store\/store\.ts|core\/(?!model\/))/
+  t.ok(addOns.length > 0, 'there are sources')
+  for (const source of addOns) {
+    for (const { name, node } of importsOf(source)) {
+      if (inside.test(targetOf(source.path, name))) t.fail(`${at(source, node)} imports ${name}: add an operation to lib/kernel.ts`)
     }
   }
 })

@@ -11,7 +11,7 @@ import { nonceBytes } from '../../wire/identity.ts'
 import type { ConversationParts } from './conversation.ts'
 import { Conversation } from './conversation.ts'
 import type { Peers } from './peers.ts'
-import { codeOf } from './problems.ts'
+import { codeOf, reported } from './problems.ts'
 
 /** As the replicator's events of these names. */
 export interface StreamEvents {
@@ -108,7 +108,7 @@ export class Connections implements NetworkHandler {
 
     // Pages come and go. If a peer stays away, dialling it fails, and that is reported.
     const isFault = error.code === codes.protocol || error.code === codes.queueFull
-    const problem = isFault ? this.#parts.reports.add(error) : { error }
+    const problem = isFault ? reported(this.#parts.errors, error) : { error }
     for (const peer of this.#peers.all) {
       if (peer.id === session.peer.id) Object.assign(peer, { problem, last: conversation.link })
     }
@@ -130,10 +130,10 @@ export class Connections implements NetworkHandler {
     const peer = address === null ? undefined : this.#peers.at(address)
     if (peer === undefined || this.#isConnected(peer.address)) {
       // A health check, or one of two crossing connections.
-      if (codeOf(error) !== codes.connectionLost) this.#parts.reports.add(error)
+      if (codeOf(error) !== codes.connectionLost) reported(this.#parts.errors, error)
       return
     }
-    peer.problem = this.#parts.reports.add(error)
+    peer.problem = reported(this.#parts.errors, error)
     this.#peers.onUnreachable(peer.address)
     this.#onChange()
   }
@@ -154,7 +154,7 @@ export class Connections implements NetworkHandler {
     const { session } = conversation
     const peers = this.#peers.all.filter(({ id }) => id === session.peer.id)
     for (const peer of peers) {
-      this.#parts.reports.clear(peer.problem)
+      this.#parts.errors.clear(peer.problem?.error)
       peer.problem = null
     }
     this.#onChange()

@@ -1,3 +1,4 @@
+import type { ErrorReporter } from '../../base/error-reporter.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Address, Session } from '../../net/network.ts'
 import { WireError } from '../../wire/bytes.ts'
@@ -7,15 +8,15 @@ import { covers, intersection } from '../model/vector.ts'
 import { Line } from './line.ts'
 import type { Hello, Message, Task } from './messages.ts'
 import { baseAfter, decodeFrame, decodeHello, encodeHello } from './messages.ts'
-import type { Problem, Reports } from './problems.ts'
-import { isLasting, remoteError } from './problems.ts'
+import type { Problem } from './problems.ts'
+import { isLasting, remoteError, reported } from './problems.ts'
 import { Receiver } from './receiver.ts'
 import type { SenderParts } from './sender.ts'
 import { Sender } from './sender.ts'
 
 export interface ConversationParts extends SenderParts {
   readonly direction: Direction
-  readonly reports: Reports
+  readonly errors: ErrorReporter
 }
 
 /** One session with a node of another site: turns its frames into calls of the two directions, and flushes it. */
@@ -40,11 +41,11 @@ export class Conversation {
   readonly #rounds = { asked: 0, answered: 0, theirs: 0 }
 
   constructor (session: Session, parts: ConversationParts) {
-    const { replica, site, reports, direction } = parts
+    const { replica, site, errors, direction } = parts
     this.session = session
     this.#parts = parts
     this.#lastContact = replica.env.wall()
-    this.#line = new Line(session, site, reports, replica.env)
+    this.#line = new Line(session, site, errors, replica.env)
     this.#sender = direction === 'pull' ? null : new Sender(parts, this.#line)
     this.#receiver = direction === 'push' ? null : new Receiver(parts, this.#line)
     session.send(encodeHello({ site: replica.site, direction }))
@@ -128,11 +129,11 @@ export class Conversation {
     this.#hello = hello
     if (hello !== null) return
     const message = 'The other site speaks only later versions of the exchange: upgrade quorum-level at this site'
-    this.#incompatible = this.#parts.reports.add(new ReplicatorError(codes.upgrade, message)).error
+    this.#incompatible = reported(this.#parts.errors, new ReplicatorError(codes.upgrade, message)).error
   }
 
   #onMessage (message: Message, { site }: Hello): void {
-    const [line, { reports }] = [this.#line, this.#parts]
+    const [line, { errors }] = [this.#line, this.#parts]
     switch (message.type) {
       case 'have':
         this.#hasVector = true
@@ -158,10 +159,10 @@ export class Conversation {
         this.#rounds.answered = message.round
         return
       case 'failed':
-        this.#theirProblems.set(message.task, reports.add(remoteError(site, message)))
+        this.#theirProblems.set(message.task, reported(errors, remoteError(site, message)))
         return
       case 'recovered':
-        reports.clear(this.#theirProblems.get(message.task))
+        errors.clear(this.#theirProblems.get(message.task)?.error)
         this.#theirProblems.delete(message.task)
         return
       default: return message satisfies never

@@ -1,9 +1,10 @@
 /** Carries deltas over streams: TCP, TLS, WebSocket, MessagePort. See `spec/exchange-stream.md`. */
+import { ErrorReporter } from '../../base/error-reporter.ts'
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { abortError } from '../../base/abort-error.ts'
 import { closedError } from '../../base/errors.ts'
-import { Conditions, onAbort } from '../../base/wait.ts'
+import { Conditions, withSignal } from '../../base/wait.ts'
 import type { Internals, ServedNetwork } from '../../internals.ts'
 import { fixedLimits } from '../../limits.ts'
 import { keyOf } from '../../links/dial-set.ts'
@@ -19,7 +20,7 @@ import { Connections } from './connections.ts'
 import type { Conversation } from './conversation.ts'
 import type { Peer } from './peers.ts'
 import { Peers } from './peers.ts'
-import { asError, isLasting, Reports } from './problems.ts'
+import { asError, isLasting } from './problems.ts'
 import { Shelf } from './shelf.ts'
 import { SiteState } from './site-state.ts'
 import { Turns } from './turns.ts'
@@ -58,16 +59,16 @@ export class StreamCourier implements Courier {
       kind: 'stream', site: null, connected: false, lastContact: null, vector: null, sends, error: null
     }
 
-    const reports = new Reports(env, error => { if (this.#closing === null) host.onError(error) })
+    const errors = new ErrorReporter(env, error => { if (this.#closing === null) host.onError(error) })
     const onChange = (): void => { this.#waits.check() }
     const site = this.#site = new SiteState(replica, this.#stop.signal, {
       isNeeded: () => this.#connections.conversations.size > 0,
       onChange: () => { for (const conversation of this.#conversations) conversation.onChange() },
       onRead: error => { for (const conversation of this.#conversations) conversation.onRead(error) }
     })
-    const shelf = this.#shelf = new Shelf(env, error => { reports.add(asError(error)) })
-    const parts = { replica, direction, site, shelf, reports, turns: new Turns(fixedLimits.exchangePieces.value) }
-    this.#peers = new Peers(this.#network, settings, env, internals.resolver, reports, onChange)
+    const shelf = this.#shelf = new Shelf(env, error => { errors.report(asError(error)) })
+    const parts = { replica, direction, site, shelf, errors, turns: new Turns(fixedLimits.exchangePieces.value) }
+    this.#peers = new Peers(this.#network, settings, env, internals.resolver, errors, onChange)
     this.#connections = new Connections(parts, this.#peers, settings.address, events, onChange)
     this.#network.start(this.#connections)
     this.#peers.start()
@@ -110,21 +111,16 @@ export class StreamCourier implements Courier {
 
   async flush (vector: Vector, signal: AbortSignal): Promise<void> {
     if (signal.aborted) throw abortError('The flush was aborted by its signal', signal.reason)
-    // Ends the other waits when one has failed.
-    const waits = new AbortController()
-    const unlisten = onAbort(signal, () => { waits.abort(signal.reason) })
-    const flushes = new Map<Conversation, Promise<boolean>>()
-    const flush = async (conversation: Conversation): Promise<boolean> => {
-      if (!flushes.has(conversation)) flushes.set(conversation, conversation.flush(vector, waits.signal))
-      return await flushes.get(conversation) === true
-    }
-    try {
-      await Promise.all([...[...this.#conversations].map(flush), this.#flushPeers(flush, waits.signal)])
-      if (this.#closing !== null) throw closedError('replicator')
-    } finally {
-      unlisten()
-      waits.abort()
-    }
+    // The signal ends the other waits when one has failed.
+    await withSignal([signal], async signal => {
+      const flushes = new Map<Conversation, Promise<boolean>>()
+      const flush = async (conversation: Conversation): Promise<boolean> => {
+        if (!flushes.has(conversation)) flushes.set(conversation, conversation.flush(vector, signal))
+        return await flushes.get(conversation) === true
+      }
+      await Promise.all([...[...this.#conversations].map(flush), this.#flushPeers(flush, signal)])
+    })
+    if (this.#closing !== null) throw closedError('replicator')
   }
 
   async close (): Promise<void> {

@@ -1,3 +1,4 @@
+import type { ErrorReporter } from '../../base/error-reporter.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
 import type { WaitOptions } from '../../base/wait.ts'
@@ -8,8 +9,8 @@ import type { HeaderBase } from '../model/delta.ts'
 import { NO_BASE } from '../model/delta.ts'
 import type { Message, Task } from './messages.ts'
 import { baseAfter, encodeFrame } from './messages.ts'
-import type { Problem, Reports } from './problems.ts'
-import { failedMessage } from './problems.ts'
+import type { Problem } from './problems.ts'
+import { failedMessage, reported } from './problems.ts'
 import type { SiteState } from './site-state.ts'
 
 /** What the two directions of one session share: its output, the vectors of both sides, errors, and waiting. */
@@ -24,7 +25,7 @@ export class Line {
 
   readonly #session: Session
   readonly #site: SiteState
-  readonly #reports: Reports
+  readonly #errors: ErrorReporter
   readonly #waits: Conditions
   /** This side's last `have` and `horizon`; null before the first. */
   #told: HeaderBase | null = null
@@ -32,10 +33,10 @@ export class Line {
   #unread = 0
   #hurries = 0
 
-  constructor (session: Session, site: SiteState, reports: Reports, env: Environment) {
+  constructor (session: Session, site: SiteState, errors: ErrorReporter, env: Environment) {
     this.#session = session
     this.#site = site
-    this.#reports = reports
+    this.#errors = errors
     this.#waits = new Conditions(env)
   }
 
@@ -67,7 +68,7 @@ export class Line {
   /** Tells the program and the other side. */
   fail (task: Task, error: Error): void {
     if (this.isOver) return
-    this.problems.set(task, this.#reports.add(error))
+    this.problems.set(task, reported(this.#errors, error))
     this.send(failedMessage(task, error))
     this.wake()
   }
@@ -76,7 +77,7 @@ export class Line {
     const problem = this.problems.get(task)
     if (problem === undefined) return
     this.problems.delete(task)
-    this.#reports.clear(problem)
+    this.#errors.clear(problem?.error)
     this.send({ type: 'recovered', task })
   }
 

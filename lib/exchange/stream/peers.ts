@@ -1,3 +1,4 @@
+import type { ErrorReporter } from '../../base/error-reporter.ts'
 import type { Environment } from '../../base/env.ts'
 import { ADDRESSES_MAX, distinct, keyOf } from '../../links/dial-set.ts'
 import { Discovery } from '../../links/discovery.ts'
@@ -5,8 +6,8 @@ import type { Address, Network } from '../../net/network.ts'
 import type { Resolver } from '../../net/resolver.ts'
 import type { Settings } from '../../options/options.ts'
 import type { Link } from '../courier.ts'
-import type { Problem, Reports } from './problems.ts'
-import { isLasting } from './problems.ts'
+import type { Problem } from './problems.ts'
+import { isLasting, reported } from './problems.ts'
 
 /** An address that is dialled, and what that has shown. */
 export interface Peer {
@@ -34,7 +35,7 @@ export class Peers {
     { peers, discovery }: Pick<Settings, 'peers' | 'discovery'>,
     env: Environment,
     resolver: Resolver | undefined,
-    reports: Reports,
+    errors: ErrorReporter,
     onChange: () => void
   ) {
     this.#network = network
@@ -45,7 +46,7 @@ export class Peers {
         this.#found = addresses
         this.#update()
       },
-      onError: error => { this.#lookUpError = reports.add(error).error }
+      onError: error => { this.#lookUpError = reported(errors, error).error }
     })
   }
 

@@ -1,5 +1,5 @@
-/** The errors of a stream courier: which of them last, how they cross the wire, and when the program hears of them. */
-import type { Environment } from '../../base/env.ts'
+/** The errors of a stream courier: which of them last, and how they cross the wire. */
+import type { ErrorReporter } from '../../base/error-reporter.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Message, Task } from './messages.ts'
@@ -16,10 +16,6 @@ const LASTING: readonly ErrorCode[] = [
   codes.exchangeMismatch, codes.exchangeHeld, codes.upgrade, codes.tooLarge,
   codes.unauthorized, codes.version, codes.notSupported
 ]
-
-/** Longer than any pause between retries. */
-const FORGET_MS = 300_000
-const REMEMBERED_MAX = 1000
 
 const VERBS: Record<Task, string> = { read: 'read its state', import: 'import from here', export: 'send here' }
 
@@ -56,35 +52,8 @@ export function remoteError (site: string, { task, code, reason }: Failed): Repl
   return new ReplicatorError(kept ?? codes.connectionLost, message.replace(/\p{Cc}/gu, ' '))
 }
 
-/** Passes on each error once, however many retries and connections have it. */
-export class Reports {
-  readonly #env: Environment
-  readonly #onError: (error: Error) => void
-  /** When each was last seen, oldest first. */
-  readonly #seen = new Map<string, number>()
-
-  constructor (env: Environment, onError: (error: Error) => void) {
-    this.#env = env
-    this.#onError = onError
-  }
-
-  add (error: Error): Problem {
-    const [key, now] = [keyOf(error), this.#env.now()]
-    const isNew = now - (this.#seen.get(key) ?? -Infinity) > FORGET_MS
-    this.#seen.delete(key)
-    this.#seen.set(key, now)
-    if (this.#seen.size > REMEMBERED_MAX) this.#seen.delete(this.#seen.keys().next().value as string)
-    // Not now: the listener may throw, or call the courier.
-    if (isNew) queueMicrotask(() => { this.#onError(error) })
-    return { error }
-  }
-
-  /** It is over, so it is news if it comes again. */
-  clear (problem: Problem | null | undefined): void {
-    if (problem != null) this.#seen.delete(keyOf(problem.error))
-  }
-}
-
-function keyOf (error: Error): string {
-  return `${codeOf(error)} ${error.message}`
+/** Reports an error, unless it is a repetition, and returns this occurrence of it. */
+export function reported (errors: ErrorReporter, error: Error): Problem {
+  errors.report(error)
+  return { error }
 }

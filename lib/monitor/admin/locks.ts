@@ -1,7 +1,5 @@
 import { hiddenRange } from '../../hidden.ts'
-import { decodeGoing, decodeRow, goingKey, originKey } from '../../store/layout.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
-import type { Store } from '../../store/store.ts'
 import type { AdminNode } from './job.ts'
 import type { HeldLock } from './protocol.ts'
 
@@ -11,10 +9,9 @@ const LEGACY = [Buffer.from('!locks!'), Buffer.from('!locks"')] as const
 /** All locks that have a holder, by name. The first key in the queue of a lock is the holder's. */
 export async function * heldLocks ({ replicator, kernel }: AdminNode): AsyncGenerator<HeldLock, void, void> {
   await replicator.sync()
-  const { store } = kernel.runner.interception
   const queues = new Map<string, { first: Uint8Array, waiting: number }>()
   for (const [gte, lt] of [LEGACY, hiddenRange('locks')]) {
-    for await (const keys of store.keys({ gte, lt })) {
+    for await (const keys of kernel.hidden.keys([gte, lt])) {
       for (const key of gte === LEGACY[0] ? keys.filter(isLegacyPlace) : keys) {
         const [name = ''] = Buffer.from(key.subarray(gte.length)).toString().split('/')
         const queue = queues.get(name)
@@ -26,15 +23,7 @@ export async function * heldLocks ({ replicator, kernel }: AdminNode): AsyncGene
   const stats = replicator.stats()
   const names = new Map([stats, ...stats.peers].map(({ id, name }) => [id, name]))
   for (const [name, { first, waiting }] of [...queues].sort(([a], [b]) => a < b ? -1 : 1)) {
-    const id = await ownerOf(store, first)
+    const id = await kernel.hidden.ownerOf(first)
     yield { name: decodeURIComponent(name), holder: id === null ? null : { id, name: names.get(id) ?? '' }, waiting }
   }
-}
-
-/** The node with which an ephemeral key ends. */
-async function ownerOf (store: Store, key: Uint8Array): Promise<string | null> {
-  const record = await store.get(goingKey(key))
-  const going = record && decodeGoing(record)
-  const row = going?.by === 'owner' ? await store.get(originKey(going.at)) : undefined
-  return row === undefined ? null : decodeRow(row).node
 }

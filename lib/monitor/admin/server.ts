@@ -26,7 +26,7 @@ export class AdminServer {
   async serve (name: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!this.#isToken(request.headers[TOKEN_HEADER])) {
       // Once, so that strangers cannot fill the log.
-      this.#node.kernel.runner.notices.warn('An admin request with a missing or wrong token was refused')
+      this.#node.kernel.warn('An admin request with a missing or wrong token was refused')
       return refuse(response, 401, { code: codes.unauthorized, message: 'The admin token is missing or wrong' })
     }
     if (!Object.hasOwn(routes, name)) {
@@ -50,13 +50,13 @@ export class AdminServer {
   }
 
   async #run (name: string, { change, run }: Job, from: string, reply: Reply): Promise<void> {
-    const { notices } = this.#node.kernel.runner
+    const { kernel } = this.#node
     const stop = new AbortController()
     const signal = AbortSignal.any([reply.signal, stop.signal])
     let isBegun = false
     try {
       // First, so that a crash leaves no change without its line.
-      if (change !== undefined) notices.log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
+      if (change !== undefined) kernel.log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
       const running = run(signal)
       if (running instanceof Promise) return reply.end({ end: await running })
       // As a task, a stream ends when a shutdown begins, instead of keeping the HTTP server from closing.
@@ -73,7 +73,7 @@ export class AdminServer {
       const { code, message } = error
       if (change === undefined) return reply.end({ error: { code, message } })
       const outcome = isBegun || stop.signal.aborted ? 'unknown' : outcomeOf(error)
-      notices.log(`admin ${name} failed ${JSON.stringify({ from, code, outcome })}`)
+      kernel.log(`admin ${name} failed ${JSON.stringify({ from, code, outcome })}`)
       reply.end({ error: { code, message, outcome } })
     }
   }

@@ -1,29 +1,36 @@
-import type { Clock } from '../../../lib/archive/keeper.ts'
+import type { Environment, Timer } from '../../../lib/base/env.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 
 /** Waits only for what happens. */
-export function fastClock (): Clock {
+export function fastClock (): Environment {
   return {
-    wall: () => Date.now(),
+    ...realEnvironment,
     setTimer (fn) {
       const timer = setImmediate(fn)
-      return () => { clearImmediate(timer) }
+      return { cancel () { clearImmediate(timer) } }
     }
   }
 }
 
 /** Stands still until it is moved. */
-export class HandClock implements Clock {
+export class HandClock implements Environment {
+  readonly nextTurn = realEnvironment.nextTurn
+  readonly randomBytes = realEnvironment.randomBytes
   readonly #timers = new Map<() => void, number>()
   #now = 1e12
+
+  now (): number {
+    return this.#now
+  }
 
   wall (): number {
     return this.#now
   }
 
-  setTimer (fn: () => void, delayMs: number): () => void {
+  setTimer (fn: () => void, delayMs: number): Timer {
     const timer = (): void => { fn() }
     this.#timers.set(timer, this.#now + delayMs)
-    return () => { this.#timers.delete(timer) }
+    return { cancel: () => { this.#timers.delete(timer) } }
   }
 
   move (ms: number): void {

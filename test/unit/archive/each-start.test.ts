@@ -33,11 +33,7 @@ test('many starts, some with wrong clocks, leave a whole archive that keepMs kee
     const { db, replicator, process } = node
     const found = await cluster.until(restoreIfEmpty({ folder, into: replicator }))
     if ((found === null) !== (i === 0) || (await cluster.until(db.keys().all())).length !== i) t.fail(`start ${i}`)
-    const setTimer = (fn: () => void, delayMs: number): () => void => {
-      const timer = process.setTimer(fn, delayMs)
-      return () => { timer.cancel() }
-    }
-    const backup = new Archive(replicator, folder, { keepMs: DAY }, { wall: () => process.wall(), setTimer })
+    const backup = new Archive(replicator, folder, { keepMs: DAY })
     await cluster.until(backup.flush())
     await cluster.until(db.put(`start ${i}`, '1'))
     await cluster.until(backup.flush())

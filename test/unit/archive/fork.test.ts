@@ -11,11 +11,7 @@ import { MemoryFolder } from './memory-folder.ts'
 const timeout = 60_000
 
 function archiveOn ({ replicator, process }: SimMachine, folder: MemoryFolder): Archive {
-  const setTimer = (fn: () => void, delayMs: number): () => void => {
-    const timer = process.setTimer(fn, delayMs)
-    return () => { timer.cancel() }
-  }
-  return new Archive(replicator, folder, { delayMs: 100 }, { wall: () => process.wall(), setTimer })
+  return new Archive(replicator, folder, { delayMs: 100 })
 }
 
 async function restored (folder: MemoryFolder, options: { branch?: string, to?: number | Date }): Promise<string> {

@@ -3,6 +3,7 @@ import test from 'tape'
 import { Replicator } from '../../../index.ts'
 import { archive, branches, dump, restore, restoreRange, verify } from '../../../lib/archive/index.ts'
 import { hiddenKey, HiddenSpace } from '../../../lib/hidden.ts'
+import { requireKernel } from '../../../lib/kernel.ts'
 import { acquire } from '../../../lib/lock/index.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { hiddenKeys } from '../../support/hidden.ts'
@@ -20,7 +21,7 @@ function record (name: string, size = 1): Operation & { type: 'put' } {
 }
 
 function write (replicator: object, ...operations: Operation[]): Promise<void> {
-  return (HiddenSpace.of(replicator) as HiddenSpace).write(operations)
+  return requireKernel(replicator).hidden.write(operations)
 }
 
 async function formatsIn (folder: MemoryFolder): Promise<string[]> {
@@ -84,7 +85,7 @@ test('after the rise, the archive moves its lock and deletes its old checkpoints
   }
   await until(3)
   t.equal(replicator.stats().level, 2, 'an archive does not ask for level 3')
-  await HiddenSpace.of(replicator)?.create('Tests')
+  await requireKernel(replicator).hidden.create('Tests')
   await until(1)
   await backup.checkpoint('new')
   await db.put('a', '3')

@@ -75,12 +75,8 @@ export async function randomArchive (random: Random, length: number, certain: St
     await record(undefined, position)
   }
   const begin = async (): Promise<void> => {
-    const { process, replicator } = node
-    const setTimer = (fn: () => void, delayMs: number): () => void => {
-      const timer = process.setTimer(fn, delayMs)
-      return () => { timer.cancel() }
-    }
-    backup = new Archive(replicator, folder, { delayMs: 100, stateEveryMs: 20 * HOUR }, { wall: () => process.wall(), setTimer })
+    const { replicator } = node
+    backup = new Archive(replicator, folder, { delayMs: 100, stateEveryMs: 20 * HOUR })
     await cluster.until(backup.flush(), 120_000)
     await record()
   }

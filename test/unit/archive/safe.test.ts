@@ -23,15 +23,9 @@ async function trio (folderOf: (name: string) => Folder, options: ArchiveOptions
   const cluster = new SimCluster({ seed: 1, names: ['a', 'b', 'c'], replicator: { minConsensus: 1 } }).start()
   await cluster.run(() => cluster.ready)
   const nodes = cluster.machines.map(machine => {
-    const { process, replicator, name } = machine
+    const { replicator, name } = machine
     const errors: string[] = []
-    const backup = new Archive(replicator, folderOf(name), { delayMs: 1000, onError: ({ message }) => { errors.push(message) }, ...options }, {
-      wall: () => process.wall(),
-      setTimer (fn, delayMs) {
-        const timer = process.setTimer(fn, delayMs)
-        return () => { timer.cancel() }
-      }
-    })
+    const backup = new Archive(replicator, folderOf(name), { delayMs: 1000, onError: ({ message }) => { errors.push(message) }, ...options })
     return { machine, backup, errors }
   })
   await cluster.run(() => nodes.some(({ backup }) => backup.stats().running && backup.stats().position > 0))

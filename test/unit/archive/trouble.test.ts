@@ -9,6 +9,7 @@ import { archive } from '../../../lib/archive/index.ts'
 import { nameFile } from '../../../lib/archive/names.ts'
 import { FILE_BYTES, Spool } from '../../../lib/archive/spool.ts'
 import { createMember, Switchboard, verdict } from '../replicator/trio.ts'
+import { Kernel } from '../../../lib/kernel.ts'
 import { fastClock, HandClock } from './clocks.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import { alone, restored, round } from './one-node.ts'
@@ -119,12 +120,13 @@ test('a copy of all data that fails is told, and made soon', { timeout }, async 
   const { db, replicator } = alone(t)
   const folder = new MemoryFolder()
   await round(replicator, folder, () => db.put('a', '1'))
-  const { changes } = replicator
+  const { follow } = Kernel.prototype
   const calls: unknown[] = []
-  replicator.changes = (options => {
-    if (calls.push(options) === 1) throw new Error('the disk cannot be read')
-    return changes.call(replicator, options as object)
-  }) as typeof changes
+  t.teardown(() => { Kernel.prototype.follow = follow })
+  Kernel.prototype.follow = function (...args) {
+    if (calls.push(args) === 1) throw new Error('the disk cannot be read')
+    return follow.apply(this, args)
+  }
   const { onError, first } = trouble()
   const kept = new Archive(replicator, folder, { delayMs: 1, stateEveryMs: 1, onError }, fastClock())
   const write = async (): Promise<void> => { await db.put('a', '2'); await turn() }
@@ -153,13 +155,13 @@ test('after a success, the pauses between tries begin anew', { timeout }, async 
   const { db, replicator } = alone(t)
   const folder = new MemoryFolder()
   const pauses: number[] = []
-  const { wall, setTimer } = fastClock()
-  const notePause = (fn: () => void, ms: number): () => void => {
-    if (ms > 1e6) return () => {}
+  const { setTimer } = fastClock()
+  const notePause = (fn: () => void, ms: number) => {
+    if (ms > 1e6) return { cancel () {} }
     pauses.push(ms)
     return setTimer(fn, ms)
   }
-  const clock = { wall, setTimer: notePause }
+  const clock = { ...fastClock(), setTimer: notePause }
   const kept = new Archive(replicator, folder, { delayMs: 1e9, onError: () => {} }, clock)
   await kept.flush()
   pauses.length = 0

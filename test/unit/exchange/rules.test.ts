@@ -8,7 +8,6 @@ import { decodeHead, FIRST_BASE } from '../../../lib/exchange/model/head.ts'
 import { EMPTY } from '../../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../../lib/exchange/options.ts'
 import { Site } from '../../../lib/exchange/site.ts'
-import { HiddenSpace } from '../../../lib/hidden.ts'
 import { kernelOf } from '../../../lib/kernel.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/sim/index.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
@@ -426,7 +425,7 @@ test('several nodes may purge at once, also a head that is damaged', { batchKeys
   const { replicator } = a.machine
   await a.db.batch(puts(20))
   await a.stop()
-  await HiddenSpace.of(replicator)!.write([{ type: 'put', key: a.scope.keys.head, value: Uint8Array.of(1, 2) }])
+  await kernelOf(replicator)!.hidden.write([{ type: 'put', key: a.scope.keys.head, value: Uint8Array.of(1, 2) }])
   const sites = [0, 1, 2].map(() => new Site(kernelOf(replicator)!, a.scope, new AbortController().signal, () => {}))
   t.equal(await codeOf(sites[0]!.settle()), 'LEVEL_LOG_CORRUPT')
   await Promise.all(sites.map(site => site.wipe('purge')))

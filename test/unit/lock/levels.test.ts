@@ -3,7 +3,7 @@ import { acquire, runOnOne, tryAcquire } from '../../../lib/lock/index.ts'
 import type { Lock } from '../../../lib/lock/index.ts'
 import { SimCluster } from '../../../lib/sim/index.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/sim/index.ts'
-import { HiddenSpace } from '../../../lib/hidden.ts'
+import { requireKernel } from '../../../lib/kernel.ts'
 import { hiddenKeys, placesOf } from '../../support/hidden.ts'
 
 // Locks move into the hidden space when the cluster rises to level 3.
@@ -27,7 +27,7 @@ async function upgraded (observer: MachineOptions, seed = 3): Promise<[SimCluste
 }
 
 function rise (cluster: SimCluster, { replicator }: SimMachine): Promise<void> {
-  return cluster.until((HiddenSpace.of(replicator) as HiddenSpace).create('Tests'))
+  return cluster.until(requireKernel(replicator).hidden.create('Tests'))
 }
 
 test('an old observer that is locked out by the rise keeps its lock until it knows that it is over', { timeout }, async (t) => {

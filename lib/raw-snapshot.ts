@@ -1,23 +1,26 @@
 import type { AbstractSnapshot } from 'abstract-level'
-import { abortable } from '../base/wait.ts'
-import type { Core } from '../core/core.ts'
-import { NOBODY } from '../core/model/entry.ts'
-import { HIDDEN_LEVEL } from '../core/model/level.ts'
-import { lineAt } from '../core/model/lineage.ts'
-import type { KeyRange } from '../core/model/read-set.ts'
-import { NO_LINE, readHash } from '../core/model/read-set.ts'
-import type { Hub } from '../feeds/hub.ts'
-import { isImport } from '../feeds/imports.ts'
-import { GapError } from '../feeds/log-reader.ts'
-import type { Kernel } from '../kernel.ts'
-import type { Node } from '../node/node.ts'
-import { reachLevel } from '../node/reach-level.ts'
-import { compareBytes } from '../wire/bytes.ts'
-import type { Lasting, Operation } from '../wire/operations.ts'
-import type { Place } from './model/head.ts'
-import { after } from './model/records.ts'
+import { abortable } from './base/wait.ts'
+import type { Core } from './core/core.ts'
+import { NOBODY } from './core/model/entry.ts'
+import { lineAt } from './core/model/lineage.ts'
+import type { KeyRange } from './core/model/read-set.ts'
+import { NO_LINE, readHash } from './core/model/read-set.ts'
+import type { Hub } from './feeds/hub.ts'
+import { isImport } from './feeds/imports.ts'
+import { GapError } from './feeds/log-reader.ts'
+import type { KernelParts } from './kernel-parts.ts'
+import type { Node } from './node/node.ts'
+import { compareBytes } from './wire/bytes.ts'
+import type { Lasting, Operation } from './wire/operations.ts'
 
 export type Entry = [key: Uint8Array, value: Uint8Array]
+
+/** A place in the log: the group that begins at `first`, and how many of its changes are done. */
+interface LogPlace {
+  readonly line: string
+  readonly first: number
+  readonly done: number
+}
 
 /** The local writes of one group of the log, as far as they touch a range. */
 export interface LocalGroup {
@@ -35,61 +38,58 @@ const CHUNK = 500
  * One state of the database in bytes, hidden keys included, with the log that leads to it. What is read may be newer
  * than `position`, and on a store without snapshots of several states: `commit()` then fails if that matters.
  */
-export class Moment {
+export class RawSnapshot {
   readonly position: number
   /** The clocks of the log at `position`. */
   readonly stamp: { readonly time: number, readonly age: number }
-  /** Its snapshot has nothing that is newer than `position`. */
+  /** True if no read returns anything newer than `position`. */
   readonly isExact: boolean
-  readonly hub: Hub
   hasCommitted = false
-  readonly #kernel: Kernel
+  readonly #hub: Hub
+  readonly #parts: KernelParts
   readonly #node: Node
   readonly #signal: AbortSignal
   readonly #core: Core
   readonly #line: string
   readonly #snapshot: AbstractSnapshot | null
 
-  /** One that has every write which was acknowledged anywhere before. */
-  static async take (kernel: Kernel, signal: AbortSignal): Promise<Moment> {
-    if (!kernel.runner.isOpen) await abortable(kernel.runner.opened(), signal)
-    const { node } = kernel.runner
-    const waiting = reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
-    if (waiting !== null) await abortable(waiting, signal)
-    return new Moment(kernel, node, signal)
-  }
-
-  private constructor (kernel: Kernel, node: Node, signal: AbortSignal) {
+  /** `signal` ends the wait of `commit()`. */
+  constructor (parts: KernelParts, node: Node, signal: AbortSignal) {
+    const { db } = parts.runner
     this.#signal = signal
-    this.#kernel = kernel
+    this.#parts = parts
     this.#node = node
     this.#core = node.core as Core
-    this.hub = kernel.feeds().hubOf(node)
+    this.#hub = parts.feeds().hubOf(node)
     this.position = this.#core.applied
     this.stamp = this.#core.lineageApplied.stamp
     this.#line = this.placeAt(this.position + 1).line
-    this.#snapshot = kernel.db.supports.explicitSnapshots === true ? kernel.db.snapshot() : null
+    this.#snapshot = db.supports.explicitSnapshots === true ? db.snapshot() : null
     this.isExact = this.#snapshot !== null && this.#core.applying <= this.position
   }
 
-  get hasSnapshot (): boolean { return this.#snapshot !== null }
+  /** The node's applied position now, which may be beyond `position`. */
+  get applied (): number { return this.#core.applied }
+
+  /** False on a store without snapshots. */
+  get isIsolated (): boolean { return this.#snapshot !== null }
 
   /** The age of the log now, by which keys expire. */
   get age (): number { return this.#core.clock.age }
 
-  placeAt (first: number, done = 0): Place {
+  placeAt (first: number, done = 0): LogPlace {
     return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
   }
 
   /** Whether this is a place of this log, also if it is truncated. */
-  knows ({ line, first }: Place): boolean {
+  knows ({ line, first }: LogPlace): boolean {
     return first - 1 <= this.position && this.placeAt(first).line === line
   }
 
   /** From the group that begins at `first`, without imports. Rejects with a GapError if the log is truncated. */
   async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
     while (first <= this.position) {
-      const { touches, last } = await this.hub.touches(first, this.position, range)
+      const { touches, last } = await this.#hub.touches(first, this.position, range)
       const groups: LocalGroup[] = []
       for (const { group, index, changes } of touches) {
         const entry = group.entries[index]
@@ -107,7 +107,7 @@ export class Moment {
   /** Whether the log has a write of this key from `first` on, or may have had. */
   async wasWritten (key: Uint8Array, first: number): Promise<boolean> {
     try {
-      return (await this.localWrites([key, after(key)], first).next()).done !== true
+      return (await this.localWrites([key, Uint8Array.of(...key, 0)], first).next()).done !== true
     } catch (error) {
       if (error instanceof GapError) return true
       throw error
@@ -118,7 +118,7 @@ export class Moment {
     if (keys.length === 0) return []
     this.#snapshot?.ref()
     try {
-      return await this.#kernel.runner.interception.store.getMany(keys, this.#snapshot)
+      return await this.#parts.runner.interception.store.getMany(keys, this.#snapshot)
     } finally {
       this.#snapshot?.unref()
     }
@@ -128,7 +128,7 @@ export class Moment {
   async entries ([gte, lt]: KeyRange, limit: number): Promise<{ entries: Entry[], isEnd: boolean }> {
     const entries: Entry[] = []
     if (compareBytes(gte, lt) >= 0) return { entries, isEnd: true }
-    const { store } = this.#kernel.runner.interception
+    const { store } = this.#parts.runner.interception
     let bytes = 0
     this.#snapshot?.ref()
     try {
@@ -144,7 +144,7 @@ export class Moment {
     }
   }
 
-  /** Of the keys that expire, by their hex digits. */
+  /** The lifetimes of the keys that have one, by the hex digits of the key. */
   lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>> {
     return this.#node.standing.lastingIn(range)
   }
@@ -154,7 +154,7 @@ export class Moment {
    * itself, among transactions, for `claimMs`. It is no write of the program, so it counts for no limit or statistic.
    */
   async commit (body: Uint8Array, keys: readonly Uint8Array[], ranges: KeyRange[], claimMs: number): Promise<void> {
-    const { settings, internals } = this.#kernel
+    const { settings, internals } = this.#parts
     const hashes = [...new Set(keys.map(readHash))]
     const reads = { line: this.#line, position: this.position, keys: hashes, ranges, favourMs: claimMs }
     const deadline = internals.env.now() + settings.writeTimeoutMs

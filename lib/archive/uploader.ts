@@ -1,28 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import type { Environment } from '../base/env.ts'
+import { ErrorReporter } from '../base/error-reporter.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { abortable, onAbort, retry, sleep } from '../base/wait.ts'
+import { abortable, backgroundTimers, retry, sleep, withSignal } from '../base/wait.ts'
 import type { Folder } from './folder.ts'
 import type { ArchiveFile, Unnamed } from './names.ts'
 import { nameFile } from './names.ts'
 import { seal } from './seal.ts'
-
-/** The clock and the timers of an archive. */
-export interface Clock {
-  /** Milliseconds since 1970. */
-  wall (): number
-  /** Calls `fn` once. Returns how to prevent that. */
-  setTimer (fn: () => void, delayMs: number): () => void
-}
-
-/** Its timers keep no process alive. */
-export const realClock: Clock = {
-  wall: () => Date.now(),
-  setTimer (fn, delayMs) {
-    const timer = setTimeout(fn, Math.min(delayMs, 2 ** 31 - 1)).unref()
-    return () => { clearTimeout(timer) }
-  }
-}
 
 const RETRY_MS = 1000
 const RETRY_MS_MAX = 60_000
@@ -32,24 +16,24 @@ export const ATTEMPTS = 3
 const LAST_TRY_MS = 10_000
 
 /** Stores files, and keeps count of what fails. In all methods, `ending` aborts when the archive begins to end. */
-export class Keeper {
+export class Uploader {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
-  readonly clock: Clock
+  readonly env: Environment
   readonly timers: Pick<Environment, 'setTimer'>
-  readonly #onError: (error: Error) => void
+  readonly #errors: ErrorReporter
   /** Files that may be stored in part. */
   readonly #unfinished: Array<{ readonly name: string, readonly bytes: Uint8Array }> = []
   /** The last error, and how many came since the last success. */
   error: Error | null = null
   failures = 0
 
-  constructor (folder: Folder, key: Uint8Array | null, clock: Clock, onError: (error: Error) => void) {
+  constructor (folder: Folder, key: Uint8Array | null, env: Environment, onError: (error: Error) => void) {
     this.#folder = folder
     this.#key = key
-    this.clock = clock
-    this.timers = { setTimer: (fn, delayMs) => ({ cancel: clock.setTimer(fn, delayMs) }) }
-    this.#onError = onError
+    this.env = env
+    this.timers = backgroundTimers(env)
+    this.#errors = new ErrorReporter(env, onError)
   }
 
   /** Resolves when the file is stored. If that fails `attempts` times, the next call finishes this file first. */
@@ -72,18 +56,17 @@ export class Keeper {
     return named
   }
 
-  /** Counts a failure, and calls `onError` unless it is the same as the last. Returns true, to retry. */
+  /** Counts a failure, and calls `onError` unless it is a repetition. Returns true, to retry. */
   report (error: Error): true {
-    const isNew = this.error?.message !== error.message
     this.error = error
     this.failures++
-    try {
-      if (isNew) this.#onError(error)
-    } catch (thrown) {
-      // It must not end the archive: it throws in a turn of its own.
-      setImmediate(() => { throw thrown })
-    }
+    this.#errors.report(error)
     return true
+  }
+
+  clearError (): void {
+    this.error = null
+    this.#errors.clearAll()
   }
 
   /** Backs off before the next attempt, unless the archive is ending. */
@@ -93,19 +76,10 @@ export class Keeper {
 
   /** Once the archive is ending, `promise` has 10 s to settle. */
   async inTime<Result> (promise: Promise<Result>, ending: AbortSignal, who?: string): Promise<Result> {
-    const late = new AbortController()
-    let cancel = (): void => {}
-    const unlisten = onAbort(ending, () => { cancel = this.clock.setTimer(() => { late.abort() }, LAST_TRY_MS) })
-    try {
-      return await abortable(promise, late.signal)
-    } catch (error) {
-      if (!late.signal.aborted) throw error
-      const subject = who ?? `The folder ${this.#folder.toString()}`
-      throw new ReplicatorError(codes.timeout, `${subject} did not answer within 10 s`)
-    } finally {
-      unlisten()
-      cancel()
-    }
+    const error = (): Error =>
+      new ReplicatorError(codes.timeout, `${who ?? `The folder ${this.#folder.toString()}`} did not answer within 10 s`)
+    const timeout = { env: this.timers, ms: LAST_TRY_MS, after: ending, error }
+    return await withSignal([], late => abortable(promise, late), timeout)
   }
 }
 

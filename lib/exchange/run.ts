@@ -1,7 +1,8 @@
 import { assert, closedError, codes } from '../base/errors.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Environment } from '../base/env.ts'
-import { abortable, Conditions, onAbort, sleep } from '../base/wait.ts'
+import { abortable, backgroundTimers, Conditions, sleep, withSignal } from '../base/wait.ts'
+import type { ErrorReporter } from '../base/error-reporter.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
 import type { Courier, CourierHost } from './courier.ts'
@@ -17,38 +18,39 @@ import { StreamCourier } from './stream/index.ts'
 
 /** Local writes that no courier asks for get their versions within this time, and a step that fails is retried. */
 const PAUSE_MS = 1000
-/** For so long, the end of a shift waits for the other sides that can be reached. */
-const FAREWELL_MS = 2000
+/** For so long, the end of a run waits for the other sides that can be reached. */
+const LAST_FLUSH_MS = 2000
 
-export interface ShiftHost extends Omit<CourierHost, 'replica'> {
+export interface RunHost extends Omit<CourierHost, 'replica'> {
   readonly kernel: Kernel
   readonly scope: Scope
   readonly options: ExchangeOptions
   readonly events: StreamEvents
+  /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
+  readonly errors: ErrorReporter
   /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
   readonly folderCourier?: ((host: CourierHost, options: FolderOptions) => Courier) | undefined
   onHead (head: Head): void
 }
 
 /** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
-export class Shift {
+export class ExchangeRun {
   readonly site: Site
   readonly couriers: Courier[] = []
   /** Why the site's own work fails now. */
   error: Error | null = null
-  readonly #host: ShiftHost
+  readonly #host: RunHost
   readonly #over = new AbortController()
-  /** Its timers keep no process alive. */
   readonly #timers: Pick<Environment, 'setTimer'>
   readonly #pauses: Conditions
   readonly #courierHost: CourierHost
   #stream: StreamCourier | null = null
 
   /** Throws on a wrong option of a courier. */
-  constructor (host: ShiftHost) {
+  constructor (host: RunHost) {
     const { kernel, scope, options, direction, onError, folderCourier } = host
     this.#host = host
-    this.#timers = { setTimer: (fn, delayMs) => scope.env.setTimer(fn, delayMs, false) }
+    this.#timers = backgroundTimers(scope.env)
     this.#pauses = new Conditions(this.#timers)
     this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
     this.#courierHost = { replica: this.site, direction, onError }
@@ -73,21 +75,17 @@ export class Shift {
     return this.#stream
   }
 
-  /** Aborts when the shift has ended. */
+  /** Aborts when the run has ended. */
   get signal (): AbortSignal { return this.#over.signal }
 
   /** Works until `signal` aborts, and then sends what it can. Rejects if the node fails before. */
   async run (signal: AbortSignal): Promise<void> {
     const { range, keys: { head } } = this.#host.scope
-    const working = new AbortController()
-    const unlisten = onAbort(signal, () => { working.abort() })
     const watching = [this.#watch(range), this.#watch([head, after(head)])]
     try {
-      await Promise.race([...watching, this.#work(working.signal)])
-      await this.#farewell()
+      await withSignal([signal], working => Promise.race([...watching, this.#work(working)]))
+      await this.#sendLastWrites()
     } finally {
-      unlisten()
-      working.abort()
       await this.end()
       await Promise.allSettled(watching)
     }
@@ -109,20 +107,11 @@ export class Shift {
   }
 
   async #watch (range: KeyRange): Promise<void> {
-    const { kernel } = this.#host
-    const hub = kernel.feeds().hubOf(kernel.runner.node)
-    const watch = hub.watch(range)
-    try {
-      for (;;) {
-        await hub.wait(watch, this.signal)
-        watch.touched = null
-        this.site.isLate ||= watch.isLate
-        if (watch.isLate) hub.onTold(watch)
-        this.site.onChange()
-        this.#pauses.check()
-      }
-    } finally {
-      hub.unwatch(watch)
+    const watch = this.#host.kernel.watch(range, this.signal)
+    for (;;) {
+      if ((await watch.next()).isLate) this.site.isLate = true
+      this.site.onChange()
+      this.#pauses.check()
     }
   }
 
@@ -144,41 +133,29 @@ export class Shift {
       }
       try {
         await abortable(turn(), signal)
+        this.#host.errors.clear(this.error)
         this.error = null
       } catch (error) {
-        if (!signal.aborted) this.#fail(error as ReplicatorError)
+        if (!signal.aborted) this.#host.errors.report(this.error = error as Error)
       }
-      const rest = new AbortController()
-      const unlisten = onAbort(signal, () => { rest.abort() })
-      const due = sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), rest.signal)
-      const changed = site.changed(revision, { signal: rest.signal })
-      const pause = this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
       // These reject only when they are aborted.
-      await Promise.allSettled([Promise.race([due, changed]), pause])
-      unlisten()
-      rest.abort()
+      await Promise.allSettled([
+        withSignal([signal], signal => Promise.race([
+          sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal), site.changed(revision, { signal })
+        ])),
+        this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
+      ])
     }
   }
 
-  #fail (error: ReplicatorError): void {
-    this.error = error
-    this.#host.onError(error)
-  }
-
-  /** What is not sent now is stored here, and sent after the next start: so this is no error. */
-  async #farewell (): Promise<void> {
-    const late = new AbortController()
-    const timer = this.#host.scope.env.setTimer(() => { late.abort() }, FAREWELL_MS)
+  /** What is not sent now is stored here, and sent after the next start: so a timeout is no error. */
+  async #sendLastWrites (): Promise<void> {
+    const { kernel, errors } = this.#host
+    if (this.error !== null || kernel.status !== 'ready') return
     const isReachable = ({ links }: Courier): boolean =>
       links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
-    try {
-      if (this.error === null && this.#host.kernel.runner.status === 'ready') {
-        await this.flush(late.signal, this.couriers.filter(isReachable))
-      }
-    } catch (error) {
-      if (!late.signal.aborted && (error as ReplicatorError).code !== codes.closed) this.#host.onError(error as Error)
-    } finally {
-      timer.cancel()
-    }
+    await withSignal([], late => this.flush(late, this.couriers.filter(isReachable)).catch((error: ReplicatorError) => {
+      if (!late.aborted && error.code !== codes.closed) errors.report(error)
+    }), { env: kernel.env, ms: LAST_FLUSH_MS })
   }
 }
