@@ -122,9 +122,9 @@ export const fixedLimits = {
   tailBytes: { value: 32 * MIB },
   /** what is applied at once, or one larger group | the next batch */
   applyBytes: { value: 4 * MIB },
-  /** committed entries that wait for the next tick, where nothing reads | they are applied at once */
+  /** committed entries that wait for the next tick | they are applied at once */
   deferredBytes: { value: 128 * KIB },
-  /** ticks after a read in which no apply is deferred | applies are deferred again */
+  /** ticks after a transaction, snapshot or `sync()` in which no apply is deferred | applies are deferred again */
   readTicks: { value: 20 },
   /** what may be applied and not synced, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },

@@ -217,18 +217,16 @@ export class Runner {
       assertComplete: () => {
         this.assertState()
       },
-      unapplied: () => {
-        const { requests, core } = this.#run.node
-        requests.reads.onRead()
-        return core?.unapplied ?? []
-      },
+      unapplied: () => this.#run.node.core?.unapplied ?? [],
+      onSnapshot: () => { this.#run.node.requests.reads.onRead() },
+      waitForStore: () => this.#run.node.requests.waitForStore(),
       write: (body, key, level, owns) => this.closed
         ? refuse(this.#env, closedError('replicator', 'aborted'))
         : writes.write(this.node, body, key, level, owns),
       transact: (fn, idempotencyKey) => this.#program.transact(fn, idempotencyKey),
       get age () { return runner.node.core?.clock.age ?? 0 },
       onUnknownOption: option => { this.notices.warn(ignoredOptionWarning(option)) },
-      waitForKey: key => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys([key])),
+      lookUp: keys => (this.readsLocally ? null : this.node.requests.lookUp(keys)),
       waitForKeys: keys => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys(keys)),
       waitForRange: (range: ByteRange) =>
         this.readsLocally ? this.#waitForStart() : this.node.requests.waitForRange(range),

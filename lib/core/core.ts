@@ -158,7 +158,7 @@ export class Core implements Host {
   get ready (): boolean { return this.#ready }
 
   /** What the last input `demand` said. */
-  get isDemanded (): boolean { return this.#parts.deferral.isDemanded }
+  get demanded (): number { return this.#parts.deferral.demanded }
 
   /** The input `flush` would have something to do. */
   get needsFlush (): boolean { return this.#parts.role.coordinator?.needsFlush === true }
@@ -239,7 +239,10 @@ export class Core implements Host {
         submissions.add(input.calls)
         break
       case 'demand':
-        this.#parts.deferral.isDemanded = input.isOn
+        this.#parts.deferral.demanded = input.through
+        break
+      case 'issued':
+        submissions.onReadsIssued(input.number)
         break
       case 'sync':
         observer?.onSync(input.number)
@@ -390,7 +393,7 @@ export class Core implements Host {
   /** After each input: what follows from the new state, whichever part has changed it. */
   #refresh (): void {
     const { standing, ownViews, copying, agreement, role, catchUp, source, readIndexes, observer } = this.#parts
-    const { submissions, ownership, application, deferral, log } = this.#parts
+    const { submissions, ownership, application, log } = this.#parts
     if (standing.stopped) return
     if (ownViews.heir !== null && copying.atRest) this.#follow(ownViews.heir)
     if (ownViews.forgetDone()) agreement.onWish()
@@ -413,7 +416,7 @@ export class Core implements Host {
       agreement.announce()
     }
     this.#ready = this.#isReady()
-    submissions.onReady(this.#ready && !deferral.holdsWrites)
+    submissions.onReady(this.#ready)
   }
 
   #isReady (): boolean {

@@ -67,10 +67,12 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 /** Bytes as the store would give them in one of its formats, in memory of their own. */
 export function dataOf (root: PrivateLevel): (bytes: Uint8Array, format: Format | undefined) => Data {
+  // A store that has both binary formats, like classic-level, gives a Buffer for either.
+  const givesBuffers = binaryFormat(root) === 'buffer'
   return (bytes, format) => {
     if (format === 'utf8') return decoder.decode(bytes)
     const copy = new Uint8Array(bytes)
-    return format === 'buffer' ? root.valueEncoding('buffer').encode(copy) : copy
+    return givesBuffers ? root.valueEncoding('buffer').encode(copy) : copy
   }
 }
 

@@ -1,6 +1,18 @@
 import type { Group } from '../core/model/entry.ts'
 import type { ByteRange } from '../store/keys.ts'
+import type { Operation } from '../wire/operations.ts'
 import type { TransactionView } from './transaction-view.ts'
+
+/** What the log has for the keys of a point read, as of its call. */
+export interface Lookup {
+  /** For each key, its last unapplied operation. Undefined: read that key from the store, in this turn. */
+  readonly operations: ReadonlyArray<Operation | undefined>
+  /**
+   * Resolves with true when these operations are committed, or with false if the read has to begin again. Null if there
+   * are none.
+   */
+  readonly confirmed: Promise<boolean> | null
+}
 
 /**
  * What stands between the intercepted database and the replication core. The wrapped database asks it
@@ -16,6 +28,10 @@ export interface Gate {
   assertComplete (): void
   /** For a read that cannot wait: the groups that it has to see on top of the storage. */
   unapplied (): readonly Group[]
+  /** A snapshot is taken. They are cheaper without unapplied writes, so none are deferred for a while. */
+  onSnapshot (): void
+  /** Null if all visible writes are in the storage; else resolves when they are. */
+  waitForStore (): Promise<unknown> | null
   /**
    * Submits one write (see `encodeOperations`). Resolves when it has committed and is visible here. Rejects with a
    * ReplicatorError that has an `outcome`. `key`: its `idempotencyKey`, empty if none. `level`: the first at which
@@ -28,9 +44,9 @@ export interface Gate {
   readonly age: number
   /** A write was called with an option of this name, which means nothing here. May be called for each write. */
   onUnknownOption (option: string): void
-  /** Null if the read may be served now, else a promise; after it, the read must be issued in the same turn. */
-  waitForKey (key: Uint8Array): Promise<void> | null
-  /** The same for several keys at once: resolves when all may be read. */
+  /** Null if the log cannot answer this read now: then it uses `waitForKeys()`. */
+  lookUp (keys: readonly Uint8Array[]): Lookup | null
+  /** Null if the storage may be read now, else a promise; after it, the read must be issued in the same turn. */
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null
   /** The same for a range. */
   waitForRange (range: ByteRange): Promise<void> | null

@@ -11,6 +11,7 @@ import type { Kind } from './range-reads.ts'
 import type { WriteLimits } from './submission.ts'
 import { toHex } from '../wire/hex.ts'
 import { dataOf, nativeFormat, toBytes } from './formats.ts'
+import { interceptFileMethods } from './file-methods.ts'
 import { OwnProperties } from './own-properties.ts'
 import { pointReads } from './point-reads.ts'
 import { privateApi, rootOf } from './private-api.ts'
@@ -178,6 +179,7 @@ export function intercept (
   }
 
   for (const [name, method] of Object.entries(replacements)) instance.define(name, method)
+  if (isRoot) interceptFileMethods(level, instance, gate)
   const sublevels = interceptSublevels(level, ranges, gate, rootPrefix)
 
   const restoreClose = interceptCloseCalls(level, gate)

@@ -12,6 +12,10 @@ class IteratorError extends Error {
   }
 }
 
+export function abortedError (): Error {
+  return new IteratorError('LEVEL_ABORTED', 'AbortError', 'Operation has been aborted')
+}
+
 export interface FeedOptions {
   /** Null if the iterator below may be opened at once. */
   wait: Promise<void> | null
@@ -112,9 +116,7 @@ export class IteratorFeed {
   }
 
   #listen (signal: AbortSignal): void {
-    const onAbort = () => {
-      this.#abandon(new IteratorError('LEVEL_ABORTED', 'AbortError', 'Operation has been aborted'))
-    }
+    const onAbort = () => { this.#abandon(abortedError()) }
     if (signal.aborted) return onAbort()
     signal.addEventListener('abort', onAbort, { once: true })
     this.#unlisten = () => signal.removeEventListener('abort', onAbort)

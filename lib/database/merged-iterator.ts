@@ -1,6 +1,7 @@
 import { compareBytes } from '../wire/bytes.ts'
 import type { Operation } from '../wire/operations.ts'
 import { toBytes } from './formats.ts'
+import { abortedError } from './iterator-feed.ts'
 import type { Data, PrivateIterator } from './private-api.ts'
 import type { RangeRead } from './read-tracker.ts'
 
@@ -21,6 +22,10 @@ export interface MergedOptions {
   /** Whether a key is in the range, so that an iterator may jump there. */
   readonly covers: (key: Uint8Array) => boolean
   readonly read: RangeRead
+  /** `nextv()` ends early once its entries exceed this size, by `sizeOf`. */
+  readonly bytesMax: number
+  readonly sizeOf: (key: Uint8Array, value: Uint8Array) => number
+  readonly signal: AbortSignal | null | undefined
   readonly item: (key: Uint8Array, value: Uint8Array) => unknown
 }
 
@@ -35,15 +40,18 @@ export class MergedIterator implements PrivateIterator {
   /** The next index in `written`. */
   #next = 0
   #given = 0
+  /** Of the entries that were given. */
+  #bytes = 0
 
   constructor (options: MergedOptions) {
     this.#options = options
   }
 
   async next (): Promise<unknown> {
-    const { written, reverse, read, item } = this.#options
+    const { written, reverse, read, item, sizeOf, signal } = this.#options
     while (true) {
       const stored = await this.#peek()
+      if (signal?.aborted === true) throw abortedError()
       const operation = written[this.#next]
       if (stored === undefined && operation === undefined) {
         read.end()
@@ -62,14 +70,20 @@ export class MergedIterator implements PrivateIterator {
       if (entry === undefined) continue
       read.reach(entry[0])
       this.#given++
+      this.#bytes += sizeOf(...entry)
       return item(...entry)
     }
   }
 
-  async nextv (size: number): Promise<unknown[]> {
+  nextv (size: number): Promise<unknown[]> {
+    return this.#take(size, this.#options.bytesMax)
+  }
+
+  async #take (size: number, bytesMax: number): Promise<unknown[]> {
     const items: unknown[] = []
+    const end = this.#bytes + bytesMax
     this.#size = Math.max(this.#size, Math.min(size, CHUNK))
-    while (items.length < size) {
+    while (items.length < size && this.#bytes <= end) {
       const item = await this.next()
       if (item === undefined) break
       items.push(item)
@@ -79,7 +93,7 @@ export class MergedIterator implements PrivateIterator {
 
   async all (): Promise<unknown[]> {
     const { limit } = this.#options
-    return await this.nextv(limit < 0 ? Infinity : limit - this.#given)
+    return await this.#take(limit < 0 ? Infinity : limit - this.#given, Infinity)
   }
 
   seek (target: Data, options: object): void {

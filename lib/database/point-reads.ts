@@ -10,6 +10,12 @@ import { assertWhole } from './whole.ts'
 
 export type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
 
+type Read<T> = (keys: Data[]) => Promise<T[]>
+/** The result of a read for a value that is not from the store; null is a deleted key. */
+type Own<T> = (value: Uint8Array | null) => T
+
+const exists: Own<boolean> = value => value !== null
+
 /**
  * The methods that replace those of `db`. With an open gate each adds one look at it and one call. `offset` is the
  * length of the prefix that the keys carry here.
@@ -27,50 +33,64 @@ export function pointReads (
   // UTF-8 has no byte 0xff, so text is never reserved.
   const isReserved = (key: Data) => typeof key !== 'string' && isReservedAt(key, offset)
 
-  /** One original call for the keys that are not reserved, `missing` in the places of the others. */
-  async function readMany<T> (
-    keys: Data[],
-    missing: T,
-    wait: Promise<void> | null,
-    read: (keys: Data[]) => Promise<T[]>
-  ): Promise<T[]> {
-    const allowed = keys.filter(key => !isReserved(key))
-    if (wait !== null) {
-      await wait
-      store.assertUsable()
-    }
-    if (allowed.length === keys.length) return read(keys)
-
-    const results = allowed.length === 0 ? [] : await read(allowed)
+  /** One call of `read` for the keys that have no `known` value. */
+  async function fill<T> (keys: Data[], known: Array<{ value: T } | undefined>, read: Read<T>): Promise<T[]> {
+    const others = keys.filter((_, i) => known[i] === undefined)
+    const results = others.length === 0 ? [] : await read(others)
     let at = 0
-    return keys.map(key => (isReserved(key) ? missing : (results[at++] as T)))
+    return known.map(found => (found === undefined ? results[at++] as T : found.value))
   }
 
-  function many<T> (
-    keys: Data[],
-    options: PrivateOptions,
-    missing: T,
-    read: (keys: Data[]) => Promise<T[]>
+  /** A consistent read while writes are pending. `keys` are copies: the caller may change its buffers. */
+  function gated<T> (
+    keys: Data[], own: Own<T>, read: Read<T>, lookup = gate.lookUp(keys.map(canonical))
   ): Promise<T[]> {
-    const hasReserved = keys.some(isReserved)
-    if (gate.passes || options.snapshot != null) return hasReserved ? readMany(keys, missing, null, read) : read(keys)
-    // Of its own, so that the caller may change its buffers while the read waits.
-    const stable = keys.map(copyData)
-    return readMany(stable, missing, gate.waitForKeys(stable.map(canonical)), read)
+    if (lookup === null) {
+      const wait = gate.waitForKeys(keys.map(canonical))
+      if (wait === null) return read(keys)
+      return wait.then(() => {
+        store.assertUsable()
+        return read(keys)
+      })
+    }
+    const { operations, confirmed } = lookup
+    if (confirmed === null) return read(keys)
+    const known = operations.map(op => op && { value: own(op.type === 'put' ? op.value : null) })
+    return Promise.all([fill(keys, known, read), confirmed]).then(([values, isConfirmed]) => {
+      if (isConfirmed) return values
+      store.assertUsable()
+      return gated(keys, own, read)
+    })
   }
+
+  /** The same for one key, which may be the caller's buffer. */
+  function gatedOne<T> (key: Data, own: Own<T>, read: (key: Data) => Promise<T>): Promise<T> {
+    const lookup = gate.lookUp([canonical(key)])
+    if (lookup?.confirmed === null) return read(key)
+    const readOne: Read<T> = async keys => [await read(keys[0] as Data)]
+    return gated([copyData(key)], own, readOne, lookup).then(values => values[0] as T)
+  }
+
+  function many<T> (keys: Data[], options: PrivateOptions, own: Own<T>, read: Read<T>): Promise<T[]> {
+    const isFree = gate.passes || options.snapshot != null
+    const readAllowed: Read<T> = isFree ? read : keys => gated(keys.map(copyData), own, read)
+    if (!keys.some(isReserved)) return readAllowed(keys)
+    return fill(keys, keys.map(key => (isReserved(key) ? { value: own(null) } : undefined)), readAllowed)
+  }
+
+  const valueOf = ({ valueEncoding }: PrivateOptions): Own<Data | undefined> =>
+    value => (value === null ? undefined : toData(value, valueEncoding))
 
   /** In a transaction: what it has written itself, or else what the store has in its snapshot. */
   async function transacted<T> (
     keys: Data[],
     { view }: TransactionStep,
-    own: (value: Uint8Array | null) => T,
+    own: Own<T>,
     read: (keys: Data[], snapshot: object | null) => Promise<T[]>
   ): Promise<T[]> {
     const written = keys.map(key => (isReserved(key) ? null : view.written(canonical(key))))
-    const others = keys.filter((_, i) => written[i] === undefined)
-    const results = others.length === 0 ? [] : await read(others, view.snapshot)
-    let at = 0
-    return written.map(value => (value === undefined ? (results[at++] as T) : own(value)))
+    const known = written.map(value => (value === undefined ? undefined : { value: own(value) }))
+    return await fill(keys, known, others => read(others, view.snapshot))
   }
 
   const getMany = (keys: Data[], options: PrivateOptions): Promise<Array<Data | undefined>> =>
@@ -93,7 +113,7 @@ export function pointReads (
     key: Data,
     { view }: TransactionStep,
     options: PrivateOptions,
-    own: (value: Uint8Array | null) => T,
+    own: Own<T>,
     reads: GatheredReads<T>
   ): Promise<T> {
     const written = view.written(canonical(key))
@@ -102,49 +122,16 @@ export function pointReads (
       : Promise.resolve(own(written))
   }
 
-  const getTransacted = (
-    keys: Data[],
-    step: TransactionStep,
-    options: PrivateOptions
-  ): Promise<Array<Data | undefined>> =>
-    transacted<Data | undefined>(
-      keys,
-      step,
-      value => (value === null ? undefined : toData(value, options.valueEncoding)),
-      (keys, snapshot) => getMany(keys, { ...options, snapshot })
-    )
-
-  const hasTransacted = (keys: Data[], step: TransactionStep, options: PrivateOptions): Promise<boolean[]> =>
-    transacted(
-      keys,
-      step,
-      value => value !== null,
-      (keys, snapshot) => hasMany(keys, { ...options, snapshot })
-    )
-
   return {
     _get (key: Data, options: PrivateOptions) {
       if (typeof key !== 'string' && isReservedAt(key, offset)) return Promise.resolve(undefined)
       if (options.snapshot != null) {
         const step = unapplied.stepOf(options)
         if (step === null) return original._get.call(db, key, options)
-        return transactedOne(
-          key,
-          step,
-          options,
-          value => (value === null ? undefined : toData(value, options.valueEncoding)),
-          gets
-        )
+        return transactedOne(key, step, options, valueOf(options), gets)
       }
       if (gate.passes) return original._get.call(db, key, options)
-
-      const stable = copyData(key)
-      const wait = gate.waitForKey(canonical(stable))
-      if (wait === null) return original._get.call(db, key, options)
-      return wait.then(() => {
-        store.assertUsable()
-        return original._get.call(db, stable, options)
-      })
+      return gatedOne(key, valueOf(options), key => original._get.call(db, key, options))
     },
 
     _has (key: Data, options: PrivateOptions) {
@@ -152,17 +139,10 @@ export function pointReads (
       if (options.snapshot != null) {
         const step = unapplied.stepOf(options)
         if (step === null) return original._has.call(db, key, options)
-        return transactedOne(key, step, options, value => value !== null, lookUps)
+        return transactedOne(key, step, options, exists, lookUps)
       }
       if (gate.passes) return original._has.call(db, key, options)
-
-      const stable = copyData(key)
-      const wait = gate.waitForKey(canonical(stable))
-      if (wait === null) return original._has.call(db, key, options)
-      return wait.then(() => {
-        store.assertUsable()
-        return original._has.call(db, stable, options)
-      })
+      return gatedOne(key, exists, key => original._has.call(db, key, options))
     },
 
     _getSync (key: Data, options: PrivateOptions) {
@@ -175,14 +155,14 @@ export function pointReads (
 
     _getMany (keys: Data[], options: PrivateOptions) {
       const step = unapplied.stepOf(options)
-      if (step !== null) return getTransacted(keys, step, options)
-      return many<Data | undefined>(keys, options, undefined, keys => getMany(keys, options))
+      if (step === null) return many(keys, options, valueOf(options), keys => getMany(keys, options))
+      return transacted(keys, step, valueOf(options), (keys, snapshot) => getMany(keys, { ...options, snapshot }))
     },
 
     _hasMany (keys: Data[], options: PrivateOptions) {
       const step = unapplied.stepOf(options)
-      if (step !== null) return hasTransacted(keys, step, options)
-      return many<boolean>(keys, options, false, keys => hasMany(keys, options))
+      if (step === null) return many(keys, options, exists, keys => hasMany(keys, options))
+      return transacted(keys, step, exists, (keys, snapshot) => hasMany(keys, { ...options, snapshot }))
     }
   }
 }

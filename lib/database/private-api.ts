@@ -22,6 +22,7 @@ export interface PrivateRangeOptions extends PrivateOptions {
   readonly keys?: boolean
   readonly values?: boolean
   readonly signal?: AbortSignal | null
+  readonly highWaterMarkBytes?: unknown
 }
 
 export interface PrivateOperation {

@@ -35,6 +35,9 @@ const clearBytesMax = fixedLimits.clearBytes.value
 /** A transaction that reads a range with at most this limit may be taking from a queue: see `KeyIndex`. */
 const SHORT_MAX = 100
 
+/** The default of classic-level's option `highWaterMarkBytes`. */
+const HIGH_WATER_MARK_BYTES = 16 * 1024
+
 export interface RangeReadsOptions {
   gate: Gate
   store: RawStore
@@ -153,7 +156,7 @@ export class RangeReads {
   }
 
   async * #mergedKeys (view: View, step: TransactionStep, options: PrivateRangeOptions): AsyncGenerator<Uint8Array[]> {
-    const keys = this.#merged(view, step, options, key => key)
+    const keys = this.#merged(view, step, options, { item: key => key, bytesMax: Infinity, sizeOf: () => 0 })
     try {
       for (let left = options.limit < 0 ? Infinity : options.limit; left > 0;) {
         const chunk = (await keys.nextv(Math.min(left, clearKeysMax))) as Uint8Array[]
@@ -174,7 +177,12 @@ export class RangeReads {
     const toEntry = (key: Uint8Array, value: Uint8Array): unknown => [toKey(key), toValue(value)]
     const item =
       kind === '_keys' ? toKey : kind === '_values' ? (_: Uint8Array, value: Uint8Array) => toValue(value) : toEntry
-    const open = (): PrivateIterator => this.#merged(view, step, options, item)
+    const hasKeys = kind !== '_values' && options.keys !== false
+    const hasValues = kind !== '_keys' && options.values !== false
+    const sizeOf = (key: Uint8Array, value: Uint8Array): number =>
+      (hasKeys ? this.#rootPrefix.length + key.length : 0) + (hasValues ? value.length : 0)
+    const open = (): PrivateIterator =>
+      this.#merged(view, step, options, { item, sizeOf, bytesMax: this.#bytesMaxOf(options) })
     // Where a sublevel is still opening, abstract-level would never end an iterator that throws here.
     const refusal = step.view.refusalOf(halfOpen(canonicalRange(view, options)))
     return new iterators[kind](view.db, options, {
@@ -185,11 +193,18 @@ export class RangeReads {
     })
   }
 
+  /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
+  #bytesMaxOf (options: PrivateRangeOptions): number {
+    if (!this.#store.flushes) return Infinity
+    if (typeof options.highWaterMarkBytes === 'number') return options.highWaterMarkBytes >>> 0
+    return stepOf(options) === null ? HIGH_WATER_MARK_BYTES : Infinity
+  }
+
   #merged (
     view: View,
     { view: transaction }: TransactionStep,
     options: PrivateRangeOptions,
-    item: MergedOptions['item']
+    items: Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
   ): MergedIterator {
     const { snapshot, writes } = transaction
     const { reverse, limit } = options
@@ -210,7 +225,8 @@ export class RangeReads {
       // One that goes backwards may jump to behind all keys.
       covers: rangeFilter(isOpen ? behind : range),
       read,
-      item
+      signal: options.signal,
+      ...items
     })
   }
 

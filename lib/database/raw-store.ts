@@ -12,6 +12,7 @@ import type { Store } from '../store/store.ts'
 import { RESERVED } from '../store/keys.ts'
 import type { Batches } from './batches.ts'
 import { batchesOf } from './batches.ts'
+import { UNGATED } from './file-methods.ts'
 import { concat } from './formats.ts'
 import { IndexedIterator } from './indexed-iterator.ts'
 import type { Noted } from './key-index.ts'
@@ -162,7 +163,7 @@ export class RawStore implements Store {
     await this.batch(NO_CHANGE, { sync: true })
     // Unlike the methods around it, this one refuses as soon as the store begins to close.
     if (root.status !== 'open') return false
-    await root.compactRange(BEYOND, BEYOND, { keyEncoding: this.#native.format })
+    await root.compactRange(BEYOND, BEYOND, { keyEncoding: this.#native.format, [UNGATED]: true })
     await this.batch(NO_CHANGE, { sync: false })
     await this.#settle()
     return true
@@ -189,7 +190,8 @@ export class RawStore implements Store {
     }
     if (typeof approximateSize !== 'function') return 0
     const size = approximateSize.call(this.#root, this.#rootKey(key), this.#rootKey(RESERVED), {
-      keyEncoding: this.#native.format
+      keyEncoding: this.#native.format,
+      [UNGATED]: true
     })
     // It is for people only: nothing shall fail for it.
     return await size.catch(() => 0)

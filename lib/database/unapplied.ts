@@ -13,14 +13,15 @@ interface SnapshotOption {
 
 /**
  * Writes that are committed and visible on this node, and may not be in the store yet: see `spec/protocol.md`,
- * "Deferred applies". Reads that can wait do so. `getSync()` and snapshots cannot, and read these on top of the store.
+ * "Deferred applies". `getSync()` and snapshots cannot wait for an apply, and read these on top of the store.
  */
 export class Unapplied {
-  readonly #gate: Pick<Gate, 'unapplied'>
+  readonly #gate: Pick<Gate, 'unapplied' | 'onSnapshot'>
   readonly #pinned = new WeakMap<object, Overlay>()
-  #last: { readonly first: Group, readonly count: number, readonly overlay: Overlay } | null = null
+  /** The overlay of `count` groups. It grows with later ones, unless a snapshot shares it. */
+  #last: { readonly first: Group, readonly overlay: Overlay, count: number, isPinned: boolean } | null = null
 
-  constructor (gate: Pick<Gate, 'unapplied'>) {
+  constructor (gate: Pick<Gate, 'unapplied' | 'onSnapshot'>) {
     this.#gate = gate
   }
 
@@ -32,7 +33,11 @@ export class Unapplied {
   /** This snapshot of the store was taken in this turn. */
   pin (snapshot: object): void {
     const overlay = this.#current()
-    if (overlay !== null) this.#pinned.set(snapshot, overlay)
+    if (overlay !== null && this.#last !== null) {
+      this.#pinned.set(snapshot, overlay)
+      this.#last.isPinned = true
+    }
+    this.#gate.onSnapshot()
   }
 
   /**
@@ -50,18 +55,18 @@ export class Unapplied {
   #current (): Overlay | null {
     const groups = this.#gate.unapplied()
     const [first] = groups
-    if (first === undefined) this.#last = null
-    else if (this.#last?.first !== first || this.#last.count !== groups.length) {
-      this.#last = { first, count: groups.length, overlay: overlayOf(groups) }
+    if (first === undefined) {
+      this.#last = null
+      return null
     }
-    return this.#last?.overlay ?? null
+    if (this.#last?.first !== first || (this.#last.isPinned && this.#last.count < groups.length)) {
+      this.#last = { first, overlay: new Overlay(), count: 0, isPinned: false }
+    }
+    const { overlay, count } = this.#last
+    for (const entry of groups.slice(count).flatMap(({ entries }) => entries)) {
+      if (entry.kind === 'write') for (const operation of operationsOf(entry.body)) overlay.set(operation)
+    }
+    this.#last.count = groups.length
+    return overlay
   }
-}
-
-function overlayOf (groups: readonly Group[]): Overlay {
-  const overlay = new Overlay()
-  for (const entry of groups.flatMap(({ entries }) => entries)) {
-    if (entry.kind === 'write') for (const operation of operationsOf(entry.body)) overlay.set(operation)
-  }
-  return overlay
 }

@@ -1,7 +1,8 @@
 import type { Environment } from '../base/env.ts'
+import type { Core } from '../core/core.ts'
 import type { Group } from '../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../core/model/entry.ts'
-import { Operations } from '../core/model/operations.ts'
+import { Operations, touches } from '../core/model/operations.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
 import type { LogWatcher } from '../node/log-watcher.ts'
@@ -42,6 +43,11 @@ export class Hub implements LogWatcher {
   /** Of the last apply; null: none since the first feed began. */
   #time: number | null = null
   #error: Error | null = null
+  /** The last position that a feed waits for, or that may touch its range. Later applies can be deferred. */
+  #needed = 0
+  /** Up to where the log was searched for such writes, and its count of cuts then. */
+  #searched = 0
+  #cuts = 0
 
   /**
    * `recentBytes`: how much of the log stays in memory. `lateBytes`: a feed that gives no position while so much is
@@ -64,7 +70,7 @@ export class Hub implements LogWatcher {
   /** Everything up to here is in the data. */
   get applied (): number { return this.#node.core?.applied ?? 0 }
 
-  /** Everything up to here can be read on this node. It is applied as soon as there is a watch. */
+  /** Everything up to here can be read on this node. It is applied at once if it touches a watch. */
   get visible (): number { return this.#node.core?.visible ?? 0 }
 
   /** Where an apply under way ends. */
@@ -85,6 +91,8 @@ export class Hub implements LogWatcher {
     this.#watches.add(watch)
     this.#timely.add(watch)
     if (this.#watches.size === 1) this.#node.watch(this)
+    // What is in the log already is not searched again for this range.
+    this.#need(this.#node.core?.end ?? 0)
     return watch
   }
 
@@ -148,7 +156,30 @@ export class Hub implements LogWatcher {
   /** Resolves when everything up to here is applied. */
   async reach (position: number): Promise<void> {
     this.assertRunning()
-    if (position > this.applied) await this.#reaching.reach(position)
+    if (position <= this.applied) return
+    this.#need(position)
+    await this.#reaching.reach(position)
+  }
+
+  #need (position: number): void {
+    if (position <= this.#needed) return
+    this.#needed = position
+    this.#node.onWaiting()
+  }
+
+  neededThrough ({ tail, end, cuts }: Core): number {
+    if (cuts !== this.#cuts) this.#needed = end
+    else if (end > this.#searched && end > this.#needed && this.#index.size > 0) {
+      const groups = tail.after(Math.max(this.#searched, this.#needed))
+      if (groups.some(group => this.#isWatched(group))) this.#needed = end
+    }
+    this.#searched = end
+    this.#cuts = cuts
+    return this.#needed
+  }
+
+  #isWatched ({ entries }: Group): boolean {
+    return entries.some(entry => entry.kind === 'write' && touches(entry.body, key => this.#index.covers(key)))
   }
 
   assertRunning (): void {

@@ -45,9 +45,9 @@ export async function * followLog (
   /** Where the log had a gap the last time. */
   let gap: Place | null = null
   try {
-    if (isLocal) await hub.reach(hub.visible)
     for (;;) {
-      hub.assertRunning()
+      // This feed forces no apply while it rests. A snapshot transfer meanwhile also touches the watch.
+      await hub.reach(hub.visible).catch((error: unknown) => { if (!(error instanceof GapError)) throw error })
       if (watch.touched !== null || !isKnown(place)) {
         // The data may be another copy.
         watch.touched = null

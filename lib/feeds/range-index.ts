@@ -39,6 +39,22 @@ export class RangeIndex<T> {
     this.#tree = this.#treap.remove(this.#tree, item)
   }
 
+  /** Whether any range holds this key. */
+  covers (key: Uint8Array): boolean {
+    let tree = this.#tree
+    while (tree !== null) {
+      if (compareBytes(tree.item.from, key) > 0) {
+        tree = tree.left
+        continue
+      }
+      // All ranges on the left begin before the key, too.
+      const { item, left } = tree
+      if (compareBytes(item.to, key) > 0 || (left !== null && compareBytes(left.top.to, key) > 0)) return true
+      tree = tree.right
+    }
+    return false
+  }
+
   visit (key: Uint8Array, fn: (value: T) => void): void {
     visit(this.#tree, key, fn)
   }

@@ -380,15 +380,17 @@ export class Node {
     this.#armTimer()
   }
 
-  /** Tells the core whether something here reads or follows the data. */
+  /** Tells the core up to which position writes are needed in the store. */
   #demand (): void {
-    const isOn =
+    const { core } = this
+    if (core === null || this.stopped) return
+    const needsAll =
       this.requests.wantData ||
-      this.#effects.watcher !== null ||
       this.#settling.size > 0 ||
       this.#settings.reads === 'local' ||
       this.#events.hearsChanges()
-    if (!this.stopped && this.core?.isDemanded === !isOn) this.input({ type: 'demand', isOn })
+    const through = needsAll ? Infinity : this.#effects.watcher?.neededThrough(core) ?? 0
+    if (through !== core.demanded) this.input({ type: 'demand', through })
   }
 
   /** Something is written, or read. */

@@ -37,6 +37,7 @@ export class Reads {
     this.queue = new Positions(env, () => { host.onWaiting() })
   }
 
+  /** A transaction, a snapshot or `sync()` has lately needed all writes in the store. */
   get areRecent (): boolean { return this.#quietTicks < fixedLimits.readTicks.value }
 
   onRead (): void {
@@ -47,14 +48,13 @@ export class Reads {
 
   /** Null if the read may be served now; else resolves in the turn in which it may. */
   wait (positionOf: (core: Core) => number, isRough = false): Promise<void> | null {
-    this.onRead()
     const core = this.#readableCore
     const position = core === null ? UNKNOWN : positionOf(core)
     if (core !== null && position <= core.applied) return null
     if (core === null) this.#cuts = null
     else if (this.queue.size === 0) this.#cuts = core.cuts
     return this.queue.reach(position, { positionOf, isRough }, this.#options).then(isDue => {
-      if (!isDue) throw this.#lateError()
+      if (!isDue) throw this.lateError()
     })
   }
 
@@ -81,7 +81,7 @@ export class Reads {
     return core?.readable(this.#env.now(), this.#env.wall()) === true ? core : null
   }
 
-  #lateError (): ReplicatorError {
+  lateError (): ReplicatorError {
     if (this.#readableCore !== null) {
       const message = 'A write to what this reads is not decided yet: read again when more members are up'
       return new ReplicatorError(codes.inDoubt, message)

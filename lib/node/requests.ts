@@ -7,14 +7,18 @@ import { readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
+import type { Lookup } from '../database/gate.ts'
 import type { Settings } from '../options/options.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
+import { compareBytes } from '../wire/bytes.ts'
 import { encodeOperations } from '../wire/operations.ts'
 import { Callers } from './callers.ts'
 import { witnessError } from './changes.ts'
 import type { WriteOutcome } from './outcomes.ts'
 import { outcomeIn } from './outcomes.ts'
+import { PendingReads } from './pending-reads.ts'
+import { ReadBarrier } from './read-barrier.ts'
 import { Reads } from './reads.ts'
 import type { Refusing } from './refusal.ts'
 import { fullError, refusalOf, refuse, unreachableError } from './refusal.ts'
@@ -24,6 +28,8 @@ import type { Standing } from './standing.ts'
 const SESSION_MS_MIN = 10_000
 /** How often the outcome of a write is asked for: the coordinator may have changed. */
 const ASK_MS = 50
+/** A waiting read of more keys holds back every later write, which is cheaper than to compare them. */
+const COMPARED_KEYS_MAX = 16
 
 interface RequestHost extends Refusing {
   readonly standing: Standing
@@ -47,6 +53,8 @@ interface RequestHost extends Refusing {
 export class Requests {
   readonly callers: Callers
   readonly reads: Reads
+  readonly #pendingReads: PendingReads
+  readonly #barrier: ReadBarrier
   /** Callers of `outcome()`, by log position. */
   readonly #asking: Positions
   /** Callers of `sync()` on an observer, by their numbers. */
@@ -63,21 +71,28 @@ export class Requests {
     this.#settings = settings
     this.callers = new Callers(() => env.now(), onRejected)
     this.reads = new Reads(host, env, settings.readTimeoutMs)
+    this.#pendingReads = new PendingReads(host, env, settings.readTimeoutMs, () => this.reads.lateError())
+    this.#barrier = new ReadBarrier(number => { host.input({ type: 'issued', number }) })
     this.#asking = new Positions(env)
     this.#syncs = new Positions(env, () => { host.onWaiting() })
     this.#conditions = new Conditions(env, () => { host.onWaiting() })
   }
 
-  get size (): number {
-    return this.callers.size + this.reads.queue.size + this.#asking.size + this.#syncs.size + this.#conditions.size
+  get size (): number { return this.callers.size + this.#pendingReads.queue.size + this.#waitingForStore }
+
+  /** Callers here need the writes in the store, or did not long ago. */
+  get wantData (): boolean { return this.reads.areRecent || this.#waitingForStore > 0 }
+
+  get #waitingForStore (): number {
+    return this.reads.queue.size + this.#asking.size + this.#syncs.size + this.#conditions.size
   }
 
-  /** Callers here wait for data, or have read not long ago. */
-  get wantData (): boolean { return this.reads.areRecent || this.size > this.callers.size }
+  get #waitingReads (): number { return this.reads.queue.size + this.#pendingReads.queue.size }
 
   /** Something may have been applied, or have become readable. */
   onChange (core: Core): void {
     this.reads.onChange()
+    this.#pendingReads.onChange()
     this.#asking.advance(core.applied)
     this.#syncs.advance(core.synced)
     this.#conditions.check()
@@ -85,7 +100,8 @@ export class Requests {
 
   /** Rejects all that wait for something other than a write. */
   end (error: Error): void {
-    for (const queue of [this.reads.queue, this.#asking, this.#syncs, this.#conditions]) queue.end(error)
+    const queues = [this.reads.queue, this.#pendingReads.queue, this.#asking, this.#syncs, this.#conditions]
+    for (const queue of queues) queue.end(error)
   }
 
   /** Resolves with true once the core is in some state, or with false after as long as a write may take. */
@@ -124,7 +140,8 @@ export class Requests {
     if (refusal !== null && !isCounted) return refuse(this.#env, refusal)
     if (refusal !== null) return nextTurnOf(this.#env).then(() => this.callers.refuse(refusal))
     const settled = this.callers.add(bytes, isCounted, ticket => {
-      this.#host.write({ ticket, write, seed, deadline: deadline ?? Number.MAX_SAFE_INTEGER })
+      const afterRead = seed ? 0 : this.#barrier.lastBefore(write.body)
+      this.#host.write({ ticket, write, seed, deadline: deadline ?? Number.MAX_SAFE_INTEGER, afterRead })
     })
     if (this.callers.size === 1) this.#host.onWaiting()
     return settled
@@ -152,7 +169,10 @@ export class Requests {
 
   /** A read that begins afterwards sees all that was acknowledged before the call, on any node. */
   sync (): Promise<void> {
-    return this.#host.standing.isObserver ? this.#syncObserver() : this.waitForRange({}) ?? Promise.resolve()
+    if (this.#host.standing.isObserver) return this.#syncObserver()
+    const inRange = rangeFilter({})
+    this.reads.onRead()
+    return this.#waitFor(core => core.positionOfRange(inRange), true) ?? Promise.resolve()
   }
 
   async #syncObserver (): Promise<void> {
@@ -167,18 +187,38 @@ export class Requests {
     )
   }
 
+  /** See `Gate.lookUp()`. An observer's log may have keys that are not in its part of the data. */
+  lookUp (keys: readonly Uint8Array[]): Lookup | null {
+    const { core, failure, standing } = this.#host
+    if (core === null || failure !== null || standing.isObserver || !standing.readable) return null
+    return this.#waitingReads < this.#settings.queueMax ? this.#pendingReads.lookUp(core, keys) : null
+  }
+
   /** Null if they may be read now; else resolves in the turn in which they may. */
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null {
-    return this.#waitFor(core => core.pending.positionOf(keys))
+    const wait = this.#waitFor(core => core.pending.positionOf(keys))
+    const covers = (key: Uint8Array): boolean =>
+      keys.length > COMPARED_KEYS_MAX || keys.some(other => compareBytes(key, other) === 0)
+    if (wait !== null) this.#barrier.add(wait, covers)
+    return wait
   }
 
   waitForRange (range: ByteRange): Promise<void> | null {
     const inRange = rangeFilter(range)
-    return this.#waitFor(core => core.positionOfRange(inRange), true)
+    const wait = this.#waitFor(core => core.positionOfRange(inRange), true)
+    if (wait !== null) this.#barrier.add(wait, inRange)
+    return wait
+  }
+
+  /** Null if all that is visible is in the store; else resolves when it is, or will not be soon. */
+  waitForStore (): Promise<unknown> | null {
+    const { visible = 0, applied = 0 } = this.#host.core ?? {}
+    return visible > applied ? Promise.allSettled([this.until(core => core.applied >= visible)]) : null
   }
 
   /** The same for the whole log, also what touches no key; and until the log has a name, if it is to get one. */
   waitForAll (): Promise<void> | null {
+    this.reads.onRead()
     return this.#waitFor(core => {
       const isNamed =
         lineAt(core.lineageApplied, core.applied) !== null ||
@@ -193,7 +233,7 @@ export class Requests {
     if (failure !== null) return refuse(this.#env, failure)
     if (standing.isWitness) return Promise.reject(witnessError())
     if (stopping && !standing.readable) return refuse(this.#env, this.#host.stopError)
-    const { size } = this.reads.queue
+    const size = this.#waitingReads
     if (size < this.#settings.queueMax) return this.reads.wait(positionOf, isRough)
     const message = `${size} reads wait on this node: wait for some of them first, or raise queueMax`
     return refuse(this.#env, new ReplicatorError(codes.queueFull, message))

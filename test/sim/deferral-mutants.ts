@@ -23,8 +23,32 @@ export const deferralMutants: readonly Mutant[] = [
   {
     name: 'deferral: a later write overtakes a waiting read',
     slow: true,
-    file: 'lib/core/core.ts',
-    find: ' && !deferral.holdsWrites',
+    file: 'lib/core/client/submissions.ts',
+    find: 'if (submission.afterRead > this.#issuedReads) break',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: a read returns a write that is not committed',
+    slow: true,
+    file: 'lib/node/pending-reads.ts',
+    find: 'if (position <= core.visible) return this.#yield()',
+    replace: 'if (position > 0) return this.#yield()',
+    test
+  },
+  {
+    name: 'deferral: a read returns a write that was cut',
+    slow: true,
+    file: 'lib/node/pending-reads.ts',
+    find: 'return core.cuts === cuts',
+    replace: 'return cuts >= 0',
+    test
+  },
+  {
+    name: 'deferral: a feed waits for the next tick',
+    slow: true,
+    file: 'lib/feeds/hub.ts',
+    find: 'if (groups.some(group => this.#isWatched(group))) this.#needed = end',
     replace: '',
     test
   },
@@ -40,8 +64,8 @@ export const deferralMutants: readonly Mutant[] = [
     name: 'deferral: the local log ends at what is applied',
     slow: true,
     file: 'lib/feeds/log-feed.ts',
-    find: 'if (isLocal) await hub.reach(hub.visible)',
-    replace: '',
+    find: 'await hub.reach(hub.visible)',
+    replace: 'await hub.reach(0)',
     test
   },
   {

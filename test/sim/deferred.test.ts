@@ -8,7 +8,7 @@ import { nodeOf } from '../support/hidden.ts'
 import { carry, runSite } from '../support/sites.ts'
 import { scaled } from '../support/tier.ts'
 
-// A node on which nothing reads acknowledges writes before it applies them. No read may notice that.
+// A node acknowledges writes before it applies them. No read may notice that.
 
 const timeout = 240_000
 const keys = [...'abcdef'].flatMap(key => [key, `!sub!${key}`]).sort()
@@ -221,7 +221,7 @@ tape('deferred writes survive a power cut of all nodes', { timeout }, async (t) 
   for (const { db } of cluster.machines) t.deepEqual(new Map(await cluster.until(db.iterator().all())), model)
 })
 
-tape('nothing is deferred where the data are followed, or on a single node', { timeout }, async (t) => {
+tape('nothing is deferred with local reads, with a change listener, or on a single node', { timeout }, async (t) => {
   const cluster = new SimCluster({ seed: 1, replicators: { b: { reads: 'local' } } }).start()
   const single = new SimCluster({ seed: 1, names: ['a'] }).start()
   for (const each of [cluster, single]) await each.run(() => each.ready)
@@ -230,4 +230,79 @@ tape('nothing is deferred where the data are followed, or on a single node', { t
     on.until(on.machine(name).db.put('k', 'v').then(() => isAhead(on.machine(name))))
   t.deepEqual([await isDeferred(cluster, 'a'), await isDeferred(cluster, 'b'), await isDeferred(single, 'a')], [false, false, false])
   t.ok(await isDeferred(cluster, 'c'))
+})
+
+tape('point reads, other ranges and a quiet feed force no apply, and wait for no tick', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const machine = cluster.machines.find(({ replicator }) => !replicator.stats().isCoordinator)!
+  const { db, replicator } = machine
+  const feed = replicator.changes({ gte: 'x', lt: 'y' })
+  await cluster.until(feed.next())
+  const change = feed.next()
+  await cluster.run(() => false, 3500)
+  const msOf = async (promise: Promise<unknown>): Promise<number> => {
+    const { now } = cluster.world
+    await promise
+    return cluster.world.now - now
+  }
+  const applies = new Set<number>()
+  await cluster.until((async () => {
+    for (let i = 0; i < 100; i++) {
+      await db.put('k', String(i))
+      assert.deepEqual([await db.get('k'), db.getSync('k'), await db.hasMany(['j', 'k'])], [`${i}`, `${i}`, [false, true]])
+      assert.deepEqual(await db.keys({ gte: 'l' }).all(), [])
+      applies.add(nodeOf(replicator).core!.applied)
+    }
+    t.ok(applies.size < 40, `100 writes took ${applies.size} applies`)
+    const waits = []
+    for (let i = 0; i < 20; i++) {
+      await db.put('k', 'v')
+      waits.push(await msOf(db.keys({ lt: 'l' }).all()))
+    }
+    t.ok(Math.max(...waits) < 10, 'a range with unapplied writes has them applied at once')
+    for (let i = 0, next = change; i < 20; i++, next = feed.next()) {
+      await db.put('x', String(i))
+      assert.ok(await msOf(next) < 5, 'a feed waits for a tick')
+    }
+    await feed.return!()
+  })())
+})
+
+tape('an iterator that waits for the write of another node does not see a later put', { timeout }, async (t) => {
+  const network = { delayMinMs: 0.1, delayMaxMs: 5 }
+  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 }, network }).start()
+  await cluster.run(() => cluster.ready)
+  const coordinator = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator)!
+  const { db } = cluster.machines.find(machine => machine !== coordinator)!
+  const state = { isOver: false }
+  const writing = (async () => { while (!state.isOver) await coordinator.db.put('z', '1') })()
+  const seen = []
+  for (let i = 0; i < 100; i++) {
+    const [values] = await cluster.until(Promise.all([db.values().all(), db.put('k', `v${i}`)]))
+    if (values.includes(`v${i}`)) seen.push(i)
+  }
+  state.isOver = true
+  await cluster.until(writing)
+  t.deepEqual(seen, [])
+})
+
+tape('a read of a write that is cut from the log begins again', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const old = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator)!
+  const other = cluster.machines.find(machine => machine !== old)!
+  const core = nodeOf(old.replicator).core!
+  await cluster.until(old.db.put('k', 'committed'))
+  for (const machine of cluster.machines.filter(machine => machine !== old)) {
+    cluster.cut(old, machine)
+    cluster.cut(machine, old)
+  }
+  const lost = old.db.put('k', 'never committed').catch(() => {})
+  await cluster.run(() => core.end > core.committed)
+  const read = old.db.get('k')
+  // The write is withdrawn, so that it is not submitted again.
+  nodeOf(old.replicator).input({ type: 'unreachable' })
+  await cluster.until(lost)
+  await cluster.until(other.db.put('other', 'key'))
+  cluster.heal()
+  t.equal(await cluster.until(read), 'committed')
 })

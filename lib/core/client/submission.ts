@@ -9,6 +9,7 @@ export const nothing = {
   write: { body: new Uint8Array(), kind: 'write' },
   deadline: 0,
   withdrawAt: 0,
+  afterRead: 0,
   withdrawn: true,
   seed: false,
   logged: false
@@ -22,6 +23,8 @@ export interface Submission {
   readonly deadline: number
   /** If it is not in the log by then, its caller shall know in time that it never will be. */
   readonly withdrawAt: number
+  /** See `WriteCall`. */
+  readonly afterRead: number
   /** By which id it was submitted, and under which number; 0 until then. */
   origin: number
   number: number

@@ -37,6 +37,8 @@ export class Submissions {
   #coordinator: MemberId | null = null
   #epoch = 0
   #ready = false
+  /** The reads up to this number hold back no write any more. */
+  #issuedReads = 0
 
   constructor (
     host: Host,
@@ -65,7 +67,7 @@ export class Submissions {
 
   add (calls: readonly WriteCall[]): void {
     const isFirst = this.queued === 0
-    for (const { ticket, write, seed, deadline } of calls) {
+    for (const { ticket, write, seed, deadline, afterRead = 0 } of calls) {
       const withdrawMs = Math.min(this.#limits.withdrawMs, Math.max(0, deadline - this.#host.now) / 4)
       const submission: Submission = {
         ticket,
@@ -73,6 +75,7 @@ export class Submissions {
         seed,
         deadline,
         withdrawAt: deadline - withdrawMs,
+        afterRead,
         origin: 0,
         number: 0,
         withdrawn: false,
@@ -105,6 +108,11 @@ export class Submissions {
   onReady (ready: boolean): void {
     if (ready === this.#ready) return
     this.#ready = ready
+    this.pump()
+  }
+
+  onReadsIssued (number: number): void {
+    this.#issuedReads = number
     this.pump()
   }
 
@@ -376,6 +384,7 @@ export class Submissions {
 
     for (const submission of queue) {
       if (this.#undecided.size >= windowWrites || this.#undecidedBytes >= windowBytes) break
+      if (submission.afterRead > this.#issuedReads) break
       const size = sizeOf(submission)
       if (bytes + size > submitBytesMax) send()
       // Not when it is called: the session may end while it waits.

@@ -9,12 +9,12 @@ const VISIBLE_FACTOR = 4
 const noGroups: readonly Group[] = []
 
 /**
- * **Has to be right.** While nothing reads on this node, committed writes become *visible* at once, and are applied
- * later, many in one batch. Their keys stay pending, so reads of them wait. See `spec/protocol.md`, "Deferred applies".
+ * **Has to be right.** Committed writes become *visible* at once, and are applied later, many in one batch, unless
+ * something on this node needs them in the store. See `spec/protocol.md`, "Deferred applies".
  */
 export class Deferral {
-  /** Something on this node reads or follows the data. */
-  isDemanded = false
+  /** Entries up to this position are needed in the store, and are not deferred. */
+  demanded = 0
   readonly #log: Log
   readonly #application: Application
   readonly #bytesMax: number
@@ -28,10 +28,9 @@ export class Deferral {
   }
 
   /** More may become visible before it is applied. */
-  get isOpen (): boolean { return !this.isDemanded && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax }
-
-  /** Reads wait for what is visible: writes that were called after them must not be applied along with that. */
-  get holdsWrites (): boolean { return this.isDemanded && this.#application.visible > this.#application.applied }
+  get isOpen (): boolean {
+    return this.demanded <= this.#application.applied && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax
+  }
 
   /** The store and these groups on top are the visible state, whether an apply under way has landed or not. */
   get unapplied (): readonly Group[] {

@@ -1,5 +1,5 @@
 import { assert } from '../../base/errors.ts'
-import type { Group, LogName } from '../model/entry.ts'
+import type { Entry, Group, LogName } from '../model/entry.ts'
 import { emptyLog, groupBytes, lastPosition } from '../model/entry.ts'
 import type { LogOutline } from '../model/messages.ts'
 
@@ -67,6 +67,12 @@ export class LogTail {
   /** The same, as an array. */
   after (position: number): Group[] {
     return this.#groups.slice(this.#indexAfter(position))
+  }
+
+  /** Undefined if that entry is not in memory. */
+  entryAt (position: number): Entry | undefined {
+    const group = this.#groups[this.#indexAfter(position - 1)]
+    return group?.entries[position - group.first]
   }
 
   /** Forgets groups up to `position`, a group's end. */

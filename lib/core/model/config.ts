@@ -48,7 +48,7 @@ export interface SubmissionLimits {
 
 export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionLimits {
   readonly self: MemberId
-  /** While nothing reads, entries are applied at the next tick, or once they take this many bytes. 0: at once. */
+  /** Deferred entries are applied at the next tick, or once they take this many bytes. 0: at once. */
   readonly deferredBytesMax: number
   /** Counts the starts of this node; durable. */
   readonly start: number

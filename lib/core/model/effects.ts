@@ -63,6 +63,8 @@ export interface WriteCall {
   readonly write: SubmittedWrite
   readonly seed: boolean
   readonly deadline: number
+  /** The write is not submitted before the read with this number is issued, because that read must not see it. */
+  readonly afterRead?: number
 }
 
 export type Effect =
@@ -149,8 +151,10 @@ export type Input =
   | { readonly type: 'loaded', readonly to: MemberId, readonly from: number, readonly groups: readonly Group[] }
   /** These writes were called here, in this order. */
   | { readonly type: 'writes', readonly calls: readonly WriteCall[] }
-  /** Whether something on this node reads or follows the data: then no apply is deferred. */
-  | { readonly type: 'demand', readonly isOn: boolean }
+  /** No apply up to this position is deferred. Infinity: none at all. */
+  | { readonly type: 'demand', readonly through: number }
+  /** This node's reads up to this number have reached the store: see `WriteCall.afterRead`. */
+  | { readonly type: 'issued', readonly number: number }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
   /** A caller asks what became of this write: if its origin cannot submit it any more, it is withdrawn. */

@@ -65,6 +65,15 @@ export class Operations {
     return hashBytes(this.body, this.keyStart, this.keyEnd)
   }
 
+  /** Whether this operation has that key; without a view. */
+  hasKey (key: Uint8Array): boolean {
+    const { body, keyStart } = this
+    if (this.keyEnd - keyStart !== key.length) return false
+    // From the end, because keys often share a prefix.
+    for (let i = key.length - 1; i >= 0; i--) if (body[keyStart + i] !== key[i]) return false
+    return true
+  }
+
   get value (): Uint8Array {
     return this.#view(this.valueStart, this.valueEnd)
   }

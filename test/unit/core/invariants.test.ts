@@ -26,7 +26,7 @@ for (const [prototype, name, offset, message] of bugs) {
     cores.run()
     cores.write('a', 'key', 'value')
     cores.run()
-    const step = () => cores.node('b').core!.step({ type: 'demand', isOn: true }, cores.now, cores.now)
+    const step = () => cores.node('b').core!.step({ type: 'demand', through: Infinity }, cores.now, cores.now)
     t.doesNotThrow(step)
     t.teardown(plant(prototype, name, value => value + offset))
     t.throws(step, message)

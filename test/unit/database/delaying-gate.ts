@@ -45,6 +45,9 @@ export class DelayingGate implements Gate {
 
   assertComplete (): void {}
   unapplied (): [] { return [] }
+  onSnapshot (): void {}
+  waitForStore (): null { return null }
+  lookUp (): null { return null }
   onUnknownOption (): void {}
   transact (): never { throw new Error('This gate has no transactions') }
   readonly age = 0
@@ -89,10 +92,6 @@ export class DelayingGate implements Gate {
     this.#tail = pending.done
     this.#pending.push(pending)
     return pending.done
-  }
-
-  waitForKey (key: Uint8Array): Promise<void> | null {
-    return this.#wait((other) => compareBytes(key, other) === 0)
   }
 
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null {

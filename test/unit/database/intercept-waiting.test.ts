@@ -158,7 +158,7 @@ test('the error of a wait comes out of the read', timeout, async (t) => {
   await db.put('a', '1')
   const error = () => Promise.reject(new ReplicatorError(codes.inDoubt, 'test'))
   Object.defineProperty(gate, 'passes', { value: false })
-  gate.waitForKey = gate.waitForKeys = gate.waitForRange = error
+  gate.waitForKeys = gate.waitForRange = error
 
   const iterator = db.iterator()
   const idle = db.keys()
@@ -182,7 +182,7 @@ test('a read that is still waiting when the database has closed does not touch t
   let end!: () => void
   const wait = new Promise<void>((resolve) => { end = resolve })
   Object.defineProperty(gate, 'passes', { value: false })
-  gate.waitForKey = gate.waitForKeys = gate.waitForRange = () => wait
+  gate.waitForKeys = gate.waitForRange = () => wait
 
   const reads = [db.get('a'), db.has('a'), db.getMany(['a']), db.hasMany(['a']), db.clear()].map((read) => codeOf(() => read))
   const keys = db.keys()

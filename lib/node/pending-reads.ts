@@ -1,0 +1,93 @@
+import type { Environment } from '../base/env.ts'
+import { nextTurnOf, Positions } from '../base/wait.ts'
+import type { Core } from '../core/core.ts'
+import { Operations } from '../core/model/operations.ts'
+import type { Lookup } from '../database/gate.ts'
+import type { Operation } from '../wire/operations.ts'
+import { operationAt } from '../wire/operations.ts'
+
+/** One read searches at most this many operations. Beyond that, it is cheaper to wait for the apply. */
+const SEARCHED_MAX = 10_000
+
+interface PendingReadsHost {
+  readonly core: Core | null
+  onWaiting (): void
+}
+
+/**
+ * Answers point reads from the log, so that they force no apply. The answer is fixed at the call: the last operation
+ * on each key up to the end of the log. It is returned once that entry is visible. See `spec/protocol.md`, "Reads".
+ */
+export class PendingReads {
+  readonly queue: Positions
+  readonly #host: PendingReadsHost
+  readonly #env: Environment
+  readonly #options: { readonly timeoutMs: number }
+  readonly #lateError: () => Error
+  /** The log's count of cuts when the waiting reads were called. */
+  #cuts = 0
+  #nextTurn: Promise<boolean> | null = null
+
+  constructor (host: PendingReadsHost, env: Environment, timeoutMs: number, lateError: () => Error) {
+    this.#host = host
+    this.#env = env
+    this.#options = { timeoutMs }
+    this.#lateError = lateError
+    this.queue = new Positions(env, () => { host.onWaiting() })
+  }
+
+  /** `core` has to be readable. Null if the read has to wait for an apply instead. */
+  lookUp (core: Core, keys: readonly Uint8Array[]): Lookup | null {
+    const operations: Array<Operation | undefined> = []
+    let last = 0
+    let searched = 0
+    for (const key of keys) {
+      const position = core.pending.position(key)
+      if (position === 0) {
+        operations.push(undefined)
+        continue
+      }
+      const entry = core.tail.entryAt(position)
+      if (entry?.kind !== 'write') return null
+      const written = new Operations(entry.body)
+      searched += written.count
+      const operation = searched > SEARCHED_MAX ? undefined : lastOperationOn(key, written)
+      // Pending keys are known by their hashes, so this entry may concern another key.
+      if (operation === undefined) return null
+      operations.push(operation)
+      last = Math.max(last, position)
+    }
+    return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
+  }
+
+  /** More may be visible, or the log may have been cut. */
+  onChange (): void {
+    const { core } = this.#host
+    if (this.queue.size > 0 && core !== null) this.queue.advance(core.cuts === this.#cuts ? core.visible : Infinity)
+  }
+
+  #confirm (core: Core, position: number): Promise<boolean> {
+    if (position <= core.visible) return this.#yield()
+    this.onChange()
+    const cuts = this.#cuts = core.cuts
+    return this.queue.reach(position, undefined, this.#options).then(isDue => {
+      if (!isDue) throw this.#lateError()
+      return core.cuts === cuts
+    })
+  }
+
+  /** Like a read of the store, the answer takes a turn: a loop that polls a key must not block the event loop. */
+  #yield (): Promise<boolean> {
+    this.#nextTurn ??= nextTurnOf(this.#env).then(() => {
+      this.#nextTurn = null
+      return true
+    })
+    return this.#nextTurn
+  }
+}
+
+function lastOperationOn (key: Uint8Array, operations: Operations): Operation | undefined {
+  let last: Operation | undefined
+  while (operations.next()) if (operations.hasKey(key)) last = operationAt(operations)
+  return last
+}
