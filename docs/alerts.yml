@@ -76,6 +76,21 @@ groups:
           summary: A member has not been live, or a witness not connected, for a quarter of an hour
           description: The cluster goes on without it, and survives fewer failures.
 
+      - alert: QuorumLevelNoFailureTolerance
+        # Without the option minConsensus, a cluster waits for all of its members by design.
+        expr: |
+          count by (cluster, exported_cluster, level_database) (
+            quorum_level:node:info
+            and on (job, instance, level_database) quorum_level_status{status="ready"} == 1
+            and on (job, instance, level_database) quorum_level_failure_tolerance == 0
+            and on (job, instance, level_database) quorum_level_min_consensus > 0
+          )
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: The next restart or failure of a member stops writes
+          description: Bring back the missing member. If all are live, lower minConsensus, or add a member.
+
       - alert: QuorumLevelNodeNotReady
         # It may be live, and the others write.
         expr: quorum_level_status{status="notready"} == 1

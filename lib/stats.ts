@@ -3,6 +3,7 @@ import type { SyncProgress } from './events.ts'
 import type { Address, SecretUse } from './net/network.ts'
 import { bestOf } from './net/whereabouts.ts'
 import type { ExchangeStats } from './exchange-stats.ts'
+import { failureToleranceOf } from './node/failure-tolerance.ts'
 import type { Node } from './node/node.ts'
 import type { WritePause } from './node/readiness.ts'
 import type { Settings } from './options/options.ts'
@@ -95,6 +96,13 @@ export interface ReplicatorStats {
   live: string[]
   /** How many live peers must hold a write that is called here. */
   minConsensus: number
+  /** False if that is the default, all other members with data. */
+  hasMinConsensus: boolean
+  /**
+   * How many more members may fail, whichever they are, before writes on this node stop: the rest must be a majority,
+   * and enough for `minConsensus`. 0 while the node is not ready. Null unless it is a member with data.
+   */
+  failureTolerance: number | null
   /** This node answers consistent reads. */
   readable: boolean
   /**
@@ -236,6 +244,8 @@ export function statsOf (
     witnesses: [...(knownView?.witnesses ?? [])],
     live,
     minConsensus: core?.minConsensus ?? settings.minConsensus ?? settings.peers.length,
+    hasMinConsensus: settings.minConsensus !== null,
+    failureTolerance: failureToleranceOf(core, status === 'ready'),
     readable: standing.readable,
     lease: standing.lease,
     sync: core?.progress == null ? null : { ...core.progress },

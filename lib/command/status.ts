@@ -29,13 +29,13 @@ export const status = command({
     const stopped = nodes.filter(({ state }) => state.startsWith('stopped: '))
     const told = [
       summary.text,
-      ...blockedSince == null ? [] : [`Since ${sinceOf(blockedSince, at)}`],
+      blockedSince == null ? status.failureTolerance?.text ?? [] : `Since ${sinceOf(blockedSince, at)}`,
       ...nodes.flatMap(({ name, connected, absence }) => {
         return absence == null ? [] : `${name}: ${describeAbsence(absence, connected, at)}`
       }),
       ...remarks.map(({ text }) => text),
       ...stopped.map(({ name, state }) => `${name} has ${state}`)
-    ].flatMap(text => wrap(printableInLine(text), output.columns, '  ')).join('\n')
+    ].flat().flatMap(text => wrap(printableInLine(text), output.columns, '  ')).join('\n')
     await output.tell(status, [
       told,
       table,

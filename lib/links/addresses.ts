@@ -102,10 +102,19 @@ export class Addresses {
     const found = without(this.#dns, [this.#own])
     const missing = distinct([...this.#configured, ...found]).slice(0, ADDRESSES_MAX).flatMap(address => {
       const { id, error } = this.#resultOf(address)
-      if (id === this.#owner.id || (id !== null && this.#links.has(id))) return []
+      if (id === this.#owner.id || (id !== null && this.#links.has(id)) || !this.#mayBeAwaited(id)) return []
       return error === '' ? keyOf(address) : `${keyOf(address)} (${error})`
     })
     return [...missing, ...this.#discovery.missing]
+  }
+
+  /** A member does not wait for nodes that have left. `id` is null if nobody has answered at an address. */
+  #mayBeAwaited (id: MemberId | null): boolean {
+    const { id: self, knownView } = this.#owner
+    if (knownView?.members.includes(self) !== true) return true
+    const absent = knownView.members.filter(member => member !== self && !this.#links.has(member))
+    if (absent.length === 0) return true
+    return id === null ? absent.some(member => this.addressOf(member) === null) : absent.includes(id)
   }
 
   /** How many of the configured peers are there, or may yet come; and how many have failed for good. */

@@ -131,6 +131,16 @@ gauge(
 )
 gauge('live_members', 'Members that hold every write.', ({ live }) => live.length)
 gauge(
+  'failure_tolerance',
+  'How many more members may fail before writes on this node stop; missing unless it is a member with data.',
+  ({ failureTolerance }) => failureTolerance ?? []
+)
+gauge(
+  'min_consensus',
+  'The option minConsensus of this node; missing without it.',
+  ({ hasMinConsensus, minConsensus }) => hasMinConsensus ? minConsensus : []
+)
+gauge(
   'observers',
   'Observers that are connected with this node.',
   ({ peers }) => peers.filter(({ observer }) => observer).length

@@ -116,7 +116,7 @@ export function page (status: Status): string {
 <p id="lost" role="alert" hidden>This node does not answer any more. This is how it was.</p>
 <main>
 <header>${headline(summary)}
-<p>${blockedSince == null ? null : `Since ${sinceOf(blockedSince, at)}`}</p>
+<p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <p class="soft">As ${name} sees it, ${timeOf(at)} UTC</p></header>
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>

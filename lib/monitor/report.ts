@@ -3,6 +3,8 @@ import type { Absence } from './absence.ts'
 import { absenceOf, missingMembers } from './absence.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import { remarksOnExchanges, reportExchanges } from './exchange-report.ts'
+import type { FailureTolerance } from './failure-tolerance.ts'
+import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
 import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
@@ -48,6 +50,8 @@ export interface Status {
   summary: Remark
   /** Since when the node that was asked has not been ready, or writes there have paused; else null. */
   blockedSince?: number | null
+  /** Null on witnesses and observers, and without other members. Versions before 0.4.0 do not tell. */
+  failureTolerance?: FailureTolerance | null
   /** What else a person should know. */
   remarks: Remark[]
   nodes: NodeReport[]
@@ -115,6 +119,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
   const holders = [...stats.members.filter(id => !stats.witnesses.includes(id)), ...observers.map(({ id }) => id)]
   const exchanges = reportExchanges(nodes)
   const remarks = [
+    ...remarksOnTolerance(stats),
     ...remarksOnTime(stats),
     // An observer need not be connected with it.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
@@ -133,6 +138,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
       'good',
     summary,
     blockedSince: stats.status !== 'ready' ? stats.statusSince : stats.pause === null ? null : at - stats.pause.ms,
+    failureTolerance: describeTolerance(stats),
     remarks,
     nodes,
     exchanges,

@@ -102,7 +102,17 @@ function whyNotReady (core: Core, minConsensus: number | null, others: Others): 
     )
   }
   const { waitingFor } = core.agreement
-  return waitingFor === '' ? whyTooFew(core, minConsensus, others) : `${waitingFor}${whyNoMajority(core, others)}`
+  if (waitingFor === '') return whyTooFew(core, minConsensus, others)
+  return `${waitingFor}${whyNoMajority(core, others) || whyAllAreNeeded(core, minConsensus, others)}`
+}
+
+/** A view without leases excludes nobody, although a majority is there. */
+function whyAllAreNeeded ({ self, connected, knownView }: Core, minConsensus: number | null, others: Others): string {
+  const away = knownView?.members.filter(id => id !== self && !connected.includes(id)) ?? []
+  if (knownView?.leaseFree !== true || away.length === 0) return ''
+  const cause = minConsensus === null ? 'without minConsensus,' : `minConsensus is ${minConsensus}, so`
+  const labels = away.map(id => others.labelOf(id)).join(', ')
+  return ` (${cause} all ${knownView.members.length} members are needed; away: ${labels})`
 }
 
 /** Nodes that were started with new disks are other members: all that are up may be connected, and too few. */

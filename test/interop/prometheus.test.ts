@@ -65,6 +65,8 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_rejected_writes_total{instance="${instance}",code="LEVEL_TIMEOUT"}`]: '5x60',
   [`quorum_level_members{instance="${instance}"}`]: '2x60',
   [`quorum_level_live_members{instance="${instance}"}`]: '2x60',
+  [`quorum_level_failure_tolerance{instance="${instance}"}`]: '1 0x9 1x50',
+  [`quorum_level_min_consensus{instance="${instance}"}`]: '1x60',
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="1"}`]: '0+100x60',
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="2.5"}`]: '0+100x60',
   [`quorum_level_write_duration_seconds_bucket{instance="${instance}",le="+Inf"}`]: '0+100x60',
@@ -113,6 +115,7 @@ const cases: Case[] = [
   { alert: 'QuorumLevelWritesFail', series: { 'quorum_level_rejected_writes_total{instance="a",code="LEVEL_TIMEOUT"}': '0+60x60' }, minutes: 12 },
   { alert: 'QuorumLevelMemberMissing', series: { 'quorum_level_live_members{instance="a"}': '1x60' }, minutes: 16 },
   { alert: 'QuorumLevelMemberMissing', series: both('peer_connected', ',peer="w"', '0x60'), minutes: 16 },
+  { alert: 'QuorumLevelNoFailureTolerance', series: both('failure_tolerance', '', '0x60'), minutes: 16 },
   { alert: 'QuorumLevelNodeNotReady', series: { 'quorum_level_status{instance="a",status="notready"}': '1x60' }, minutes: 16 },
   { alert: 'QuorumLevelSlowWrites', series: { 'quorum_level_write_duration_seconds_bucket{instance="a",le="1"}': '0+90x60' }, minutes: 20 },
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
@@ -182,6 +185,10 @@ const calm: Record<string, Omit<Case, 'alert'>> = {
     series: node('c', {
       info: [',cluster="c",role="member"', 1], status: [',status="ready"', 0], members: ['', 3], live_members: ['', 2], peer_connected: [',peer="gone"', 0]
     }),
+    minutes: 40
+  },
+  'a cluster without minConsensus needs all members': {
+    series: { ...both('failure_tolerance', '', '0x60'), ...both('min_consensus', '', 'stale') },
     minutes: 40
   },
   'a new node has no cluster yet': {

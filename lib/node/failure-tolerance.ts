@@ -1,0 +1,19 @@
+import type { Core } from '../core/core.ts'
+import { holders, isLive, majority } from '../core/model/view.ts'
+
+/**
+ * How many more members may fail, whichever they are, before the writes of this node stop: the others have to be a
+ * majority, and enough for its `minConsensus`. Null unless this node is a member with data.
+ */
+export function failureToleranceOf (core: Core | null, isReady: boolean): number | null {
+  const view = core?.knownView ?? null
+  if (core === null || view === null || core.observes || !holders(view).includes(core.self)) return null
+  if (!isReady) return 0
+  // A member that only the coordinator reaches still votes, and still holds the writes.
+  const { connected, self } = core
+  const viaCoordinator = connected.includes(view.coordinator) ? core.agreement.statusOf(view.coordinator) : null
+  const reached = new Set([self, ...connected, ...viaCoordinator?.connected ?? []])
+  const voters = view.members.filter(id => reached.has(id))
+  const livePeers = voters.filter(id => id !== self && isLive(view, id))
+  return Math.max(0, Math.min(voters.length - majority(view.members), livePeers.length - core.minConsensus))
+}
