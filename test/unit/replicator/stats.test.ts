@@ -48,6 +48,8 @@ test('before the database is open', { timeout }, async (t) => {
     witnesses: [],
     live: [],
     minConsensus: 2,
+    hasMinConsensus: false,
+    failureTolerance: null,
     readable: false,
     lease: 'none',
     sync: null,
