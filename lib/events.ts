@@ -30,6 +30,21 @@ export interface SyncProgress {
   source: string
 }
 
+export type AutopilotAction = 'join' | 'replace' | 'remove' | 'leave' | 'wait' | 'set-aside'
+
+/** What autopilot has done on this node, or waits for. */
+export interface AutopilotEvent {
+  action: AutopilotAction
+  /** The member that was replaced or removed; else this node. */
+  member: { id: string, name: string }
+  /** The same in a sentence, as in the log. */
+  message: string
+  /** The failure that has stopped this node. It is not emitted as an `error`. */
+  error?: ReplicatorError
+  /** Where the data that were set aside are kept. */
+  path?: string
+}
+
 /** The events of a replicator, with the arguments of their listeners. */
 export interface ReplicatorEvents {
   /** Writes commit from here on: enough peers are live, and this node is in the view. */
@@ -42,6 +57,8 @@ export interface ReplicatorEvents {
   change: []
   /** This node catches up from another. */
   sync: [progress: SyncProgress]
+  /** Autopilot has changed the members, has set data aside, or has begun to wait. */
+  autopilot: [event: AutopilotEvent]
   /** A peer is connected; either side dialled. Once per connection. */
   connect: [host: string, port: number]
   disconnect: [host: string, port: number]

@@ -1,5 +1,6 @@
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { Volume } from './autopilot/volume.ts'
 import type { Environment } from './base/env.ts'
 import { realEnvironment } from './base/env.ts'
 import type { Network, SecretUse } from './net/network.ts'
@@ -29,6 +30,8 @@ export interface Internals {
   readonly directory?: (
     path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
   ) => Directory | null
+  /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */
+  readonly volume?: Volume
   /** About how much of the state a feed gives at once. */
   readonly feedBytes?: number
 }

@@ -57,6 +57,8 @@ export const optionLimits = {
   readTimeoutMs: { value: 10_000, min: 1, max: TIMER_MS_MAX },
   /** how long a graceful shutdown waits for tasks and hooks | LEVEL_TIMEOUT as an event; the shutdown goes on */
   drainTimeoutMs: { value: 10_000, min: 1, max: TIMER_MS_MAX },
+  /** how long another process may keep the directory or the port | the database does not open, or `listen()` rejects */
+  busyTimeoutMs: { value: 30_000, min: 0, max: TIMER_MS_MAX },
   /** how long a peer may be silent | LEVEL_TIMEOUT, it is disconnected */
   failureTimeoutMs: { value: 5000, min: 10, max: 2 ** 28 - 1 },
   /** attempts in a row to reach a peer | LEVEL_CONSENSUS_UNREACHABLE, if too few are left; dialling goes on */

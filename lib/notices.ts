@@ -60,8 +60,9 @@ export class Notices {
   }
 
   /** A warning that is told each time. */
-  log (text: string): void {
-    this.#tell('warn', text)
+  log (text: string, level: 'info' | 'warn' = 'warn'): void {
+    // `console.info()` would write to standard output.
+    this.#tell(this.#logger === null ? 'warn' : level, text)
   }
 
   /** An error for which there is no listener. */

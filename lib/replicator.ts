@@ -190,10 +190,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   stats (): ReplicatorStats {
-    const { node, status, statusSince, lastError } = this.#runner
+    const { node, status, statusSince, lastError, waitingFor } = this.#runner
+    const autopilot = this.#runner.autopilot?.stats ?? null
     const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
     const { secrets = [] } = this.#runner.run.network
-    return statsOf(node, { status, statusSince, lastError, exchanges, secrets }, this.#settings)
+    return statsOf(node, { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }, this.#settings)
   }
 
   /**
@@ -333,6 +334,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
     try {
       if (!this.#runner.isOpen) await this.#runner.opened().catch(error => { throw notWritten(error) })
+      if (this.#runner.node.isRestarting) await this.#runner.restarted(true)
       return await this.#transactions.run(fn, options)
     } catch (error) {
       const code = (error as { code?: unknown } | null | undefined)?.code
@@ -463,6 +465,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (purged) await this.#runner.purge(force)
     this.#transacting?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
+    this.#runner.autopilot?.uninstall()
     kernelParts.delete(this.#level)
     return purged ? 'purged' : 'released'
   }

@@ -1,4 +1,5 @@
 import type { ListenOptions } from 'node:net'
+import { Autopilot } from './autopilot/autopilot.ts'
 import type { AnyLevel } from './base/any-level.ts'
 import type { View } from './core/model/view.ts'
 import type { Gate } from './database/gate.ts'
@@ -14,6 +15,7 @@ import { Conditions, nextTurnOf } from './base/wait.ts'
 import type { ReplicatorEvents } from './events.ts'
 import { viewInfo } from './events.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
+import { BusyWait } from './life/busy-wait.ts'
 import type { LifeEvent } from './life/life.ts'
 import { isClosed, next } from './life/life.ts'
 import { Ports } from './life/ports.ts'
@@ -58,6 +60,7 @@ export class Runner {
   readonly trace: Trace
   readonly interception: Interception
   readonly directory: Directory | null
+  readonly autopilot: Autopilot | null
   /** What `beforeClose()` was given. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
   lastError: Error | null = null
@@ -69,6 +72,9 @@ export class Runner {
   readonly #program: Program
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
+  readonly #busy: BusyWait
+  /** `db.close()` was called since the database began to open. */
+  #isCloseCalled = false
   /** Like `run.changed`, but it outlives a run. */
   readonly #changed: Conditions
   #run: Run
@@ -77,7 +83,6 @@ export class Runner {
 
   constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program) {
     this.db = db
-    this.#settings = settings
     this.#internals = internals
     this.#env = inContext(internals.env, this.#context)
     this.#program = program
@@ -90,7 +95,23 @@ export class Runner {
     const { keyBytesMax, valueBytesMax, writeBytesMax } = settings
     const settle = (): Promise<void> | null => this.directory?.settle() ?? null
     const onReadError = (error: unknown): void => { this.#run.node.integrity.onReadError(error) }
-    this.interception = intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError })
+    const open = (attempt: () => Promise<void>): Promise<boolean> => this.#open(attempt)
+    this.#busy = new BusyWait({
+      env: this.#env,
+      settings,
+      directory: () => this.directory,
+      isOpening: () => db.status === 'opening',
+      log: text => { this.notices.log(text) }
+    })
+    this.autopilot = settings.autopilot === null ? null : this.#makeAutopilot(settings)
+    this.#settings = this.autopilot?.settings ?? settings
+    try {
+      this.interception =
+        intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
+    } catch (error) {
+      this.autopilot?.uninstall()
+      throw error
+    }
     this.directory = internals.directory?.(
       this.interception.directory, error => { this.emitError(error) }, message => { this.notices.warn(message) }
     ) ?? null
@@ -110,6 +131,9 @@ export class Runner {
     // One that was never open tells nobody that it is closed.
     return status === 'opening' && this.db.status === 'closed' ? 'closed' : status
   }
+
+  /** What this replicator waits for before it has a node that runs, for people; empty if for nothing. */
+  get waitingFor (): string { return this.#busy.waitingFor || (this.autopilot?.waitingFor ?? '') }
 
   get statusSince (): number { return this.#seen.since }
 
@@ -149,8 +173,12 @@ export class Runner {
   /** Resolves when the database is open or closed. Rejects like `opened()`, but does not mind that it is closed. */
   async notOpening (): Promise<void> {
     if (this.db.status === 'opening') await this.opened()
+    if (this.#run.node.isRestarting) await this.restarted(false)
     this.assertNotFailed()
   }
+
+  /** Resolves when autopilot has replaced the node, or has given up. Rejects after the timeout of a write or a read. */
+  async restarted (isWrite: boolean): Promise<void> { await this.autopilot?.hold(this.#run, isWrite) }
 
   assertNotFailed (): void {
     if (this.#run.status === 'failed') throw this.#run.failure
@@ -159,7 +187,20 @@ export class Runner {
   async listen (options: number | ListenOptions): Promise<Listener> {
     if (this.closed) await refuse(this.#env, closedError('replicator'))
     const run = this.#run
-    const adding = this.#context(() => this.#ports.add(run.network, options))
+    const add = async (): Promise<Listener> => {
+      for (;;) {
+        const { network } = run
+        try {
+          return await this.#ports.add(network, options)
+        } catch (error) {
+          if ((error as { code?: unknown }).code !== codes.closed) throw error
+          // A restart of the node has closed this network, and makes another.
+          await run.changed.until(() => run.network !== network || run.stopping || !run.node.isRestarting)
+          if (run.network === network) throw error
+        }
+      }
+    }
+    const adding = this.#context(() => this.#busy.listen(add, () => run.stopping))
     const listener = await adding.catch((error: { code?: unknown }) => {
       // The network of a failed node is closed: report why the node has failed.
       throw error.code === codes.closed ? run.node.stopError : error
@@ -208,6 +249,11 @@ export class Runner {
   #gate (): Gate {
     const runner = this
     const writes = new LevelQueue(this.#settings, this.#env)
+    const waitFor = (wait: (node: Node) => Promise<void> | null): Promise<void> | null => {
+      if (this.readsLocally) return this.#waitForStart()
+      const { node } = this
+      return node.isRestarting ? this.restarted(false).then(async () => { await wait(this.node) }) : wait(node)
+    }
     return {
       get passes () {
         // Asked before each read: only what has to wait looks whether the database is open.
@@ -220,16 +266,18 @@ export class Runner {
       unapplied: () => this.#run.node.core?.unapplied ?? [],
       onSnapshot: () => { this.#run.node.requests.reads.onRead() },
       waitForStore: () => this.#run.node.requests.waitForStore(),
-      write: (body, key, level, owns) => this.closed
-        ? refuse(this.#env, closedError('replicator', 'aborted'))
-        : writes.write(this.node, body, key, level, owns),
+      write: (body, key, level, owns) => {
+        if (this.closed) return refuse(this.#env, closedError('replicator', 'aborted'))
+        const { node } = this
+        if (!node.isRestarting) return writes.write(node, body, key, level, owns)
+        return this.restarted(true).then(() => writes.write(this.node, body, key, level, owns))
+      },
       transact: (fn, idempotencyKey) => this.#program.transact(fn, idempotencyKey),
       get age () { return runner.node.core?.clock.age ?? 0 },
       onUnknownOption: option => { this.notices.warn(ignoredOptionWarning(option)) },
       lookUp: keys => (this.readsLocally ? null : this.node.requests.lookUp(keys)),
-      waitForKeys: keys => (this.readsLocally ? this.#waitForStart() : this.node.requests.waitForKeys(keys)),
-      waitForRange: (range: ByteRange) =>
-        this.readsLocally ? this.#waitForStart() : this.node.requests.waitForRange(range),
+      waitForKeys: keys => waitFor(node => node.requests.waitForKeys(keys)),
+      waitForRange: (range: ByteRange) => waitFor(node => node.requests.waitForRange(range)),
       onStoreOpening: () => this.#reopen({ type: 'opening' }).lock(),
       onStoreOpen: () => this.#start(),
       onStoreUnopened: error => this.#unopened(
@@ -237,6 +285,7 @@ export class Runner {
       ),
       onCloseCalled: () => {
         const run = this.#run
+        this.#isCloseCalled = true
         run.tasks.excuseCaller(closedError('database'))
         // Else the node stops when the storage closes, as late as it can.
         return this.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
@@ -275,10 +324,18 @@ export class Runner {
     const { life } = this.#run
     if (life.is === 'stopped' && next(life, event) !== life) {
       this.#run = this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env)))
-      for (const address of this.#addedPeers) this.#run.node.addPeer(address)
     }
     this.#run.send(event)
     return this.#run
+  }
+
+  /** Resolves with false if the storage is damaged, and autopilot will replace it. */
+  #open (attempt: () => Promise<void>): Promise<boolean> {
+    const run = this.#reopen({ type: 'opening' })
+    const autopilot = run.stopping ? null : this.autopilot
+    this.#isCloseCalled = false
+    const open = (): Promise<boolean> => autopilot?.openStore(attempt) ?? attempt().then(() => true)
+    return this.#busy.open(open, () => this.#isCloseCalled || run.stopping)
   }
 
   async #start (): Promise<void> {
@@ -303,6 +360,23 @@ export class Runner {
     if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
   }
 
+  #makeAutopilot (settings: Settings): Autopilot {
+    return new Autopilot(settings, {
+      db: this.db,
+      env: this.#env,
+      internals: this.#internals,
+      addedPeers: this.#addedPeers,
+      interception: () => this.interception,
+      directorySettled: () => this.directory?.guard?.settled(),
+      onAction: event => {
+        const isRoutine = event.action === 'join' || event.action === 'leave'
+        this.notices.log(`autopilot: ${event.message}`, isRoutine ? 'info' : 'warn')
+        this.#emit('autopilot', event)
+      },
+      onError: error => { this.emitError(error) }
+    })
+  }
+
   #makeRun (network: ServedNetwork): Run {
     const { store } = this.interception
     const { directory, trace, hooks } = this
@@ -315,10 +389,22 @@ export class Runner {
       hooks,
       ports: this.#ports,
       drainTimeoutMs: this.#settings.drainTimeoutMs,
-      makeNode: life =>
-        new Node(store, directory, network, this.#settings, env, context, trace, this.#events(), life, resolver),
+      restarter: this.autopilot,
+      makeNetwork: () => this.#internals.network(this.#settings, env),
+      makeNode: (life, network) => {
+        const node =
+          new Node(store, directory, network, this.#settings, env, context, trace, this.#events(), life, resolver)
+        for (const address of this.#addedPeers) node.addPeer(address)
+        return node
+      },
       onChange: () => { this.#onChange() },
-      onStopped: () => { this.#emit('closed') },
+      onStopped: () => {
+        // Without a storage, the database must not outlive the node that keeps callers away from it.
+        if (this.interception.isDetached && this.db.status !== 'closing') {
+          this.db.close().catch((error: Error) => { this.emitError(error) })
+        }
+        this.#emit('closed')
+      },
       onError: error => { this.emitError(error) }
     })
   }
@@ -352,6 +438,7 @@ export class Runner {
       const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
       await this.directory?.guard?.forget()
       await purge(this.interception.store, log, force)
+      await this.autopilot?.forget()
     } finally {
       await this.directory?.release()
     }
@@ -391,6 +478,7 @@ export class Runner {
     return {
       onReady: () => {
         this.#warnOfName()
+        this.autopilot?.remember(this.#run.node)
         this.lastError = null
         this.notices.forgive()
         this.#onChange()
@@ -400,7 +488,9 @@ export class Runner {
         this.#onChange()
         this.#emit('notready')
       },
+      onAutopilot: effect => { this.autopilot?.onEffect(this.#run.node, effect) },
       onView: (view) => {
+        this.autopilot?.remember(this.#run.node)
         // It may be heard of first, and installed later.
         if (view.cluster === last?.cluster && view.epoch <= last.epoch) return
         last = view

@@ -1,5 +1,5 @@
 import type { ErrorCode, ReplicatorError } from './base/errors.ts'
-import type { SyncProgress } from './events.ts'
+import type { AutopilotAction, SyncProgress } from './events.ts'
 import type { Address, SecretUse } from './net/network.ts'
 import { bestOf } from './net/whereabouts.ts'
 import type { ExchangeStats } from './exchange-stats.ts'
@@ -45,6 +45,14 @@ export interface PeerStats {
   /** Received and sent over this connection. */
   bytesIn: number
   bytesOut: number
+}
+
+export interface AutopilotStats {
+  /** The options of this node. */
+  members: number
+  deadAfterMs: number
+  /** How many `autopilot` events of each kind this replicator has emitted. */
+  actions: Record<AutopilotAction, number>
 }
 
 /** What a node knows of itself and its cluster. */
@@ -152,6 +160,8 @@ export interface ReplicatorStats {
   secrets: SecretUse[]
   /** Those of `quorum-level/exchange` that run on this node. */
   exchanges: ExchangeStats[]
+  /** Null without the option `autopilot`. */
+  autopilot: AutopilotStats | null
   /** What this node waits for before it can be ready; empty if for nothing. */
   waitingFor: string
   /** Why this node has stopped taking part; null if it has not. */
@@ -173,11 +183,11 @@ const absent = {
 }
 
 /** What the node does not know. */
-type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets'
+type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets' | 'autopilot' | 'waitingFor'
 
 export function statsOf (
   node: Node,
-  { status, statusSince, lastError, exchanges, secrets }: Pick<ReplicatorStats, Given>,
+  { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }: Pick<ReplicatorStats, Given>,
   settings: Settings
 ): ReplicatorStats {
   const { core, standing } = node
@@ -268,14 +278,15 @@ export function statsOf (
     peers: [...connected, ...missing],
     secrets,
     exchanges,
+    autopilot,
     waitingFor:
       status === 'ready' || status === 'closed'
         ? ''
         : status === 'failed'
           ? (lastError?.message ?? '')
-          : node.waitingFor,
+          : waitingFor || node.waitingFor,
     // If the database cannot be opened, there is no node that could fail, or only the previous one.
-    failure: status === 'failed' ? (lastError as ReplicatorError) : node.failure,
+    failure: status === 'failed' ? (lastError as ReplicatorError) : node.isRestarting ? null : node.failure,
     lastError
   }
 }

@@ -1,5 +1,6 @@
 import { assert } from '../base/errors.ts'
 import type { Agreement } from './views/agreement.ts'
+import type { CoreAutopilot } from './views/autopilot.ts'
 import type { Parts } from './assembly.ts'
 import { assemble } from './assembly.ts'
 import type { Progress } from './catch-up/catch-up.ts'
@@ -95,6 +96,7 @@ export class Core implements Host {
   get clock (): LogClock { return this.#parts.clock }
   /** A peer below this level cannot take part with this node. */
   get floor (): number { return this.#parts.ownViews.newestAccepted?.level ?? 1 }
+  get autopilot (): CoreAutopilot | null { return this.#parts.agreement.autopilot }
   get vow (): Vow { return this.#parts.ownViews.vow }
   get installedView (): View | null { return this.#parts.ownViews.installedView }
   get knownView (): View | null { return this.#parts.ownViews.knownView }
@@ -272,6 +274,9 @@ export class Core implements Host {
       case 'resign':
         ownership.resign()
         break
+      case 'closing':
+        agreement.autopilot?.onClosing()
+        break
       case 'unreachable':
         submissions.rejectAll('unreachable')
         break
@@ -336,6 +341,7 @@ export class Core implements Host {
     role.coordinator?.onTick()
     if (ownViews.knownView !== null && observer === null) health.onTick(observe(this, this.#parts, ownViews.knownView))
     preference.onTick(this.#now)
+    agreement.autopilot?.onTick(this.#ready)
     agreement.evaluate()
     catchUp.onReceiving(receiving)
     if (ownViews.isBehind) catchUp.go()

@@ -54,6 +54,9 @@ export class Delivery {
       case 'rise':
         agreement.onRise(from, message.level)
         break
+      case 'autopilot':
+        agreement.autopilot?.onAutopilot(from, message)
+        break
       case 'propose':
         agreement.acceptor.onPropose(from, message)
         break

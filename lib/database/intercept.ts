@@ -18,7 +18,7 @@ import { privateApi, rootOf } from './private-api.ts'
 import { RangeReads } from './range-reads.ts'
 import { RawStore } from './raw-store.ts'
 import { ReadErrors } from './read-errors.ts'
-import { watchWrites } from './batches.ts'
+import { batchesOf, watchWrites } from './batches.ts'
 import { interceptCloseCalls } from './close-calls.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
@@ -46,6 +46,8 @@ export interface InterceptOptions extends Partial<WriteLimits> {
   readonly settle?: Settle
   /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
   readonly onReadError?: (error: unknown) => void
+  /** Opens the storage with `attempt`, perhaps several times. Resolves with false if it is to stay detached for now. */
+  readonly open?: (attempt: () => Promise<void>) => Promise<boolean>
 }
 
 export interface Interception {
@@ -60,6 +62,12 @@ export interface Interception {
    * run, and these may use it.
    */
   look (): void
+  /** The database is open to its user, and its storage is closed. */
+  readonly isDetached: boolean
+  /** Closes the storage alone, after `closeResources`, which has to close its iterators and snapshots. */
+  detach (closeResources: () => Promise<void>): Promise<void>
+  /** Opens a detached storage again. */
+  attach (): Promise<void>
   /** Gives the database back as it was. Reads that wait still end by the gate. Idempotent. */
   uninstall (): void
 }
@@ -126,16 +134,24 @@ export function intercept (
   const onOpen = async (): Promise<void> => {
     // While a hook of its opening runs, that is refused: the event `open` comes here again.
     if (isOrphan()) void Promise.allSettled([level.close()])
-    else if (store.begin()) await gate.onStoreOpen()
+    else if (!isDetached && store.begin()) await gate.onStoreOpen()
   }
   const onClosing = (): void => { gate.onClosing() }
+
+  const openStorage = options.open ?? (attempt => attempt().then(() => true))
+  let openOptions: object = {}
+  let isDetached = false
 
   const replacements: Partial<PrivateLevel> = {
     async _open (options: { multithreading?: boolean }) {
       store.isShared ||= options.multithreading === true
+      openOptions = options
+      let opening: Promise<void> | undefined
       try {
-        await gate.onStoreOpening()
-        await original._open.call(level, options)
+        isDetached = !await openStorage(async () => {
+          await (opening ??= gate.onStoreOpening())
+          await original._open.call(level, options)
+        })
         if (isOrphan()) {
           await original._close.call(level)
           throw new Error('The database that contains it was closed')
@@ -144,13 +160,14 @@ export function intercept (
         await gate.onStoreUnopened(error)
         throw error
       }
-      await onOpen()
+      await (isDetached ? gate.onStoreOpen() : onOpen())
     },
     async _close () {
       await gate.onStoreClosing()
       await store.end()
       try {
-        await original._close.call(level)
+        if (!isDetached) await original._close.call(level)
+        isDetached = false
       } catch (error) {
         // abstract-level takes it that the database is still open.
         void onOpen()
@@ -201,6 +218,20 @@ export function intercept (
     get isOpen () { return store.usable },
     look () {
       if (!store.usable && level.status === 'open') void onOpen()
+    },
+    get isDetached () { return isDetached },
+    async detach (closeResources) {
+      if (isDetached) return
+      isDetached = true
+      await store.end()
+      await closeResources()
+      await original._close.call(level)
+    },
+    async attach () {
+      await original._open.call(level, { ...openOptions, createIfMissing: true, errorIfExists: false })
+      batchesOf(root).failure = null
+      isDetached = false
+      store.begin()
     },
     uninstall () {
       store.release()

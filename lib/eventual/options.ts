@@ -6,7 +6,7 @@ import { readOptions } from '../options/read-options.ts'
 
 /** Only a cluster has a use for them. */
 const clusterOptions =
-  ['sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'coordinator', 'observersMax'] as const
+  ['sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'autopilot', 'coordinator', 'observersMax'] as const
 
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**

@@ -91,6 +91,7 @@ const readOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
 })
 
 interface Feed<K, V> {
+  readonly node: Node
   readonly news: AsyncGenerator<News[], void, void>
   /** Received, but not asked for yet. */
   readonly ahead: News[]
@@ -157,12 +158,27 @@ export class Changes {
     }
     // Its caller may not ask for more then.
     if (signal != null) unlisten = onAbort(signal, () => { void end() })
+    let { since } = options
     const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {
-      const { news, ahead, range, decoder } = await (beginning ??= this.#begin(options, controller.signal, raw))
-      if (isEnded) return
-      if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
-      const next = ahead.shift()
-      return next && toPublic(next, range, decoder)
+      for (;;) {
+        const begun = (beginning ??= this.#begin({ ...options, since }, controller.signal, raw))
+        const { node, news, ahead, range, decoder } = await begun
+        if (isEnded) return
+        try {
+          if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
+        } catch (error) {
+          if (!node.isRestarting) throw error
+        }
+        const next = ahead.shift()
+        if (next !== undefined) {
+          const item = toPublic(next, range, decoder)
+          since = item.position
+          return item
+        }
+        if (!node.isRestarting) return
+        // Autopilot replaces the node: the feed goes on with the next one, after the last item.
+        if (beginning === begun) beginning = null
+      }
     }
     return {
       [Symbol.asyncIterator] () { return this },
@@ -199,9 +215,9 @@ export class Changes {
         'This observer holds a part of the data, and knows of no changes elsewhere'
       )
     }
-    const followed = await this.#followed(stop, live)
+    const { node, ...followed } = await this.#followed(stop, live)
     // The positions of a raw range are those of the whole database.
-    return { news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
+    return { node, news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
   }
 
   /** The log itself behind a `position` of the whole database. */
@@ -219,14 +235,24 @@ export class Changes {
   }
 
   /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
-  async #followed (signal: AbortSignal | undefined, insists: boolean, isLocal = false): Promise<Followed> {
+  async #followed (
+    signal: AbortSignal | undefined, insists: boolean, isLocal = false
+  ): Promise<Followed & { readonly node: Node }> {
     const when = (error: Error): boolean => insists && isReadTimeout(error)
     const insist = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
     await insist(this.#opened)
     // One that was closed gets another when it opens again.
     const node = this.#nodeOf()
-    if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
+    // Also where the run has stopped during a restart.
+    if (node.isRestarting) throw node.stopError
+    try {
+      if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
+    } catch (error) {
+      if (!node.isRestarting) throw error
+      return await this.#followed(signal, insists, isLocal)
+    }
     return {
+      node,
       hub: this.hubOf(node),
       store: this.#store,
       pieceBytes: this.#pieceBytes,

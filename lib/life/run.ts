@@ -13,6 +13,16 @@ import { isStopping, next, refusalIn } from './life.ts'
 import type { Ports } from './ports.ts'
 import { Tasks } from './tasks.ts'
 
+/** Replaces a node that has failed by another in the same run: autopilot. */
+export interface Restarter {
+  /** Each node starts when this has resolved, and fails with what it rejects with. */
+  prepare (): Promise<void>
+  /** If it begins to replace the node of this run, returns the error for the callers of that node. */
+  restart (run: Run, error: ReplicatorError): ReplicatorError | null
+  /** The run has ended. Never rejects. */
+  release (): Promise<void>
+}
+
 /** What outlives a run. */
 export interface RunHost {
   readonly env: Environment
@@ -23,7 +33,9 @@ export interface RunHost {
   readonly ports: Ports
   /** Called at the start of each graceful shutdown. */
   readonly hooks: ReadonlySet<{ readonly fn: () => unknown }>
-  makeNode (life: NodeLife): Node
+  readonly restarter: Restarter | null
+  makeNetwork (): ServedNetwork
+  makeNode (life: NodeLife, network: ServedNetwork): Node
   /** `life` has changed: check `changed`. */
   onChange (): void
   onStopped (): void
@@ -35,13 +47,15 @@ export interface RunHost {
  * tasks on top. `next()` decides each transition; this does the work of each state.
  */
 export class Run implements NodeLife {
-  readonly network: ServedNetwork
-  readonly node: Node
+  /** Both are replaced when autopilot restarts the node. */
+  network: ServedNetwork
+  node: Node
   readonly tasks: Tasks
   /** Checked whenever `life` or `status` changes. */
   readonly changed: Conditions
   readonly #host: RunHost
   #life: Life = { is: 'waiting' }
+  #hasRestarted = false
   #locking: Promise<unknown> = Promise.resolve()
 
   constructor (network: ServedNetwork, host: RunHost) {
@@ -49,7 +63,7 @@ export class Run implements NodeLife {
     this.tasks = new Tasks(host.env)
     this.changed = new Conditions(host.env)
     this.network = network
-    this.node = host.makeNode(this)
+    this.node = host.makeNode(this, network)
   }
 
   get life (): Life { return this.#life }
@@ -59,12 +73,15 @@ export class Run implements NodeLife {
   get refusal (): CloseReason | null { return refusalIn(this.#life) }
 
   /** Why the database could not be opened, or the node has stopped by itself. */
-  get failure (): Error | null { return this.#life.is === 'unopened' ? this.#life.error : this.node.failure }
+  get failure (): Error | null {
+    return this.#life.is === 'unopened' ? this.#life.error : this.node.isRestarting ? null : this.node.failure
+  }
 
   get status (): ReplicatorStatus {
     if (this.#life.is === 'stopped') return 'closed'
     if (this.failure !== null) return 'failed'
-    return this.node.isAnnouncedReady ? 'ready' : this.node.started ? 'notready' : 'opening'
+    if (this.node.isAnnouncedReady && !this.node.isRestarting) return 'ready'
+    return this.node.started || this.#hasRestarted ? 'notready' : 'opening'
   }
 
   /** A shutdown has something to wait for. */
@@ -77,6 +94,31 @@ export class Run implements NodeLife {
     const life = this.#life = next(before, event)
     this.#host.onChange()
     if (life.is !== before.is) this.#host.context(() => { this.#enter(life, before) })
+  }
+
+  restart (error: ReplicatorError): ReplicatorError | null {
+    const passing = this.#life.is === 'running' ? this.#host.restarter?.restart(this, error) ?? null : null
+    this.#hasRestarted ||= passing !== null
+    return passing
+  }
+
+  /** During a restart: closes the network, and listens on a new one. Resolves with false if the run has stopped. */
+  async replaceNetwork (): Promise<boolean> {
+    await this.#host.ports.unbind()
+    await this.network.close()
+    if (this.stopping) return false
+    this.network = this.#host.makeNetwork()
+    this.#host.ports.bind(this.network, error => { this.#host.onError(error) })
+    this.#host.onChange()
+    return true
+  }
+
+  /** Ends a restart. The network must not have been started. */
+  replaceNode (): void {
+    if (this.stopping) return
+    this.node = this.#host.makeNode(this, this.network)
+    this.node.run()
+    this.#host.onChange()
   }
 
   /** Before the storage opens. Rejects if another node of this process has it. */
@@ -92,7 +134,10 @@ export class Run implements NodeLife {
 
   /** Releases the ports and the directory. */
   async release (): Promise<void> {
+    if (this.#host.restarter !== null) await this.#host.restarter.release()
     await this.#host.ports.unbind()
+    // A restart may have left a network without a node.
+    if (this.#hasRestarted) await this.network.close()
     await this.#locking
     await this.#host.directory?.release()
   }
@@ -123,7 +168,7 @@ export class Run implements NodeLife {
       case 'running':
         if (before.is === 'drained') break
         this.#host.ports.bind(this.network, error => { this.#host.onError(error) })
-        this.node.run()
+        this.node.run(this.#host.restarter?.prepare())
         break
       case 'draining':
         this.#work(life.is, this.#finishWriters(life.reason))

@@ -35,6 +35,8 @@ export class Addresses {
   readonly #events: LinkEvents
   readonly #discovery: Discovery
   readonly #isObserver: boolean
+  /** A founder also waits for every address behind the names: any of them may be a member of a cluster. */
+  readonly #requiresDns: boolean
   #own: Address | null
   #configured: readonly Address[] = []
   #dns: readonly Address[] = []
@@ -52,7 +54,8 @@ export class Addresses {
   /** `links`: those that there are. */
   constructor (
     network: Network,
-    { address, discovery, role }: Pick<Settings, 'address' | 'discovery' | 'role'>,
+    { address, discovery, role, autopilot }:
+    Pick<Settings, 'address' | 'discovery' | 'role'> & Partial<Pick<Settings, 'autopilot'>>,
     env: Environment,
     resolver: Resolver | undefined,
     owner: LinkOwner,
@@ -64,12 +67,14 @@ export class Addresses {
     this.#links = links
     this.#events = events
     this.#isObserver = role === 'observer'
+    this.#requiresDns = autopilot != null && discovery.length > 0
     // No node need dial an observer.
     this.#own = this.#isObserver ? null : address
     this.#discovery = new Discovery(env, resolver, discovery, {
       onFound: addresses => {
         this.#dns = addresses
         this.update()
+        if (this.#requiresDns) this.#tellPeers()
       },
       onError: error => { events.onError(error) }
     })
@@ -294,9 +299,11 @@ export class Addresses {
 
   /** Tells the core who has answered at the configured addresses. */
   #tellPeers (): void {
-    const ids = this.#configured.map(address => this.#resultOf(address).id)
+    const found = this.#requiresDns ? without(this.#dns, [this.#own]) : []
+    const ids = [...this.#configured, ...found].map(address => this.#resultOf(address).id)
+    const unanswered = this.#requiresDns && this.#dns.length === 0 ? 1 : 0
     const required = [...new Set(ids.filter(id => id !== null))].filter(id => id !== this.#owner.id).sort()
-    this.#events.onInput({ type: 'peers', required, unresolved: ids.filter(id => id === null).length })
+    this.#events.onInput({ type: 'peers', required, unresolved: ids.filter(id => id === null).length + unanswered })
   }
 }
 

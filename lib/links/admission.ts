@@ -17,8 +17,8 @@ const SESSIONS_MAX = fixedLimits.sessions.value
 
 /** Decides which peers this node lets in, how much they may send, and what it means if others refuse this node. */
 export class Admission {
-  /** The cluster that this node is to join; empty: any. */
-  readonly #cluster: string
+  /** `cluster` is the one that this node is to join; empty: any. Autopilot learns it after the node is made. */
+  readonly #settings: Pick<Settings, 'cluster'>
   readonly #hasSecret: boolean
   readonly #observersMax: number
   readonly #owner: LinkOwner
@@ -30,14 +30,14 @@ export class Admission {
 
   /** `links`: those that there are. */
   constructor (
-    { cluster, secrets, observersMax }: Pick<Settings, 'cluster' | 'secrets' | 'observersMax'>,
+    settings: Pick<Settings, 'cluster' | 'secrets' | 'observersMax'>,
     owner: LinkOwner,
     links: ReadonlyMap<MemberId, Link>,
     events: Pick<LinkEvents, 'onSighting'>
   ) {
-    this.#cluster = cluster
-    this.#hasSecret = secrets.length > 0
-    this.#observersMax = observersMax
+    this.#settings = settings
+    this.#hasSecret = settings.secrets.length > 0
+    this.#observersMax = settings.observersMax
     this.#owner = owner
     this.#links = links
     this.#events = events
@@ -61,7 +61,7 @@ export class Admission {
     // Once this node belongs to a cluster, the one that it was to join does not count: recover() may have changed the
     // id.
     const { cluster, knownView } = this.#owner
-    if (isOther(cluster) || (knownView === null && isOther(this.#cluster))) return codes.clusterMismatch
+    if (isOther(cluster) || (knownView === null && isOther(this.#settings.cluster))) return codes.clusterMismatch
     // A node that is no member may still need the cluster, but shall not take a member's place.
     const others = [...this.#links.values()].filter(
       ({ session }) => session.peer.observer === peer.observer && session.peer.id !== peer.id

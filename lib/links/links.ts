@@ -41,7 +41,8 @@ export class Links implements NetworkHandler {
 
   constructor (
     network: Network,
-    settings: Pick<Settings, 'address' | 'cluster' | 'discovery' | 'role' | 'secrets' | 'observersMax' | 'level'>,
+    settings: Pick<Settings, 'address' | 'cluster' | 'discovery' | 'role' | 'secrets' | 'observersMax' | 'level'> &
+      Partial<Pick<Settings, 'autopilot'>>,
     env: Environment,
     resolver: Resolver | undefined,
     owner: LinkOwner,

@@ -151,6 +151,9 @@ gauge(
   'For how long writes have waited on a node that is still ready, as during a failover.',
   ({ pause }) => (pause?.ms ?? 0) / 1000
 )
+counter('autopilot_actions_total', 'What autopilot has done on this node.', ({ autopilot }) =>
+  Object.entries(autopilot?.actions ?? {}).map(([action, count]) => [{ action }, count])
+)
 gauge('catching_up', 'Whether the node is getting what it lacks.', ({ sync }) => Number(sync !== null))
 gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, committed, applied }) => {
   // Until the log has been read. A 0 would look as if everything was written anew afterwards.

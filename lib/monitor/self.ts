@@ -15,14 +15,15 @@ export interface Watched {
 }
 
 /** Fields that a program's own wrapper of a replicator may lack. */
-type Newer = 'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance'
+type Newer =
+  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot'
 type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
   const tolerance = { hasMinConsensus: false, failureTolerance: null }
-  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...tolerance, ...stats, peers }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], autopilot: null, ...tolerance, ...stats, peers }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */

@@ -55,6 +55,9 @@ export class Changes {
   /** This node is leaving. */
   get leaving (): boolean { return this.#leavers > 0 }
 
+  /** This node was removed, and the others know it. */
+  get isOut (): boolean { return this.#isOut }
+
   /** Throws if leaving is out of the question. */
   assertMayLeave (): void {
     const { core, id } = this.#host

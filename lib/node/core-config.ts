@@ -4,8 +4,8 @@ import { fixedLimits } from '../limits.ts'
 import type { Settings } from '../options/options.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
-export function beginsWithout ({ founders, minConsensus, discovery }: Settings): boolean {
-  return founders > 0 && minConsensus !== null && discovery.length === 0
+export function beginsWithout ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
+  return founders > 0 && minConsensus !== null && discovery.length === 0 && autopilot === null
 }
 
 /**
@@ -36,6 +36,7 @@ export function coreConfig (
     cluster: settings.cluster,
     overwrite: settings.overwrite,
     replaces: settings.replaces,
+    autopilot: settings.autopilot,
     handsOver: settings.coordinator === 'auto',
     failureTimeoutMs: settings.failureTimeoutMs,
     logBytesMax: settings.logBytesMax,

@@ -23,6 +23,8 @@ export interface Others {
  */
 export function describeWaiting (core: Core | null, minConsensus: number | null, others: Others): string {
   const { missing } = others
+  const obstacle = core?.ready === false ? core.autopilot?.waitingFor ?? '' : ''
+  if (obstacle !== '') return obstacle
   const beginning = describeBeginning(core?.agreement.founders.beginning ?? null, missing.join(', '))
   if (beginning !== '') return beginning
   const seeder = core?.seeder ?? null

@@ -74,6 +74,7 @@ export class Effects {
         debug('%s disconnects %s, which %s', this.#standing.label, effect.peer.slice(0, 8), effect.reason)
         this.#links.disconnect(effect.peer, effect.isFault)
         break
+      case 'autopilot':
       case 'diverged':
       case 'conflict':
       case 'denied':

@@ -1,4 +1,5 @@
 import type { Progress } from '../core/catch-up/catch-up.ts'
+import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { View } from '../core/model/view.ts'
 import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import type { LinkEvents } from '../links/owner.ts'
@@ -17,6 +18,7 @@ export interface NodeEvents extends Omit<
   /** This node has learned of a newer view. */
   onView(view: View): void
   onSync(progress: Progress): void
+  onAutopilot(effect: AutopilotEffect): void
   /** This node has stopped taking part. */
   onFailed(error: ReplicatorError): void
 }
@@ -27,4 +29,6 @@ export interface NodeLife {
   readonly stopping: boolean
   /** Why it takes no writes; null if it does. */
   readonly refusal: CloseReason | null
+  /** The node has failed. If another will take its place, returns the error for the callers of this one. */
+  restart? (error: ReplicatorError): ReplicatorError | null
 }

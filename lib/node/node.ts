@@ -1,6 +1,7 @@
 import createDebug from 'debug'
 import type { Progress } from '../core/catch-up/catch-up.ts'
 import { Core } from '../core/core.ts'
+import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { Input, WriteCall } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { View } from '../core/model/view.ts'
@@ -78,6 +79,7 @@ export class Node {
   /** Set when nothing is decided here any more. Resolves when the store is not used any more. */
   #ending: Promise<void> | null = null
   #failure: ReplicatorError | null = null
+  #isRestarting = false
   #wasView: View | null = null
   #progress: Progress | null = null
   #wasComplete = true
@@ -167,8 +169,9 @@ export class Node {
   // Starting and stopping.
 
   /** Recovers from disk and starts to connect. If the disk is not as it should be, changes nothing and fails. */
-  run (): void {
-    this.#starting = this.#open().catch((error: unknown) => { this.fail(error as ReplicatorError) })
+  run (prepared?: Promise<void>): void {
+    const opening = prepared?.then(() => this.#open()) ?? this.#open()
+    this.#starting = opening.catch((error: unknown) => { this.fail(error as ReplicatorError) })
   }
 
   async #open (): Promise<void> {
@@ -239,22 +242,53 @@ export class Node {
       await this.settle(() => resigns && (core.owns || disk?.sweeps === true))
     }
     await this.#starting
+    if (this.core?.autopilot != null && !this.stopped) await this.#offerToLeave(this.core)
     // What was decided last is told before the connections end.
     this.#steps.flush(true)
     await this.#end('closed')
     if (this.core?.intact === true && this.#failure === null) await this.standing.disk?.markIntact()
   }
 
+  /** Stays while autopilot removes the closing members that the cluster can spare, this one perhaps included. */
+  async #offerToLeave (core: Core): Promise<void> {
+    const isMember = (): boolean => core.knownView?.members.includes(this.id) === true
+    if (!isMember()) return
+    this.input({ type: 'closing' })
+    const isDone = (): boolean =>
+      this.stopped || (isMember() ? core.autopilot?.awaitsLeaving !== true : this.changes.isOut)
+    await this.#settling.until(isDone, { timeoutMs: this.#settings.drainTimeoutMs })
+  }
+
   /** This node cannot go on. */
   fail (error: ReplicatorError): void {
     if (this.#failure !== null) return
-    this.#failure = error
+    const passing = this.#life.restart?.(error) ?? null
+    this.#failure = passing ?? error
+    this.#isRestarting = passing !== null
     if (error.code === codes.corruption) this.#directory?.guard?.markDamaged(error)
     this.#tracer.onFailed(error)
     debug('%s failed: %s', this.standing.label, error.message)
-    this.#events.onFailed(error)
+    if (passing === null) this.#events.onFailed(error)
     void this.#end('failed')
   }
+
+  /** No other node takes the place of this one after all. */
+  failForGood (error: ReplicatorError): void {
+    this.#isRestarting = false
+    this.#failure = error
+    this.#events.onFailed(error)
+  }
+
+  /** Resolves when a node that has failed does not use its store and its network any more. */
+  async ended (): Promise<void> {
+    await this.#starting
+    await this.#ending
+  }
+
+  /** It has failed, and another node takes its place. */
+  get isRestarting (): boolean { return this.#isRestarting }
+
+  onAutopilot (effect: AutopilotEffect): void { this.#events.onAutopilot(effect) }
 
   /** Another node has seen more of this one than it knows itself. */
   onStale (): void {
@@ -299,7 +333,10 @@ export class Node {
   get refusal (): CloseReason | null { return this.#life.refusal ?? (this.changes.leaving ? 'leaving' : null) }
 
   /** For callers that come when it stops. */
-  get stopError (): ReplicatorError { return this.#failure ?? closedError(this.refusal ?? 'database') }
+  get stopError (): ReplicatorError {
+    const failure = this.isRestarting && this.#life.stopping ? null : this.#failure
+    return failure ?? closedError(this.refusal ?? 'database')
+  }
 
   // How it is, and what it waits for.
 

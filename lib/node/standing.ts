@@ -61,6 +61,11 @@ export class Standing implements LinkOwner {
   /** False while the data are half of a copy. */
   get complete (): boolean { return this.core === null || (this.core.complete && !this.core.mustCopy) }
 
+  /** With autopilot, an empty node that has known a cluster holds no state of the database until it has a copy. */
+  get lacksCopy (): boolean {
+    return this.core?.knownView === null && this.core.autopilot !== null && this.#settings.cluster !== ''
+  }
+
   /** For how long, in milliseconds, this node surely owns its keys; 0: maybe no more. */
   get ownedMs (): number { return this.core?.ownership.left(this.#env.now(), this.#env.wall()) ?? 0 }
 

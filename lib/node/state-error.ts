@@ -3,9 +3,14 @@ import { witnessError } from './changes.ts'
 import type { Node } from './node.ts'
 
 /** Why the data in this node's store are no state of the database; null if they are one. */
-export function whyNoState ({ standing, failure }: Pick<Node, 'standing' | 'failure'>): ReplicatorError | null {
+export function whyNoState (
+  { standing, failure, isRestarting }: Pick<Node, 'standing' | 'failure' | 'isRestarting'>
+): ReplicatorError | null {
   if (standing.isWitness) return witnessError()
   if (failure?.code === codes.corruption) return failure
+  if (isRestarting || standing.lacksCopy) {
+    return new ReplicatorError(codes.incomplete, 'This node has to get a new copy of the data: wait for ready()')
+  }
   // It could not start: what a power cut has taken was not applied again.
   if (standing.core === null) return failure
   return standing.complete

@@ -1,4 +1,5 @@
 import type { Core } from '../core/core.ts'
+import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { Effect } from '../core/model/effects.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Settings } from '../options/options.ts'
@@ -6,7 +7,7 @@ import type { Changes } from './changes.ts'
 import { conflictError, deniedError, reachedError, removedError } from './changes.ts'
 import { beginsWithout } from './core-config.ts'
 
-export type Verdict = Effect & { type: 'diverged' | 'conflict' | 'denied' | 'removed' | 'refused' }
+export type Verdict = Effect & { type: 'autopilot' | 'diverged' | 'conflict' | 'denied' | 'removed' | 'refused' }
 
 interface VerdictHost {
   readonly core: Core | null
@@ -15,6 +16,7 @@ interface VerdictHost {
   fail (error: ReplicatorError): void
   /** Another node has seen more of this one than it knows itself. */
   onStale (): void
+  onAutopilot (effect: AutopilotEffect): void
 }
 
 /**
@@ -37,6 +39,9 @@ export class Verdicts {
 
   take (verdict: Verdict): void {
     switch (verdict.type) {
+      case 'autopilot':
+        this.#host.onAutopilot(verdict)
+        break
       case 'diverged':
         this.#host.fail(
           new ReplicatorError(
@@ -56,11 +61,14 @@ export class Verdicts {
         if (verdict.why === 'stale') this.#host.onStale()
         // A member ignores the denial of a removal that no caller waits for any more.
         else if (!this.#host.changes.onDenied(verdict.id, verdict.why) && this.#host.core?.joining != null) {
-          this.#host.fail(deniedError(verdict.why))
+          // With autopilot, a joiner goes on asking until its place is free.
+          if (this.#settings.autopilot === null) this.#host.fail(deniedError(verdict.why))
         }
         break
       case 'removed':
-        if (!this.#host.changes.onRemoved()) this.#host.fail(removedError())
+        if (!this.#host.changes.onRemoved() && this.#host.core?.autopilot?.isClosing !== true) {
+          this.#host.fail(removedError())
+        }
         break
       case 'refused':
         this.#host.fail(reachedError(verdict.why, this.#settings.role, beginsWithout(this.#settings)))

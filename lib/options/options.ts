@@ -1,5 +1,6 @@
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { AutopilotConfig } from '../core/model/autopilot.ts'
 import type { Schema } from '../core/model/level.ts'
 import type { Address, PeerName } from '../net/network.ts'
 
@@ -18,6 +19,16 @@ export interface Logger {
   info (text: string): void
   warn (text: string): void
   error (text: string): void
+}
+
+export interface AutopilotOptions {
+  /** How many nodes you run between deployments, from 3 to 63. */
+  members: number
+  /**
+   * A member that has been disconnected for this many milliseconds is removed, once `members` others are live.
+   * @defaultValue 600_000
+   */
+  deadAfterMs?: number | undefined
 }
 
 export interface ReplicatorOptions {
@@ -125,6 +136,18 @@ export interface ReplicatorOptions {
    * have each other among their peers.
    */
   founders?: number | undefined
+  /**
+   * The cluster looks after its members: a node that has lost or damaged its data gets a new copy, and dead or surplus
+   * members are removed. Needs `name`, and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
+   * @example { members: 3 }
+   */
+  autopilot?: AutopilotOptions | undefined
+  /**
+   * For this many milliseconds a node waits while another process has its directory or its port, as during a reload.
+   * Without this option or `autopilot`, it waits for the port only if it has had to wait for the directory.
+   * @defaultValue 30_000
+   */
+  busyTimeoutMs?: number | undefined
   /** If this node joins a cluster: true deletes the data that it brings along. Default false: it refuses to join. */
   overwrite?: boolean | undefined
   /**
@@ -156,7 +179,8 @@ export interface ReplicatorOptions {
 
 /** The options that have another name or type in `Settings`. */
 type Converted =
-  'host' | 'port' | 'peers' | 'minConsensus' | 'consistency' | 'transport' | 'secret' | 'sublevel' | 'schema' | 'logger'
+  'host' | 'port' | 'peers' | 'minConsensus' | 'consistency' | 'transport' | 'secret' | 'sublevel' | 'schema' |
+  'logger' | 'autopilot'
 
 type WithDefaults<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> }
 
@@ -178,6 +202,9 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   readonly secrets: readonly Uint8Array[]
   /** The prefix of the keys that an observer holds; null: all. */
   readonly part: Uint8Array | null
+  readonly autopilot: AutopilotConfig | null
+  /** A port that is in use is awaited even if the directory was free. */
+  readonly awaitsPort: boolean
   /** This node asks an existing cluster to rise to it. */
   readonly wantedLevel: number
   readonly schema: Schema

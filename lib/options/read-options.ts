@@ -6,6 +6,7 @@ import { fixedLimits, optionLimits } from '../limits.ts'
 import type { Warn } from './option-values.ts'
 import { warnOfWhitespace } from './option-values.ts'
 import type { Logger, ReplicatorOptions, Settings } from './options.ts'
+import { withAutopilot } from './read-autopilot.ts'
 import { readAddress, readPeers } from './read-peers.ts'
 
 /** As many as an id: fewer can be found by trying. */
@@ -44,6 +45,7 @@ const readEach = optionsOf<ReplicatorOptions>()({
   cluster: optional(checked('32 hex digits, as stats().cluster gives them', isClusterId), ''),
   founders: optional(integer({ min: 1, max: fixedLimits.members.value }), 0),
   overwrite: flag,
+  autopilot: unchecked,
   replaces: optional(checked('the name or id of a member', isName), ''),
   coordinator: optional(oneOf('auto', 'fixed'), 'auto'),
   level: optional(integer({ min: 1, max: NEWEST_LEVEL })),
@@ -79,8 +81,10 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
   const writeBytesMax =
     Math.min(read.writeBytesMax, role === 'observer' ? fixedLimits.observerWriteBytes.value : Infinity)
 
-  return {
+  const settings: Settings = {
     ...read,
+    autopilot: null,
+    awaitsPort: options.busyTimeoutMs !== undefined,
     address,
     peers,
     discovery,
@@ -96,6 +100,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     level: read.level ?? NEWEST_LEVEL,
     wantedLevel: read.level ?? AUTOMATIC_LEVEL
   }
+  return options.autopilot === undefined ? settings : withAutopilot(settings, options)
 }
 
 /** Whether the main entry point makes an eventual replicator of these options. May throw like `readOptions()`. */

@@ -16,6 +16,7 @@ import { goodDisk } from './disk-calls.ts'
 import { SimLevel } from './level.ts'
 import type { WallClock } from './process.ts'
 import { SimProcess } from './process.ts'
+import { SimVolume } from './volume.ts'
 import { World } from './world.ts'
 
 /** Options of the replicator on one machine. */
@@ -140,6 +141,7 @@ export class SimMachine {
       {
         env: process,
         directory: () => ({ ...ownDirectory, files: async () => db.files }),
+        volume: new SimVolume(this.disk, process),
         feedBytes: FEED_BYTES,
         network: settings => fabric.plug(process, settings.failAfter, settings.failureTimeoutMs, address),
         resolver: fabric.dns.resolverOf(process)
@@ -152,6 +154,7 @@ export class SimMachine {
       world.say(`${this.name} is not ready`)
     })
     this.#replicator.on('view', view => this.onView?.(view))
+    this.#replicator.on('autopilot', ({ message }) => { world.say(`${this.name} autopilot: ${message}`) })
     this.#replicator.on('error', error => {
       world.say(`${this.name} error: ${error.message}`)
       this.onError?.(error)

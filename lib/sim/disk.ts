@@ -1,3 +1,4 @@
+import type { AsideKind, AutopilotState } from '../autopilot/volume.ts'
 import type { DirectoryImage } from './directory.ts'
 import { SimDirectory } from './directory.ts'
 
@@ -12,6 +13,15 @@ export interface DiskImage {
   /** What is in the store, in order. */
   readonly store: ReadonlyArray<readonly [key: string, value: Uint8Array]>
   readonly files: DirectoryImage
+  /** Absent if autopilot has stored nothing. */
+  readonly autopilot?: AutopilotFiles
+}
+
+/** What autopilot keeps beside the store. */
+export interface AutopilotFiles extends Partial<Record<AsideKind, DiskImage>> {
+  readonly state?: AutopilotState | null
+  /** Data are being set aside. */
+  readonly moving?: AsideKind | null
 }
 
 /** A batch, and how to undo it. */
@@ -33,6 +43,7 @@ interface Batch {
  */
 export class SimDisk {
   readonly files = new SimDirectory()
+  autopilot: AutopilotFiles = {}
   /** All keys, sorted. */
   #keys: string[] = []
   readonly #values = new Map<string, Uint8Array>()
@@ -97,11 +108,13 @@ export class SimDisk {
 
   /** Everything at this moment: what a killed process leaves behind. */
   image (): DiskImage {
-    return { store: this.range(null, null), files: this.files.image() }
+    const image = { store: this.range(null, null), files: this.files.image() }
+    return Object.keys(this.autopilot).length === 0 ? image : { ...image, autopilot: this.autopilot }
   }
 
   /** The disk is put back to an image, or, if that is empty, replaced by a new one. Nothing of this is unsynced. */
-  replace ({ store, files }: DiskImage): void {
+  replace ({ store, files, autopilot = {} }: DiskImage): void {
+    this.autopilot = autopilot
     this.#values.clear()
     for (const [key, value] of store) this.#values.set(key, value)
     this.#keys = store.map(([key]) => key)

@@ -38,6 +38,8 @@ export interface StoreGuard {
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
   /** Makes every later start fail too, even if a compaction hides the damage. */
   markDamaged (error: Error): void
+  /** Resolves when the files of the guard are written. */
+  settled (): Promise<void>
   /** The node's records are about to be purged. */
   forget (): Promise<void>
 }

@@ -210,7 +210,7 @@ export async function makeDirectory (directory: string): Promise<void> {
 }
 
 /** Windows opens no directories, and journals what changes in them. */
-async function syncDirectory (directory: string): Promise<void> {
+export async function syncDirectory (directory: string): Promise<void> {
   if (process.platform === 'win32') return
   const handle = await fs.promises.open(directory, 'r')
   try {

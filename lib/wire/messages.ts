@@ -1,5 +1,6 @@
 import type { Message } from '../core/model/messages.ts'
 import { agreement, skippingLead } from './agreement-messages.ts'
+import { autopilot } from './autopilot-messages.ts'
 import { ByteReader } from './bytes.ts'
 import type { ByteWriter } from './bytes.ts'
 import { catchingUp, stampedSnapshot } from './catch-up-messages.ts'
@@ -30,6 +31,7 @@ const addresses: Format<AddressesMessage> = {
 
 const formats: Formats<Message['type']> & typeof flow & { readonly addresses: Format<AddressesMessage> } = {
   ...agreement,
+  ...autopilot,
   ...following,
   ...writing,
   ...catchingUp,

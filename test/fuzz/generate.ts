@@ -355,6 +355,7 @@ export class Generator {
 
   #makers (): Makers {
     return {
+      autopilot: () => ({ type: 'autopilot', members: this.random.below(7), closing: this.random.chance(0.5), expulsions: [] }),
       rise: () => ({ type: 'rise', level: this.random.below(5) }),
       schema: () => ({ type: 'schema', newest: 3 + this.random.below(3), oldest: 1 + this.random.below(3) }),
       status: () => ({

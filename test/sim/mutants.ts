@@ -1,4 +1,5 @@
 import { afterRestarts, changingWith, flushing, leftBehind, withinALease } from './focuses.ts'
+import { autopilotMutants } from './autopilot-mutants.ts'
 import { deferralMutants } from './deferral-mutants.ts'
 import { doubtMutants } from './doubt-mutants.ts'
 import { exchangeMutants } from './exchange-mutants.ts'
@@ -63,6 +64,7 @@ export const mutants: readonly Mutant[] = [
   ...levelMutants,
   ...archiveMutants,
   ...lineMutants,
+  ...autopilotMutants,
   ...lockMutants, ...exchangeMutants,
   ...logMutants,
   ...observerMutants,

@@ -664,6 +664,7 @@ export class CoreCluster {
           this.counts.leaves++
           node.gone = isRemoved = true
           break
+        case 'autopilot': break
         case 'conflict': node.conflicts.push(effect.why); break
         case 'send': {
           const to = this.#nameOf(effect.to)

@@ -46,12 +46,13 @@ const rooms: Record<string, string[]> = {
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/factory.ts': ['lib/eventual/', 'lib/replicator.ts', 'lib/options/'],
   'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
-  'lib/sim/': ['lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
+  'lib/sim/': ['lib/autopilot/volume.ts', 'lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
   'lib/browser/': ['lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
-  'lib/life/': ['lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
-  'lib/': ['lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
+  'lib/autopilot/': ['lib/life/', 'lib/internals.ts', 'lib/events.ts', 'lib/stats.ts', ...shared, ...kernel, 'lib/core/', 'node:', 'abstract-level'],
+  'lib/life/': [...shared, 'lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
+  'lib/': ['lib/autopilot/', 'lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
   'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
   ...Object.fromEntries(kernel.map((room, i) => [
     room, [...kernel.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]

@@ -20,6 +20,8 @@ export const all: Required<ReplicatorOptions> = {
   schema: { newest: 2, oldest: 1 },
   logger: console,
   minConsensus: undefined,
+  autopilot: { members: 3, deadAfterMs: undefined },
+  busyTimeoutMs: 0,
   consistency: 'strong',
   failAfter: Infinity,
   transport,

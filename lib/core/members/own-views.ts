@@ -6,7 +6,7 @@ import { isHeir } from './heirs.ts'
 import type { Host } from '../model/host.ts'
 import type { Founding, Joining, PromiseMessage, Removal } from '../model/messages.ts'
 import type { View, Vow } from '../model/view.ts'
-import { holders, isLive, sameMembers } from '../model/view.ts'
+import { holders, isLive, nameOf, sameMembers } from '../model/view.ts'
 
 /**
  * Where a node belongs: its promise, the views that it knows, whether it founds, joins, is a member, or is none any
@@ -117,7 +117,10 @@ export class OwnViews {
     if (knownView === null || knownView.members.includes(this.#host.self) || this.removed || this.#config.observer) {
       return null
     }
-    const { name, witness, replaces } = this.#config
+    const { name, witness, replaces, autopilot } = this.#config
+    if (autopilot != null) {
+      return { name, witness, replaces: holders(knownView).find(id => nameOf(knownView, id) === name) ?? '' }
+    }
     // A node that has followed survivors has a view without itself, and they may have left the member that it replaces.
     // So has a former observer; but then that member may have come later.
     const isIn = ({ members, names }: View): boolean => members.includes(replaces) || names.includes(replaces)

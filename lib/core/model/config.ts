@@ -1,3 +1,4 @@
+import type { AutopilotConfig } from './autopilot.ts'
 import type { CopyState } from './effects.ts'
 import type { Group, LogName, MemberId } from './entry.ts'
 import type { KeyRow, RecentKeys } from './idempotency.ts'
@@ -86,6 +87,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly overwrite: boolean
   /** The name or id of a member whose place it takes when it joins; empty if none. */
   readonly replaces: string
+  /** Null or absent: a person looks after the members. */
+  readonly autopilot?: AutopilotConfig | null
   /** It hands the coordination over to where most writes come from. */
   readonly handsOver: boolean
   /** A member that is silent for this long, in milliseconds, is excluded. */

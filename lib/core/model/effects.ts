@@ -1,3 +1,4 @@
+import type { AutopilotEffect } from './autopilot.ts'
 import type { Entry, Group, LogName, MemberId } from './entry.ts'
 import type { Denial, Message, SubmittedWrite } from './messages.ts'
 import type { KeyRow } from './idempotency.ts'
@@ -110,6 +111,7 @@ export type Effect =
   | { readonly type: 'disconnect', readonly peer: MemberId, readonly reason: string, readonly isFault?: boolean }
   /** This node's request to join, or to have a member removed, is refused; or it may not take part. */
   | { readonly type: 'denied', readonly id: MemberId, readonly why: Denial }
+  | AutopilotEffect
   /** The cluster goes on without this node, for good. */
   | { readonly type: 'removed' }
   /**
@@ -165,6 +167,8 @@ export type Input =
   | { readonly type: 'rise', readonly level: number }
   /** This node is about to stop: its own keys can go. */
   | { readonly type: 'resign' }
+  /** This node is about to stop: autopilot removes it if the cluster can spare it. */
+  | { readonly type: 'closing' }
   /** What is known of the configured peers. */
   | { readonly type: 'peers', readonly required: readonly MemberId[], readonly unresolved: number }
   /** A member is to be removed, or (not wanted) need not be any more. */

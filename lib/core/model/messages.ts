@@ -1,3 +1,5 @@
+import type { Expulsion } from './autopilot.ts'
+import { AUTOPILOT_VERSION } from './autopilot.ts'
 import type { Group, LogName, MemberId } from './entry.ts'
 import type { KeyRow } from './idempotency.ts'
 import type { Lineage } from './lineage.ts'
@@ -134,8 +136,18 @@ export interface Silence {
 /** From this version of a session on, there are SILENT, NOTED, and the predecessor in LEAD. */
 export const SILENT_VERSION = 3
 
+/** Goes before the first STATUS of a session, and before each STATUS that follows a change of it. */
+export interface AutopilotMessage {
+  readonly type: 'autopilot'
+  readonly members: number
+  /** The sender is shutting down, and waits to be removed if the cluster can spare it. */
+  readonly closing: boolean
+  readonly expulsions: readonly Expulsion[]
+}
+
 export type Message =
   | StatusMessage
+  | AutopilotMessage
   /**
    * The versions of the application's data that the sender can read and write. Goes before the first STATUS, if there
    * are others than version 1.
@@ -312,6 +324,7 @@ export function levelOf (message: Message): number {
     return message.writes.some(({ reads, sessionMs }) => reads !== undefined || sessionMs !== undefined) ? 2 : 1
   }
   if (message.type === 'rise') return 3
+  if (message.type === 'autopilot') return AUTOPILOT_VERSION
   if (message.type === 'silent' || message.type === 'noted') return SILENT_VERSION
   if (message.type === 'renew' || message.type === 'renewed') return 2
   const view = message.type === 'promise' ? message.accepted : 'view' in message ? message.view : null

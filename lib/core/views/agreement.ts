@@ -1,4 +1,6 @@
 import { Acceptor } from './acceptor.ts'
+import { CoreAutopilot } from './autopilot.ts'
+import type { CoreConfig } from '../model/config.ts'
 import type { CatchUp } from '../catch-up/catch-up.ts'
 import type { MemberId } from '../model/entry.ts'
 import { EpochBound } from './epochs.ts'
@@ -34,6 +36,8 @@ type AgreementParts = Readonly<{
   preference: Preference
 }>
 
+type AgreementConfig = FoundersConfig & InitiativeConfig & ProposerConfig & Pick<CoreConfig, 'name' | 'autopilot'>
+
 /**
  * How the members agree on views: what each tells of itself (STATUS), and the parts that promise, propose, and decide
  * when to. See `spec/protocol.md`, "Views".
@@ -47,18 +51,20 @@ export class Agreement {
   readonly #membership: Membership
   readonly #initiative: Initiative
   readonly #epochs = new EpochBound()
+  readonly autopilot: CoreAutopilot | null
   readonly founders: Founders
   readonly acceptor: Acceptor
   readonly proposer: Proposer
 
-  constructor (host: Host, parts: AgreementParts, config: FoundersConfig & InitiativeConfig & ProposerConfig) {
+  constructor (host: Host, parts: AgreementParts, config: AgreementConfig) {
     const announce = (): void => { this.announce() }
     this.#host = host
     this.#parts = parts
     this.#ownViews = parts.ownViews
     this.#peers = parts.peers
     this.#schema = config.schema
-    this.#membership = new Membership(host, parts, config.failureTimeoutMs)
+    this.autopilot = config.autopilot == null ? null : new CoreAutopilot(host, parts, config.autopilot, config)
+    this.#membership = new Membership(host, parts, config.failureTimeoutMs, this.autopilot)
     this.founders = new Founders(host, parts, config, announce)
     this.acceptor = new Acceptor(host, parts, this.#epochs, this)
     this.proposer = new Proposer(host, parts, config, why => { this.#initiative.onFailed(why) })
@@ -140,6 +146,7 @@ export class Agreement {
     this.#parts.health.onUp(peer, start)
     this.#tellWanted(peer)
     this.#membership.onUp(peer)
+    this.autopilot?.onUp(peer)
     this.announce()
   }
 
@@ -151,6 +158,7 @@ export class Agreement {
     this.#peers.onDown(peer)
     health.onDown(peer, byPeer)
     this.#membership.forget(peer)
+    this.autopilot?.onDown(peer)
     if (this.proposer.onDown(peer) && knownView !== null && !isLive(knownView, peer)) health.onExcluded(peer)
     if (knownView?.members.includes(peer) === false) {
       this.#peers.forget(peer)
@@ -213,6 +221,7 @@ export class Agreement {
     const { health } = this.#parts
     health.onView()
     for (const { id } of before?.live ?? []) if (!isLive(view, id)) health.onExcluded(id)
+    this.autopilot?.onLearned(before, view)
     this.proposer.onLearned(view)
     this.#initiative.onLearned(before, view)
   }

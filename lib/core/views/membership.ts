@@ -4,6 +4,7 @@ import type { Host } from '../model/host.ts'
 import type { Denial, Joining, Removal } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
+import type { CoreAutopilot } from './autopilot.ts'
 import type { Role } from './role.ts'
 import type { Change } from './succession.ts'
 import type { View } from '../model/view.ts'
@@ -19,6 +20,7 @@ export class Membership {
   readonly #ownViews: OwnViews
   readonly #peers: Peers
   readonly #role: Role
+  readonly #autopilot: CoreAutopilot | null
   /** A member to be replaced has this long to be missed. */
   readonly #patienceMs: number
   /** Since when each node asks. */
@@ -27,12 +29,16 @@ export class Membership {
   readonly #denied = new Map<MemberId, Set<string>>()
 
   constructor (
-    host: Host, { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role }, failureTimeoutMs: number
+    host: Host,
+    { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role },
+    failureTimeoutMs: number,
+    autopilot: CoreAutopilot | null = null
   ) {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
     this.#role = role
+    this.#autopilot = autopilot
     this.#patienceMs = 2 * failureTimeoutMs
   }
 
@@ -102,6 +108,16 @@ export class Membership {
           this.#canSpare(knownView, [...removals.keys(), id], force || !isLive(knownView, id), isReachable)
         ) { removals.set(id, force) }
       }
+    }
+    // Autopilot has counted the members as they are, so it waits for what a person has asked for.
+    if (removals.size > 0 || !this.#role.leads) return removals
+    for (const id of this.#autopilot?.removals(knownView) ?? []) {
+      const gone = [...removals.keys(), id]
+      if (
+        this.#whyNot(knownView, gone, id, false) === null &&
+        this.#mayGo(knownView, id, isReachable) &&
+        this.#canSpare(knownView, gone, !isLive(knownView, id), isReachable)
+      ) removals.set(id, false)
     }
     return removals
   }

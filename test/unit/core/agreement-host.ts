@@ -48,7 +48,7 @@ export class FakeHost extends PartHost {
 
   constructor (beginsWithout = false) {
     super()
-    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health }), { freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, level: 1, schema: firstSchema })
+    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, level: 1, schema: firstSchema })
   }
 
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> {

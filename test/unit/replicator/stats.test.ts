@@ -71,6 +71,7 @@ test('before the database is open', { timeout }, async (t) => {
     peers: [],
     secrets: [],
     exchanges: [],
+    autopilot: null,
     failure: null,
     lastError: null
   })

@@ -225,6 +225,12 @@ const arbitraries: Arbitraries = {
   ack: fc.record({ type: fc.constant('ack'), epoch: integer, end: integer, installed: fc.boolean() }),
   commit: fc.record({ type: fc.constant('commit'), epoch: integer, committed: integer }),
   register,
+  autopilot: fc.record({
+    type: fc.constant('autopilot'),
+    members: integer,
+    closing: fc.boolean(),
+    expulsions: fc.array(fc.record({ id, epoch: integer }), { maxLength: 64 })
+  }),
   rise: fc.record({ type: fc.constant('rise'), level: positive }),
   schema: fc.record({ type: fc.constant('schema'), newest: fc.integer({ min: 5, max: 2 ** 40 }), oldest: fc.integer({ min: 1, max: 5 }) }),
   submit,

@@ -1,0 +1,26 @@
+import type { AutopilotState, Volume } from './volume.ts'
+
+/** For a database that ends with its process. Data that are set aside are deleted. */
+export class MemoryVolume implements Volume {
+  readonly #clear: () => Promise<void>
+  #state: AutopilotState | null = null
+
+  constructor (clear: () => Promise<void>) {
+    this.#clear = clear
+  }
+
+  async lock (): Promise<void> {}
+
+  async unlock (): Promise<void> {}
+
+  async readState (): Promise<AutopilotState | null> { return this.#state }
+
+  async writeState (state: AutopilotState | null): Promise<void> { this.#state = state }
+
+  async interrupted (): Promise<null> { return null }
+
+  async setAside (): Promise<null> {
+    await this.#clear()
+    return null
+  }
+}

@@ -1,0 +1,82 @@
+/** The decisions of autopilot, as functions of what a node knows. See `spec/autopilot.md`. */
+import type { Expulsion } from '../model/autopilot.ts'
+import { EXPULSIONS_MAX } from '../model/autopilot.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { StatusMessage } from '../model/messages.ts'
+import type { View } from '../model/view.ts'
+import { isLive, majority, nameOf } from '../model/view.ts'
+
+/** A member, as one node sees it. */
+export interface MemberState {
+  readonly id: MemberId
+  readonly isWitness: boolean
+  readonly isLive: boolean
+  readonly isReachable: boolean
+  readonly isClosing: boolean
+  /** Its option `members`; 0 if it has no autopilot, or is not connected. */
+  readonly wanted: number
+  /** For how long no member has had a connection with it, while the cluster worked. */
+  readonly absentMs: number
+}
+
+/** The members that hold every write, and will go on running. */
+function staying (members: readonly MemberState[]): MemberState[] {
+  return members.filter(member => member.isLive && member.isReachable && !member.isClosing)
+}
+
+/** How many members the cluster should have: the most that a staying member wants. 0 if none has autopilot. */
+export function targetOf (members: readonly MemberState[]): number {
+  return Math.max(0, ...staying(members).map(({ wanted }) => wanted))
+}
+
+/** The members to remove because they are gone. `urgentMs` applies where one more failure would lose the majority. */
+export function deadMembers (members: readonly MemberState[], deadAfterMs: number, urgentMs: number): MemberId[] {
+  const target = targetOf(members)
+  if (target === 0 || staying(members).length < target) return []
+  const voters = members.filter(member => member.isReachable && !member.isClosing)
+  const isUrgent = voters.length <= majority(members.map(({ id }) => id))
+  const limitMs = isUrgent ? Math.min(urgentMs, deadAfterMs) : deadAfterMs
+  return members.filter(member => !member.isWitness && member.absentMs >= limitMs).map(({ id }) => id)
+}
+
+/** The closing members that the cluster can spare. */
+export function leavingMembers (members: readonly MemberState[]): MemberId[] {
+  const target = targetOf(members)
+  // In a full shutdown, the members stay what they are.
+  if (target === 0 || staying(members).length <= target / 2) return []
+  const holders = members.filter(member => !member.isWitness)
+  const closing = holders.filter(member => member.isClosing && member.isReachable)
+  return closing.slice(0, Math.max(0, holders.length - target)).map(({ id }) => id)
+}
+
+/** The member that has this name, unless that is `self` or a witness; null if there is none. */
+export function namesakeOf (view: View, name: string, self: MemberId): MemberId | null {
+  return view.members.find(id => id !== self && nameOf(view, id) === name && !view.witnesses.includes(id)) ?? null
+}
+
+/**
+ * The view in which a majority of a cluster works without the data of `self`; null if these statuses show none.
+ * `isOwn` tells the cluster of those data, and its heirs.
+ */
+export function workingView (
+  statuses: ReadonlyMap<MemberId, StatusMessage>, self: MemberId, isOwn: (cluster: string) => boolean
+): View | null {
+  const views = [...statuses.values()].flatMap(({ view }) => view !== null && isOwn(view.cluster) ? [view] : [])
+  const view = views.sort((a, b) => b.epoch - a.epoch)[0]
+  if (view === undefined) return null
+  const working = view.members.filter(id => {
+    const status = statuses.get(id)
+    if (id === self || status?.fit !== true || status.view?.cluster !== view.cluster) return false
+    const takesPart = isLive(view, id) || view.witnesses.includes(id)
+    return takesPart && status.installed === view.epoch && status.promised === view.epoch
+  })
+  // A member with this id that still answers is another process, on a copy of the disk.
+  const isAwaited = isLive(view, self) && !working.every(id => statuses.get(id)?.connected.includes(self))
+  return working.length >= majority(view.members) && working.includes(view.coordinator) && !isAwaited ? view : null
+}
+
+/** The newest of all these, in an order that all nodes arrive at. */
+export function mergeExpulsions (...lists: ReadonlyArray<readonly Expulsion[]>): Expulsion[] {
+  const all = lists.flat().sort((a, b) => b.epoch - a.epoch || Number(a.id > b.id) - Number(a.id < b.id))
+  return all.filter(({ id }, i) => all.findIndex(other => other.id === id) === i).slice(0, EXPULSIONS_MAX)
+}

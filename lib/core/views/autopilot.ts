@@ -1,0 +1,196 @@
+// In a browser, `lib/browser/core-autopilot.ts` takes the place of this file.
+import type { MemberState } from './autopilot-rules.ts'
+import { deadMembers, leavingMembers, mergeExpulsions, namesakeOf } from './autopilot-rules.ts'
+import type { AutopilotConfig, AutopilotEffect, Expulsion } from '../model/autopilot.ts'
+import { AUTOPILOT_VERSION } from '../model/autopilot.ts'
+import { MEMBERS_MAX } from '../model/constants.ts'
+import type { CoreConfig } from '../model/config.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
+import type { Host } from '../model/host.ts'
+import type { AutopilotMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { View } from '../model/view.ts'
+import { isLive, majority, nameOf } from '../model/view.ts'
+
+/** No closing member is removed sooner: the signals of a full shutdown reach the nodes at slightly different times. */
+const CLOSING_MS = 300
+
+type AutopilotParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health }>
+
+/**
+ * The part of autopilot that is in the core. It gathers what `autopilot-rules.ts` needs, and tells `Membership` which
+ * members should go; that applies the same conditions as to a removal by a person. See `spec/autopilot.md`.
+ */
+export class CoreAutopilot {
+  readonly #host: Host
+  readonly #parts: AutopilotParts
+  readonly #config: AutopilotConfig
+  readonly #name: string
+  readonly #urgentMs: number
+  /** Of the connected peers that have autopilot: their option `members`. */
+  readonly #wanted = new Map<MemberId, number>()
+  /** The expulsions of connected peers. They count once the peer is known to be a member. */
+  readonly #reported = new Map<MemberId, readonly Expulsion[]>()
+  /** Since when each node is known to close, this one included. */
+  readonly #closing = new Map<MemberId, number>()
+  readonly #absentMs = new Map<MemberId, number>()
+  #expulsions: readonly Expulsion[]
+  /** The dead members whose removal this node has asked for in the present view. */
+  #dead: readonly MemberId[] = []
+  #lastTick = 0
+  #lastWait = ''
+
+  constructor (
+    host: Host, parts: AutopilotParts, config: AutopilotConfig, own: Pick<CoreConfig, 'name' | 'failureTimeoutMs'>
+  ) {
+    this.#host = host
+    this.#parts = parts
+    this.#config = config
+    this.#name = own.name
+    this.#urgentMs = 3 * own.failureTimeoutMs
+    this.#expulsions = config.expulsions
+  }
+
+  /** The members that a person has removed. */
+  get expulsions (): readonly Expulsion[] { return this.#expulsions }
+
+  get isClosing (): boolean { return this.#closing.has(this.#host.self) }
+
+  /** Closing members are about to be removed. That takes the promise of each live one, so none should end yet. */
+  get awaitsLeaving (): boolean {
+    const { knownView } = this.#parts.ownViews
+    const { self } = this.#host
+    if (knownView === null || !knownView.members.includes(self)) return false
+    const { coordinator } = knownView
+    const isDecided = coordinator === self || this.#wanted.has(coordinator) || !this.#parts.peers.isUp(coordinator)
+    return isDecided && leavingMembers(this.#statesOf(knownView)).length > 0
+  }
+
+  /** What only a person or another node can change, for people; empty if there is nothing of that kind. */
+  get waitingFor (): string {
+    const { ownViews: { knownView, joining }, peers } = this.#parts
+    if (knownView === null) return ''
+    if (joining !== null && peers.isUp(joining.replaces)) {
+      return 'another node with this name is a member, and answers: this node takes its place when it has stopped'
+    }
+    if (joining?.replaces === '' && knownView.members.length >= MEMBERS_MAX) {
+      return 'the cluster has as many members as it can have'
+    }
+    const joiners = [joining, ...peers.joiners(knownView).map(([, status]) => status.joining)]
+    const lost = knownView.members.filter(id => id !== this.#host.self && !peers.isUp(id) &&
+      joiners.some(joiner => joiner?.replaces === id))
+    const left = knownView.members.filter(id => !lost.includes(id))
+    if (left.length >= majority(knownView.members)) return ''
+    const names = (ids: MemberId[]): string => ids.map(id => nameOf(knownView, id) || id).sort().join(', ')
+    return `the data of ${names(lost)} are lost, and the other members are no majority: ` +
+      `bring one of these disks back, or call recover() on ${names(left)}`
+  }
+
+  /** The members that the coordinator should remove now. */
+  removals (view: View): readonly MemberId[] {
+    // Asked after most inputs.
+    if (this.#closing.size + this.#absentMs.size === 0) return []
+    const states = this.#statesOf(view)
+    this.#dead = deadMembers(states, this.#config.deadAfterMs, this.#urgentMs)
+    const leaving = leavingMembers(states)
+    const isDue = leaving.some(id => this.#host.awake - (this.#closing.get(id) ?? Infinity) >= CLOSING_MS)
+    return isDue ? [...this.#dead, ...leaving] : this.#dead
+  }
+
+  onUp (peer: MemberId): void {
+    this.onDown(peer)
+    this.#absentMs.delete(peer)
+    this.#tell([peer])
+  }
+
+  onDown (peer: MemberId): void {
+    for (const map of [this.#wanted, this.#reported, this.#closing]) map.delete(peer)
+  }
+
+  onAutopilot (from: MemberId, { members, closing, expulsions }: AutopilotMessage): void {
+    this.#wanted.set(from, members)
+    this.#reported.set(from, expulsions)
+    if (closing && !this.#closing.has(from)) this.#closing.set(from, this.#host.awake)
+    this.#merge([])
+  }
+
+  /** This node shuts down. */
+  onClosing (): void {
+    this.#closing.set(this.#host.self, this.#host.awake)
+    this.#tell(this.#parts.peers.connected)
+  }
+
+  /** An outage counts against nobody: absences grow only while this node `isReady`. */
+  onTick (isReady: boolean): void {
+    const { ownViews: { knownView }, peers } = this.#parts
+    const { self, awake } = this.#host
+    const elapsedMs = isReady ? awake - this.#lastTick : 0
+    this.#lastTick = awake
+    if (knownView === null) return
+    for (const id of knownView.members) {
+      const isSeen = id === self || peers.isUp(id) ||
+        knownView.members.some(other => peers.status(other)?.connected.includes(id))
+      if (isSeen) this.#absentMs.delete(id)
+      else this.#absentMs.set(id, (this.#absentMs.get(id) ?? 0) + elapsedMs)
+    }
+    const waitingFor = isReady ? '' : this.waitingFor
+    if (waitingFor !== this.#lastWait && waitingFor !== '') this.#report('wait')
+    this.#lastWait = waitingFor
+  }
+
+  /** This node has learned of a newer view, and has not told the others yet. */
+  onLearned (before: View | null, view: View): void {
+    const { ownViews, peers } = this.#parts
+    const { self } = this.#host
+    const gone = before?.members.filter(id => !view.members.includes(id)) ?? []
+    const statuses = before?.members.flatMap(id => peers.status(id) ?? []) ?? []
+    const asked = [ownViews, ...statuses].flatMap(({ removing }) => removing.map(({ id }) => id))
+    this.#merge(gone.filter(id => asked.includes(id)).map(id => ({ id, epoch: view.epoch })))
+    for (const id of this.#absentMs.keys()) if (!view.members.includes(id)) this.#absentMs.delete(id)
+    const dead = this.#dead
+    this.#dead = []
+    if (before === null) return
+
+    for (const id of gone) if (dead.includes(id)) this.#report('remove', id, nameOf(before, id))
+    if (gone.includes(self) && this.isClosing) this.#report('leave')
+    if (before.members.includes(self) || !view.members.includes(self)) return
+    const replaced = namesakeOf(before, this.#name, self)
+    if (replaced === null) this.#report('join')
+    else this.#report('replace', replaced)
+  }
+
+  #statesOf (view: View): MemberState[] {
+    const { self } = this.#host
+    return view.members.map(id => ({
+      id,
+      isWitness: view.witnesses.includes(id),
+      isLive: isLive(view, id),
+      isReachable: id === self || (this.#parts.peers.isUp(id) && this.#parts.health.isReachable(id)),
+      isClosing: this.#closing.has(id),
+      wanted: id === self ? this.#config.members : this.#wanted.get(id) ?? 0,
+      absentMs: this.#absentMs.get(id) ?? 0
+    }))
+  }
+
+  /** Adds these expulsions and those that members report, and passes on what is new. */
+  #merge (seen: readonly Expulsion[]): void {
+    const members = this.#parts.ownViews.knownView?.members ?? []
+    const merged = mergeExpulsions(this.#expulsions, seen, ...members.map(id => this.#reported.get(id) ?? []))
+    if (JSON.stringify(merged) === JSON.stringify(this.#expulsions)) return
+    this.#expulsions = merged
+    this.#report('expel')
+    this.#tell(this.#parts.peers.connected)
+  }
+
+  #tell (peers: readonly MemberId[]): void {
+    const message: AutopilotMessage =
+      { type: 'autopilot', members: this.#config.members, closing: this.isClosing, expulsions: this.#expulsions }
+    for (const peer of peers) if (this.#parts.peers.level(peer) >= AUTOPILOT_VERSION) this.#host.send(peer, message)
+  }
+
+  #report (action: AutopilotEffect['action'], id = this.#host.self, name = this.#name): void {
+    this.#host.emit({ type: 'autopilot', action, member: { id, name } })
+  }
+}

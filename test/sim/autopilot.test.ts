@@ -1,0 +1,284 @@
+/** Each rule of spec/autopilot.md, with the failure that it prevents. */
+import test from 'tape'
+import { runOnOne } from '../../lib/lock/index.ts'
+import type { SimMachine } from '../../lib/sim/index.ts'
+import { errorCode } from '../support/toolkit.ts'
+import { DEAD_AFTER_MS, FAILURE_MS, Fleet } from './fleet.ts'
+
+const timeout = 300_000
+
+const membersAt = (machine: SimMachine): number => machine.replicator.stats().members.length
+const waitingAt = (machine: SimMachine): string => machine.replicator.stats().waitingFor
+const actionsOf = (fleet: Fleet): string[] => fleet.events.splice(0).map(({ action }) => action).sort()
+
+function separate (fleet: Fleet, side: readonly SimMachine[], others: readonly SimMachine[]): void {
+  for (const [a, b] of side.flatMap(a => others.map(b => [a, b] as const))) {
+    fleet.cluster.cut(a, b)
+    fleet.cluster.cut(b, a)
+  }
+}
+
+async function grown (seed: number, added: number): Promise<[Fleet, ...SimMachine[]]> {
+  const [fleet] = await Fleet.founded(seed)
+  fleet.add(added)
+  await fleet.settle()
+  fleet.takeActions()
+  return [fleet, ...fleet.deployed]
+}
+
+test('a dead member stays until enough others are live', { timeout }, async t => {
+  const [fleet, a, , c] = await Fleet.founded(1)
+  c.kill()
+  await fleet.wait(DEAD_AFTER_MS + 2000)
+  t.equal(membersAt(a), 3, 'two live members remove nobody')
+  fleet.undeploy(c)
+  fleet.add(1)
+  t.ok(await fleet.settle(3000), 'it goes when its successor is live')
+  t.deepEqual(fleet.events.map(({ action, member }) => `${action} ${member.name}`), ['join m4', 'remove m3'])
+})
+
+test('a member is dead after deadAfterMs in which the cluster has worked', { timeout }, async t => {
+  const [fleet, ...machines] = await grown(2, 2)
+  const [a, b, c, , e] = machines as [SimMachine, SimMachine, SimMachine, SimMachine, SimMachine]
+  for (const machine of [b, c, e]) machine.kill()
+  await fleet.wait(DEAD_AFTER_MS + 1000)
+  for (const machine of [b, c]) fleet.start(machine)
+  await fleet.wait(DEAD_AFTER_MS - 2000)
+  t.equal(membersAt(a), 5, 'the outage does not count')
+  t.ok(await fleet.until(() => membersAt(a) === 4, 6000), 'the time after it does')
+})
+
+test('old nodes that are killed one by one do not use up the majority', { timeout }, async t => {
+  const [fleet, ...machines] = await grown(3, 3)
+  const blue = machines.slice(0, 3)
+  fleet.undeploy(...blue)
+  blue[0]?.kill()
+  blue[1]?.kill()
+  await fleet.wait(4.5 * FAILURE_MS)
+  blue[2]?.kill()
+  t.ok(await fleet.settle(6000), fleet.describe())
+})
+
+test('a full shutdown removes nobody, and neither does a restart of one of three', { timeout }, async t => {
+  const [fleet, a] = await grown(4, 1) as [Fleet, SimMachine]
+  await fleet.terminate(fleet.deployed, 200)
+  for (const machine of fleet.deployed) fleet.start(machine)
+  t.ok(await fleet.settle(), 'four start again')
+  t.deepEqual(fleet.takeActions(), [])
+
+  const two = fleet.deployed.slice(2)
+  await fleet.terminate(two)
+  t.equal(membersAt(a), 3, 'of two that close, one leaves')
+  for (const machine of two) fleet.start(machine)
+  t.ok(await fleet.settle(), 'that one comes back by itself')
+  t.deepEqual(actionsOf(fleet), ['join', 'leave', 'set-aside'])
+  t.deepEqual(await fleet.lost(), [])
+})
+
+test('the largest option members counts', { timeout }, async t => {
+  const [fleet, a, b] = await Fleet.founded(5)
+  fleet.members = 5
+  fleet.add(2)
+  await fleet.settle()
+  await fleet.terminate([a])
+  t.equal(membersAt(b), 5, 'an old node does not shrink a growing cluster')
+})
+
+test('damaged data stay while no majority works without them', { timeout }, async t => {
+  const [fleet, a, b] = await Fleet.founded(6)
+  b.kill()
+  a.kill()
+  fleet.damage(a)
+  const before = a.image().store
+  const errors: Error[] = []
+  a.onError = error => { if ('trace' in error && error.trace !== undefined) errors.push(error) }
+  fleet.start(a)
+  await fleet.wait(3000)
+  const { status, failure } = a.replicator.stats()
+  t.deepEqual([status, failure, errors], ['notready', null, []])
+  t.match(waitingAt(a), /LEVEL_LOG_CORRUPT.*until a majority of its cluster works without them.*m2/)
+  t.deepEqual(fleet.takeActions(), ['m1 wait'])
+  t.equal(await fleet.cluster.until(errorCode(a.db.put('k', 'v'))), 'LEVEL_TIMEOUT', 'a write does not hang')
+  t.equal(await errorCode(() => a.db.getSync('k')), 'LEVEL_INCOMPLETE')
+  t.deepEqual(a.image().store, before, 'nothing has changed')
+
+  const [write, ready] = [a.db.put('held', 'v'), a.replicator.ready()]
+  fleet.start(b)
+  await fleet.cluster.until(Promise.all([write, ready]))
+  t.deepEqual(fleet.takeActions(), ['m1 replace', 'm1 set-aside'])
+  t.deepEqual(a.disk.autopilot.damaged?.store, before, 'the data are kept')
+  t.deepEqual(a.replicator.stats().autopilot?.actions, { join: 0, replace: 1, remove: 0, leave: 0, wait: 1, 'set-aside': 1 })
+
+  a.kill()
+  fleet.damage(a)
+  fleet.start(a)
+  await fleet.wait(3000)
+  t.match(waitingAt(a), /until an hour after the last damage/)
+  await fleet.terminate([a])
+  a.jumpClock(3_600_000)
+  fleet.start(a)
+  t.ok(await fleet.settle(), 'an hour later')
+})
+
+test('another cluster does not displace the last copy', { timeout }, async t => {
+  const [fleet, a, b, c] = await Fleet.founded(7)
+  for (const machine of [a, b, c]) machine.kill()
+  fleet.deploy([])
+  fleet.add(3)
+  await fleet.settle()
+  fleet.damage(a)
+  fleet.start(a)
+  await fleet.wait(3000)
+  t.deepEqual(fleet.takeActions(), ['m1 wait'])
+})
+
+test('with two of three disks lost, the nodes wait for a person, and say so', { timeout }, async t => {
+  const [fleet, a, b, c] = await Fleet.founded(8)
+  for (const machine of [b, c]) machine.kill()
+  for (const machine of [b, c]) {
+    machine.wipe()
+    fleet.start(machine)
+  }
+  await fleet.wait(DEAD_AFTER_MS + 1000)
+  for (const machine of [a, b, c]) t.match(waitingAt(machine), /data of m2, m3 are lost.*call recover\(\) on m1$/)
+  t.deepEqual(fleet.takeActions(), ['m1 wait', 'm2 wait', 'm3 wait'])
+  t.equal(fleet.clusterIds.size, 1)
+  await fleet.cluster.until(a.recover(['m1']))
+  t.ok(await fleet.settle(), 'after recover(), the others join')
+  t.deepEqual(await fleet.lost(), [])
+})
+
+test('a failure that a copy would not cure is left to a person', { timeout }, async t => {
+  const [fleet, a] = await Fleet.founded(9)
+  a.kill()
+  a.options = { schema: { newest: 3, oldest: 2 } }
+  fleet.start(a)
+  await fleet.wait(1000)
+  t.equal(a.replicator.stats().failure?.code, 'LEVEL_UPGRADE_NEEDED')
+  t.deepEqual(fleet.takeActions(), [])
+})
+
+test('a node that a person has removed stays out', { timeout }, async t => {
+  const [fleet, ...machines] = await grown(10, 2)
+  const [a, , , d, e] = machines as [SimMachine, SimMachine, SimMachine, SimMachine, SimMachine]
+  e.kill()
+  fleet.undeploy(d, e)
+  await fleet.cluster.until(Promise.all([a.removePeer('m4'), a.removePeer('m5')]))
+  await fleet.wait(1000)
+  t.equal(d.replicator.stats().failure?.code, 'LEVEL_REMOVED', 'one that was running')
+  await fleet.terminate([d, ...fleet.deployed])
+  for (const machine of machines) fleet.start(machine)
+  await fleet.wait(3000)
+  for (const machine of [d, e]) {
+    const { status, failure } = machine.replicator.stats()
+    t.deepEqual([status, failure?.code], ['failed', 'LEVEL_REMOVED'], `${machine.name}, after a restart of all`)
+  }
+  t.equal(await fleet.cluster.until(errorCode(e.db.put('k', 'v'))), 'LEVEL_REMOVED')
+  t.deepEqual(fleet.takeActions(), [])
+})
+
+test('two nodes with one name do not replace each other in turn', { timeout }, async t => {
+  const [fleet, a, b, c] = await Fleet.founded(11)
+  const [twin] = fleet.add(1, { name: 'm1' }) as [SimMachine]
+  await fleet.wait(3000)
+  t.match(waitingAt(twin), /another node with this name is a member, and answers/)
+  separate(fleet, [a], [b, c, twin])
+  t.ok(await fleet.until(() => twin.replicator.status === 'ready'), 'the twin takes the place of a silent member')
+  fleet.cluster.heal()
+  await fleet.wait(DEAD_AFTER_MS + 2000)
+  t.match(waitingAt(a), /another node has taken its name/)
+  t.deepEqual(fleet.takeActions(), ['m1 wait', 'm4 replace', 'm4 wait'])
+  fleet.undeploy(twin)
+  twin.kill()
+  await fleet.wait(DEAD_AFTER_MS - 1000)
+  t.notOk(a.disk.autopilot.removed, 'a restart of the twin would change nothing')
+  t.ok(await fleet.settle(), 'when the twin is gone, the first node returns')
+})
+
+test('empty nodes found no cluster while a listed address does not answer', { timeout }, async t => {
+  for (const isListed of [false, true]) {
+    const [fleet, ...blue] = await Fleet.founded(12)
+    const green = fleet.add(3)
+    for (const machine of isListed ? green : []) {
+      machine.kill()
+      machine.discovery = []
+      machine.peers = ['m1', ...green.map(({ name }) => name)]
+      fleet.start(machine)
+    }
+    separate(fleet, blue, green)
+    await fleet.wait(isListed ? 12_000 : 2000)
+    fleet.cluster.heal()
+    t.ok(await fleet.settle(10_000), isListed ? 'in peers' : 'in the DNS')
+    t.equal(fleet.clusterIds.size, 1)
+  }
+})
+
+test('nodes that have known a cluster found none', { timeout }, async t => {
+  const [fleet, ...machines] = await Fleet.founded(13)
+  for (const machine of machines) machine.kill()
+  for (const machine of machines) {
+    machine.restore({ ...machine.image(), store: [], files: [] })
+    fleet.start(machine)
+  }
+  await fleet.wait(2000)
+  t.deepEqual(machines.map(({ replicator }) => replicator.stats().cluster), ['', '', ''])
+  t.equal(await errorCode(() => machines[0].db.getSync('key 1')), 'LEVEL_INCOMPLETE', 'an empty store is no state')
+})
+
+test('a process may die at any moment of setting data aside', { timeout }, async t => {
+  const [fleet, a] = await Fleet.founded(14)
+  a.kill()
+  fleet.damage(a)
+  const { store } = a.image()
+  // Each start gets further than the one before.
+  for (let ms = 0; a.disk.autopilot.moving == null; ms += 3) {
+    fleet.start(a)
+    await fleet.wait(100 + ms)
+    a.kill()
+  }
+  for (let ms = 0; ms < 30; ms += 3) {
+    fleet.start(a)
+    await fleet.wait(ms)
+    a.cutPower()
+  }
+  fleet.start(a)
+  t.ok(await fleet.settle())
+  t.deepEqual(a.disk.autopilot.damaged?.store, store)
+  t.deepEqual(await fleet.lost(), [])
+})
+
+test('sublevels, feeds, tasks and locks go on when the node restarts', { timeout }, async t => {
+  const [fleet, a, ...others] = await grown(15, 1) as [Fleet, SimMachine, ...SimMachine[]]
+  const { db, replicator, process } = a
+  const sublevel = db.sublevel('sub')
+  const seen = new Set<string>()
+  let [turns, ended, closed] = [0, 0, 0]
+  const onEnd = (): void => { ended++ }
+  replicator.on('closed', () => { closed++ })
+  ;(async () => {
+    for await (const item of replicator.changes<string, string>()) {
+      for (const [key] of item.entries ?? []) seen.add(key)
+      for (const { key } of item.changes ?? []) seen.add(key)
+    }
+  })().then(onEnd, onEnd)
+  const untilAborted = (signal: AbortSignal): Promise<unknown> =>
+    new Promise(resolve => { signal.addEventListener('abort', resolve) })
+  replicator.task(untilAborted).then(onEnd, onEnd)
+  runOnOne(replicator, 'job', signal => { turns++; return untilAborted(signal) }).then(onEnd, onEnd)
+  await fleet.until(() => turns === 1)
+  const { id } = replicator.stats()
+
+  separate(fleet, [a], others)
+  await fleet.until(() => membersAt(others[0] as SimMachine) === 3)
+  fleet.cluster.heal()
+  t.ok(await fleet.settle())
+  t.deepEqual(actionsOf(fleet), ['join', 'remove', 'set-aside'])
+  t.ok(a.process === process && replicator.stats().id !== id, 'a new node in the same process')
+  t.ok(await fleet.until(() => turns === 2), 'the lock is taken again')
+  await fleet.cluster.until(sublevel.put('k', 'v'))
+  await fleet.wait(100)
+  t.deepEqual([...fleet.acknowledged, '!sub!k'].filter(key => !seen.has(key)), [], 'the feed has missed nothing')
+  t.deepEqual({ ended, closed }, { ended: 0, closed: 0 })
+  await fleet.terminate([a])
+  t.equal(ended, 3, 'a shutdown ends them')
+})

@@ -1,0 +1,193 @@
+/** Random deployments under autopilot, with and without faults. `DEPLOYMENT_SEEDS=first-last` runs other seeds. */
+import test from 'tape'
+import type { SimMachine } from '../../lib/sim/index.ts'
+import { Random } from '../../lib/sim/random.ts'
+import { scaled } from '../support/tier.ts'
+import { DEAD_AFTER_MS, Fleet } from './fleet.ts'
+
+const STEPS = 3
+/** Without faults, no step but a full shutdown pauses writes for longer. */
+const PAUSE_MS = 1500
+
+type Step = (fleet: Fleet, random: Random, settle: () => Promise<void>) => Promise<void>
+
+/** Damage is repaired once an hour. */
+function pickUnrepaired (fleet: Fleet, random: Random): SimMachine | null {
+  const machines = fleet.deployed.filter(({ disk }) => disk.autopilot.state?.repairedAt == null)
+  return machines.length === 0 ? null : random.pick(machines)
+}
+
+/** Each begins in a settled cluster. */
+const steps: Record<string, Step> = {
+  async lose (fleet, random) {
+    const machine = random.pick(fleet.deployed)
+    machine.kill()
+    machine.wipe()
+    await fleet.wait(random.below(2000))
+    fleet.start(machine)
+  },
+  async replace (fleet, random) {
+    const machine = random.pick(fleet.deployed)
+    fleet.undeploy(machine)
+    machine.kill()
+    machine.wipe()
+    await fleet.wait(random.below(2000))
+    fleet.add(1)
+  },
+  async surge (fleet, random, settle) {
+    const old = random.pick(fleet.deployed)
+    fleet.add(1)
+    await settle()
+    fleet.undeploy(old)
+    await fleet.terminate([old])
+  },
+  async blueGreen (fleet, _, settle) {
+    const blue = fleet.deployed
+    fleet.add(fleet.members)
+    await settle()
+    fleet.undeploy(...blue)
+    await fleet.terminate(blue)
+  },
+  async damage (fleet, random) {
+    const machine = pickUnrepaired(fleet, random)
+    if (machine === null) return
+    machine.kill()
+    fleet.damage(machine)
+    fleet.start(machine)
+  },
+  async rollBack (fleet, random, settle) {
+    const machine = pickUnrepaired(fleet, random)
+    if (machine === null) return
+    machine.kill()
+    const image = machine.image()
+    fleet.start(machine)
+    await settle()
+    await fleet.wait(100)
+    await settle()
+    machine.kill()
+    machine.restore(image)
+    fleet.start(machine)
+  },
+  async scale (fleet, _, settle) {
+    const old = fleet.deployed
+    fleet.members = fleet.members === 3 ? 5 : 3
+    if (fleet.members === 5) fleet.add(2)
+    for (const machine of old.slice(0, 3)) {
+      await settle()
+      await fleet.terminate([machine])
+      fleet.start(machine)
+    }
+    await settle()
+    fleet.undeploy(...old.slice(3))
+    await fleet.terminate(old.slice(3))
+  },
+  async stopAll (fleet, random) {
+    await fleet.terminate(fleet.deployed)
+    for (const machine of fleet.deployed) {
+      await fleet.wait(random.below(DEAD_AFTER_MS))
+      fleet.start(machine)
+    }
+  }
+}
+
+/** Partitions, kills and power cuts, a few seconds apart. Returns a function that ends them. */
+function startFaults (fleet: Fleet, random: Random): () => void {
+  const { cluster, cluster: { world } } = fleet
+  let isActive = true
+  const partition = (): void => {
+    const side = cluster.machines.filter(() => random.chance(0.4))
+    const others = cluster.machines.filter(machine => !side.includes(machine))
+    for (const [a, b] of side.flatMap(a => others.map(b => [a.name, b.name] as const))) {
+      cluster.cut(a, b)
+      cluster.cut(b, a)
+    }
+    world.schedule(random.skewed(100, 2 * DEAD_AFTER_MS), 'heals', () => { cluster.heal() })
+  }
+  const crash = (): void => {
+    const machine = random.pick(fleet.deployed)
+    if (!machine.up) return
+    if (random.chance(0.5)) machine.kill()
+    else machine.cutPower()
+    world.schedule(random.skewed(10, 2 * DEAD_AFTER_MS), 'restarts', () => {
+      if (fleet.deployed.includes(machine)) fleet.start(machine)
+    })
+  }
+  const next = (): void => {
+    // Most steps are over within a second, so faults come in bursts.
+    world.schedule(random.chance(0.6) ? random.below(700) : random.below(25_000), 'fault', () => {
+      if (!isActive) return
+      random.pick([partition, crash])()
+      next()
+    })
+  }
+  next()
+  return () => { isActive = false }
+}
+
+/** Returns what went wrong. */
+async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
+  const random = new Random(seed)
+  const hasFaults = seed % 3 !== 0
+  const [fleet] = await Fleet.founded(seed)
+  const problems: string[] = []
+  let stopFaults = (): void => {}
+
+  const settle = async (): Promise<void> => {
+    if (await fleet.settle(hasFaults ? 5000 : 60_000)) return
+    stopFaults()
+    if (await fleet.settle()) return
+    // Old nodes that were stopped during a fault may not have left: their disks are kept for this.
+    const old = fleet.cluster.machines.filter(machine => !fleet.deployed.includes(machine) && machine.disk.size > 0)
+    if (!hasFaults || old.length === 0) throw new Error(fleet.describe())
+    reached.add('revival')
+    fleet.deploy([...fleet.deployed, ...old])
+    for (const machine of old) fleet.start(machine)
+    await fleet.settle()
+    fleet.undeploy(...old)
+    await fleet.terminate(old)
+    if (!await fleet.settle()) throw new Error(`after a revival: ${fleet.describe()}`)
+  }
+
+  const names = Object.keys(steps)
+  for (let i = 0; i < STEPS; i++) {
+    const name = i === 0 ? names[seed % names.length] as string : random.pick(names)
+    fleet.cluster.world.say(`step: ${name}`)
+    if (hasFaults) stopFaults = startFaults(fleet, random.fork())
+    try {
+      await steps[name]?.(fleet, random, settle)
+      await settle()
+      stopFaults()
+      await fleet.wait(300)
+      await settle()
+    } catch (error) {
+      return [`${name}: ${(error as Error).message}`]
+    }
+    for (const machine of fleet.cluster.machines) if (!fleet.deployed.includes(machine)) machine.wipe()
+    const pauseMs = fleet.takePause()
+    if (!hasFaults && name !== 'stopAll' && pauseMs > PAUSE_MS) problems.push(`${name} paused writes for ${pauseMs} ms`)
+  }
+
+  fleet.cluster.heal()
+  await fleet.wait(3000)
+  await settle()
+  for (const { action } of fleet.events) reached.add(action)
+  const before = [fleet.views, fleet.events.length].join()
+  await fleet.wait(1.5 * DEAD_AFTER_MS)
+  if ([fleet.views, fleet.events.length].join() !== before) problems.push('the cluster does not stay quiet')
+  if (fleet.deployed.length !== fleet.members || !fleet.isSettled) problems.push(fleet.describe())
+  if (fleet.clusterIds.size !== 1) problems.push(`${fleet.clusterIds.size} clusters`)
+  if (fleet.fewestMembers < 3) problems.push(`a view had ${fleet.fewestMembers} members`)
+  const lost = await fleet.lost()
+  if (lost.length > 0 || fleet.acknowledged.length === 0) problems.push(`lost ${lost.slice(0, 3).join()}`)
+  return problems
+}
+
+test('autopilot takes a cluster through random deployments', { timeout: 3_600_000 }, async t => {
+  const chosen = process.env['DEPLOYMENT_SEEDS']?.split('-').map(Number)
+  const [first = 1, last = first] = chosen ?? [1, scaled(24, 0.5)]
+  const reached = new Set<string>()
+  for (let seed = first; seed <= last; seed++) t.deepEqual(await runSeed(seed, reached), [], `seed ${seed}`)
+  t.comment(`reached: ${[...reached].sort().join(', ')}`)
+  if (last - first < 11) return
+  for (const action of ['join', 'replace', 'remove', 'leave', 'set-aside']) t.ok(reached.has(action), action)
+})
