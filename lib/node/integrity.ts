@@ -1,17 +1,32 @@
-import { codes } from '../base/errors.ts'
 import type { ReplicatorError } from '../base/errors.ts'
+import { codes } from '../base/errors.ts'
+import { lastPosition } from '../core/model/entry.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Store } from '../store/store.ts'
-import { corruptionIn, storeError } from '../store/store-error.ts'
-import type { StoreGuard, TableCheck, TableCheckOptions } from '../store/store-guard.ts'
+import { corruptionIn, damageError, storeError } from '../store/store-error.ts'
+import type { Pace, StoreGuard, TableCheck } from '../store/store-guard.ts'
+import { WireError } from '../wire/bytes.ts'
+import type { Standing } from './standing.ts'
+
+/** One step of a log check reads about this much. */
+const LOG_BYTES = 128 * 1024
 
 interface IntegrityHost {
+  readonly standing: Standing
   readonly stopped: boolean
   readonly stopError: ReplicatorError
   fail (error: ReplicatorError): void
 }
 
-/** Checks a node's data, for a scrub and before they leave the node. */
+interface CheckOptions {
+  readonly signal?: AbortSignal | undefined
+  readonly pace?: Pace | undefined
+}
+
+/**
+ * Checks a node's files, for a scrub and before data leave the node. Damage fails the node, and the check rejects with
+ * that error. A check that could not be done rejects with LEVEL_STORE_FAILED.
+ */
 export class Integrity {
   /** Compares a range (null: all data) with other members, and rejects unless this node's data can be trusted. */
   compare: ((range: KeyRange | null, signal: AbortSignal) => Promise<void>) | null = null
@@ -25,36 +40,24 @@ export class Integrity {
     this.#guard = guard
   }
 
-  /**
-   * Checks the checksums of the store's tables. Null if the store has none that are known. Damage fails the node, and
-   * rejects with LEVEL_CORRUPTION. A check that could not be done rejects with LEVEL_STORE_FAILED.
-   */
-  async checkTables (
-    { range, pace, signal }: TableCheckOptions & { signal?: AbortSignal | undefined } = {}
-  ): Promise<TableCheck | null> {
-    const host = this.#host
-    const assertWanted = (): void => {
-      signal?.throwIfAborted()
-      if (host.stopped) throw host.stopError
-    }
-    assertWanted()
-    try {
-      return await this.#guard?.checkTables(this.#store, {
-        range,
-        async pace (bytes) {
-          await pace?.(bytes)
-          assertWanted()
-        }
-      }) ?? null
-    } catch (cause) {
-      const { code, syscall } = (cause ?? {}) as { code?: unknown, syscall?: unknown }
-      if (code !== codes.corruption && syscall === undefined) throw cause
-      // LevelDB maps its tables into memory, so a table that the disk cannot read would kill the process.
-      const isFatal = code === codes.corruption || code === 'EIO'
-      const error = storeError('The tables of the store could not be checked', cause, isFatal)
-      if (isFatal && !host.stopped) host.fail(error)
-      throw error
-    }
+  /** The local part of a scrub: all tables, and the node's log files. Null if the store has no known tables. */
+  checkTables (options: CheckOptions = {}): Promise<TableCheck | null> {
+    return this.#check(options, async (guard, pace) => {
+      const result = await guard.checkTables(this.#store, null, pace)
+      await this.#checkLog(pace)
+      return result
+    })
+  }
+
+  /** The tables that overlap a range (null: all), at full speed. */
+  async checkRange (range: KeyRange | null, signal: AbortSignal): Promise<void> {
+    await this.#check({ signal }, (guard, pace) => guard.checkTables(this.#store, range, pace))
+  }
+
+  /** The gate for data that leave the cluster: resolves when a range (null: all data) has passed every check. */
+  async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
+    await this.checkRange(range, signal)
+    await this.compare?.(range, signal)
   }
 
   /** A read of the store has failed, for whichever caller. */
@@ -62,9 +65,45 @@ export class Integrity {
     if (corruptionIn(error) !== null && !this.#host.stopped) this.#host.fail(storeError('A read has failed', error))
   }
 
-  /** The gate for data that leave the cluster: resolves when a range (null: all data) has passed every check. */
-  async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
-    await this.checkTables({ range, signal })
-    await this.compare?.(range, signal)
+  /** A start reads the log too, but by then the same disk may have cost another member its copy. */
+  async #checkLog (pace: Pace): Promise<void> {
+    const { disk, core } = this.#host.standing
+    if (disk?.logPlace !== 'files' || core === null) return
+    for (let from = 1, { end } = core; from <= end;) {
+      const groups = await disk.readLog(from, LOG_BYTES).catch((error: Error & { code?: unknown }) => {
+        throw error instanceof WireError || error.code === 'ENOENT' ? damageError(error) : error
+      })
+      const last = groups.at(-1)
+      if (last === undefined) return
+      from = lastPosition(last) + 1
+      await pace(groups.reduce((bytes, { record }) => bytes + (record?.length ?? 0), 0))
+    }
+  }
+
+  async #check (
+    { signal, pace }: CheckOptions, check: (guard: StoreGuard, pace: Pace) => Promise<TableCheck | null>
+  ): Promise<TableCheck | null> {
+    const host = this.#host
+    const assertWanted = (): void => {
+      signal?.throwIfAborted()
+      if (host.stopped) throw host.stopError
+    }
+    assertWanted()
+    if (this.#guard === undefined) return null
+    try {
+      return await check(this.#guard, async bytes => {
+        await pace?.(bytes)
+        assertWanted()
+      })
+    } catch (cause) {
+      const { code, syscall } = (cause ?? {}) as { code?: unknown, syscall?: unknown }
+      const isDamage = code === codes.corruption || code === codes.logCorrupt
+      if (!isDamage && syscall === undefined) throw cause
+      // LevelDB maps its tables into memory, so one that the disk cannot read would kill the process.
+      const stops = isDamage || code === 'EIO'
+      const error = isDamage ? cause as ReplicatorError : storeError('The files could not be checked', cause, stops)
+      if (stops && !host.stopped) host.fail(error)
+      throw error
+    }
   }
 }

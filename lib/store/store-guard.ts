@@ -9,12 +9,8 @@ export interface TableCheck {
   readonly bytes: number
 }
 
-export interface TableCheckOptions {
-  /** Only the tables that overlap this range. Default: all, and CURRENT and the MANIFEST. */
-  readonly range?: KeyRange | null | undefined
-  /** Awaited after each read, of at most 1 MiB. The check ends if it throws. */
-  readonly pace?: ((bytes: number) => Promise<void> | void) | undefined
-}
+/** Awaited after each read of a check, with its length. The check ends if it throws. */
+export type Pace = (bytes: number) => Promise<void> | void
 
 /** The state records that a node must never lose. */
 export type KeptRecords = Pick<Persist, 'vow' | 'view' | 'accepted'>
@@ -32,8 +28,8 @@ export interface StoreGuard {
   onStarted (identity: { id: string, start: number }, records: KeptRecords): void
   /** Those of these records that are not null are durable. */
   onDurable (records: KeptRecords): void
-  /** Null if the store is not LevelDB. */
-  checkTables (store: Store, options: TableCheckOptions): Promise<TableCheck | null>
+  /** The tables that overlap a range; without one, all of them and the MANIFEST. Null if the store is unknown. */
+  checkTables (store: Store, range: KeyRange | null, pace: Pace): Promise<TableCheck | null>
   /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
   /** Makes every later start fail too, even if a compaction hides the damage. */

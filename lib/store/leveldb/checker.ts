@@ -1,11 +1,11 @@
 import type { FileHandle } from 'node:fs/promises'
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Pace } from '../store-guard.ts'
 import { named, unless, untilFree } from '../system-files.ts'
 import { Damage } from './format.ts'
 import type { Table } from './manifest.ts'
 import { Manifest } from './manifest.ts'
-import type { OnRead } from './table.ts'
 import { checkTable } from './table.ts'
 
 /** Files that only RocksDB has. Its other files are named like LevelDB's. */
@@ -61,7 +61,7 @@ export class TableChecker {
   }
 
   /** Throws a `Damage` if the table is damaged. False if it was not checked: a compaction has deleted it. */
-  async check ({ number, size }: Table, onRead: OnRead): Promise<boolean> {
+  async check ({ number, size }: Table, pace: Pace): Promise<boolean> {
     const name = nameOf(number)
     const file = await this.#open(name) ?? await this.#open(name.replace('.ldb', '.sst'))
     if (file === undefined) {
@@ -70,7 +70,7 @@ export class TableChecker {
     }
     try {
       // Damage counts even if the table is deleted meanwhile: the compaction has copied it.
-      return await twice(() => checkTable(file, size, onRead))
+      return await twice(() => checkTable(file, size, pace))
     } catch (error) {
       if (error instanceof Damage) throw new Damage(`${name}: ${error.message}`)
       throw isUnreadable(error) ? named(error, join(this.#location, name)) : error

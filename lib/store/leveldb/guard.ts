@@ -1,10 +1,11 @@
 import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
 import type { DataChunk } from '../copy.ts'
 import type { Store } from '../store.ts'
 import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
-import type { KeptRecords, StoreGuard, TableCheck, TableCheckOptions } from '../store-guard.ts'
+import type { KeptRecords, Pace, StoreGuard, TableCheck } from '../store-guard.ts'
 import { unless } from '../system-files.ts'
 import { TableChecker } from './checker.ts'
 import { Damage } from './format.ts'
@@ -85,9 +86,9 @@ export class LevelDbGuard implements StoreGuard {
     if (this.#watermark.raise(records)) this.#saveWatermark()
   }
 
-  checkTables (store: Store, { range, pace = () => {} }: TableCheckOptions): Promise<TableCheck | null> {
+  checkTables (store: Store, range: KeyRange | null, pace: Pace): Promise<TableCheck | null> {
     return this.#judge(async () => {
-      const all = await (range == null ? this.#checker.survey() : this.#checker.tables())
+      const all = await (range === null ? this.#checker.survey() : this.#checker.tables())
       if (all === null) return null
       const [from, to] = range?.map(key => rootKey(store, key)) ?? []
       const result = { tables: 0, bytes: 0 }

@@ -1,6 +1,7 @@
 import type { FileHandle } from 'node:fs/promises'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
+import type { Pace } from '../store-guard.ts'
 import { Cursor, Damage, isChecksum, readAt } from './format.ts'
 import { uncompress } from './snappy.ts'
 
@@ -18,15 +19,12 @@ interface Block {
   readonly size: number
 }
 
-/** Called after each read with its length. The check waits for it, and ends if it throws. */
-export type OnRead = (bytes: number) => Promise<void> | void
-
 /**
  * Checks the checksum of every block of a complete table: data, Bloom filter and indexes. Throws a `Damage` for the
  * first that fails. Returns false, without a verdict, for an index with an unknown compression.
  */
-export async function checkTable (file: FileHandle, size: number, onRead: OnRead): Promise<boolean> {
-  const reader = new TableReader(file, size, onRead)
+export async function checkTable (file: FileHandle, size: number, pace: Pace): Promise<boolean> {
+  const reader = new TableReader(file, size, pace)
   const footer = await reader.read(size - FOOTER_BYTES, FOOTER_BYTES)
   if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
   const cursor = new Cursor(footer)
@@ -70,14 +68,14 @@ function * blocksIn (index: Uint8Array): Generator<Block> {
 class TableReader {
   readonly #file: FileHandle
   readonly #buffer: Uint8Array
-  readonly #onRead: OnRead
+  readonly #pace: Pace
   #start = 0
   #filled: Uint8Array = new Uint8Array(0)
 
-  constructor (file: FileHandle, size: number, onRead: OnRead) {
+  constructor (file: FileHandle, size: number, pace: Pace) {
     this.#file = file
     this.#buffer = new Uint8Array(Math.min(size, READ_BYTES))
-    this.#onRead = onRead
+    this.#pace = pace
   }
 
   /** At most `READ_BYTES`. The result is valid until the next call. */
@@ -86,7 +84,7 @@ class TableReader {
       this.#start = position
       this.#filled = await readAt(this.#file, this.#buffer, position)
       if (this.#filled.length < length) throw new Damage('it is truncated')
-      await this.#onRead(this.#filled.length)
+      await this.#pace(this.#filled.length)
     }
     return this.#filled.subarray(position - this.#start, position - this.#start + length)
   }
