@@ -1,9 +1,7 @@
 /** Disks that are full, read-only or damaged: the node says so and stops, the others go on, and it comes back with its data. */
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -17,12 +15,11 @@ import type { Bulk } from '../support/cluster/bulk.ts'
 import { codeOf, join as joinCluster } from '../support/cluster/changes.ts'
 import { createCluster } from '../support/cluster/cluster.ts'
 import type { Cluster } from '../support/cluster/cluster.ts'
-import { NodeDiedError, RemoteError } from '../support/cluster/cluster-node.ts'
+import { RemoteError } from '../support/cluster/cluster-node.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
 
-const run = promisify(execFile)
 const timeout = 300_000
 const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
 const replicator = { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 20_000, readTimeoutMs: 5000, logBytesMax: 8 * 2 ** 20 }
@@ -256,7 +253,7 @@ async function damageRecord (location: string, which: 'log' | 'view'): Promise<v
 
 // Where files can be disks.
 if (existsSync('/dev/loop-control')) {
-  test('disks: one cannot read a table of LevelDB, which ends the process again and again; the manual has a way out', { timeout: 2 * timeout }, async function (t) {
+  test('disks: one cannot read a table of LevelDB, which fails the node and not its process; the manual has a way out', { timeout: 2 * timeout }, async function (t) {
     t.comment(`TEST_SEED=${random.seed}`)
     const cluster = await createCluster(t, { replicator })
     const load = await startOn(cluster, null, [])
@@ -270,12 +267,11 @@ if (existsSync('/dev/loop-control')) {
     await spoil(t, join(location, tables[0]!))
 
     for (const start of ['first', 'second']) {
-      // It reads all of its data.
-      const end = await a.start().then(() => a.call('digest')).catch((error: unknown) => error)
-      t.ok(end instanceof NodeDiedError, `the ${start} start: ${String(end)}`)
+      const failure = await failureOf(a.start().then(() => a.call('ready')))
+      t.equal(failure.code, 'LEVEL_STORE_FAILED', `the ${start} start fails`)
+      t.match(failure.message, new RegExp(`EIO.*${tables[0]}.*The disk is failing`), 'and names the table')
+      await a.kill()
     }
-    const { stderr } = await run('sh', ['-c', 'cat "$0"/*.ldb > /dev/null || true', location])
-    t.match(stderr, new RegExp(`^cat: [^\n]*${tables[0]}: Input/output error\n$`), 'the command of the manual names it')
     await load.operations(50)
 
     await cluster.forget(a)
