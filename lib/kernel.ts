@@ -81,6 +81,17 @@ export class Kernel {
     return new RawSnapshot(this.#parts, node, signal)
   }
 
+  /** Call it before stored data leave the cluster. Checks a range (null: all) on disk and against other members. */
+  async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
+    if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
+    await this.#runner.node.integrity.verify(range, signal)
+  }
+
+  /** The local and cheap half of `verify()`. */
+  checkTables (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {
+    return this.#runner.node.integrity.checkRanges(ranges, signal)
+  }
+
   /** Like `replicator.changes()`, in bytes, for a range that may reach into the hidden space. */
   follow (
     range: KeyRange, signal?: AbortSignal

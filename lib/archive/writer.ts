@@ -1,3 +1,4 @@
+import { withSignal } from '../base/wait.ts'
 import { requireKernel } from '../kernel.ts'
 import { HIDDEN_END } from '../store/keys.ts'
 import { encodeOperations } from '../wire/operations.ts'
@@ -110,7 +111,11 @@ export class Writer {
 
   /** Stores a snapshot of all data. `signal` abandons it. */
   async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
-    const feed: AsyncIterable<Item> = requireKernel(this.#replicator).follow([new Uint8Array(0), HIDDEN_END], signal)
+    const kernel = requireKernel(this.#replicator)
+    const check = (run: (signal: AbortSignal) => Promise<void>): Promise<void> =>
+      withSignal([signal], signal => this.#uploader.inTime(run(signal), ending, 'The cluster'))
+    await check(signal => kernel.verify(null, signal))
+    const feed: AsyncIterable<Item> = kernel.follow([new Uint8Array(0), HIDDEN_END], signal)
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
     try {
@@ -122,6 +127,8 @@ export class Writer {
         content.add(item.number, item.time, '', encodeOperations(operationsIn(item)))
         const isLast = range !== null && range.lt === undefined
         if (!isLast && content.length < FILE_BYTES) continue
+        // A large snapshot takes long, and counts only with its last part.
+        if (isLast && part > 0) await check(signal => kernel.checkTables(null, signal))
         const end = { line: item.line, number: item.number }
         const file = { kind: 'state', time: item.time, end, id, part, isLast } as const
         for (const after of isLast ? this.#origins() : []) {

@@ -5,6 +5,8 @@ import { isLegacyOwnKey } from '../store/own-keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Lasting } from '../wire/operations.ts'
+import type { DataChecks } from './data-checks.ts'
+import { UncheckedError } from './data-checks.ts'
 import type { Draft, Slot } from './draft.ts'
 import { nameOf } from './draft.ts'
 import { beginAudit, isSuspect } from './model/head.ts'
@@ -19,9 +21,10 @@ export interface Unfinished {
 }
 
 /** Resolves with true if every local write up to the step's snapshot has its version now. */
-export async function versionLocalWrites (draft: Draft, unfinished: Unfinished): Promise<boolean> {
+export async function versionLocalWrites (draft: Draft, unfinished: Unfinished, checks: DataChecks): Promise<boolean> {
   const { head } = draft
   if (!await followLog(draft, unfinished)) return false
+  if (head.scan !== null && !checks.mayRescan) throw new UncheckedError()
   if (head.scan !== null) await compare(draft, head.scan)
   if (head.scan !== null) return false
   if (head.audit !== null && isSuspect(head.audit)) head.isHeld = draft.isDirty = true

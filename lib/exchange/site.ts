@@ -5,6 +5,7 @@ import type { Kernel } from '../kernel.ts'
 import { isLegacyOwnKey } from '../store/own-keys.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
+import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { Draft } from './draft.ts'
 import { Export, exportLatest, spooled } from './export.ts'
 import { applyInbox, takePiece } from './inbox.ts'
@@ -44,6 +45,7 @@ export class Site implements Replica {
   readonly #scope: Scope
   readonly #signal: AbortSignal
   readonly #changed: Conditions
+  readonly #checks: DataChecks
   readonly #unfinished: Unfinished = { group: null }
   /** The next call of `settle()`, until it begins: callers until then share it. */
   #settling: Promise<Head> | null = null
@@ -54,8 +56,10 @@ export class Site implements Replica {
     this.#scope = scope
     this.#signal = signal
     this.#changed = new Conditions(scope.env)
+    this.#checks = new DataChecks(kernel, scope, signal)
     this.steps = new Steps(kernel, scope, signal, head => {
       this.head = head
+      if (head.scan === null) this.#checks.mayRescan = false
       onHead(head)
     })
   }
@@ -103,6 +107,7 @@ export class Site implements Replica {
       const { latest } = this.steps
       const quick = latest?.draft.head.stamp === head.stamp ? exportLatest(latest, this.#headerOf(head, since)) : null
       if (quick !== null) return quick
+      await this.#checks.beforeExport(since, head.vector)
       const outgoing = this.#kernel.db.supports.explicitSnapshots === true
         ? await this.#exportFromSnapshot(since)
         : await this.steps.alone(() => this.steps.read(async snapshot => {
@@ -193,7 +198,7 @@ export class Site implements Replica {
     task: Task<Result> | null
   ): Promise<{ head: Head, snapshot: RawSnapshot, result: Result | null }> {
     let result: Result | null = null
-    const { head, snapshot } = await this.steps.run(async (draft, attempt) => {
+    const { head, snapshot } = await this.#runChecked(async (draft, attempt) => {
       const { head } = draft
       result = null
       draft.isDirty ||= this.isLate
@@ -202,7 +207,7 @@ export class Site implements Replica {
       const wasAuditing = head.audit !== null
       // What was written while this node ran no exchange may be an accident.
       if (this.head === null) beginAudit(head)
-      const isCurrent = await versionLocalWrites(draft, this.#unfinished)
+      const isCurrent = await versionLocalWrites(draft, this.#unfinished, this.#checks)
       draft.isDirty ||= wasAuditing
       if (!isCurrent || head.isHeld) return undefined
       if (head.inbox?.next != null) await applyInbox(draft, head.inbox, head.inbox.next)
@@ -211,6 +216,17 @@ export class Site implements Replica {
       return undefined
     })
     return { head, snapshot, result }
+  }
+
+  async #runChecked (work: Work): Promise<Draft> {
+    for (;;) {
+      try {
+        return await this.steps.run(work)
+      } catch (error) {
+        if (!(error instanceof UncheckedError)) throw error
+      }
+      await this.#checks.beforeRescan()
+    }
   }
 
   async #wipe (draft: Draft): Promise<'erase' | undefined> {

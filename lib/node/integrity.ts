@@ -49,14 +49,14 @@ export class Integrity {
     })
   }
 
-  /** The tables that overlap a range (null: all), at full speed. */
-  async checkRange (range: KeyRange | null, signal: AbortSignal): Promise<void> {
-    await this.#check({ signal }, (guard, pace) => guard.checkTables(this.#store, range, pace))
+  /** The tables that overlap these ranges (null: all), at full speed. */
+  async checkRanges (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {
+    await this.#check({ signal }, (guard, pace) => guard.checkTables(this.#store, ranges, pace))
   }
 
   /** The gate for data that leave the cluster: resolves when a range (null: all data) has passed every check. */
   async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
-    await this.checkRange(range, signal)
+    await this.checkRanges(range === null ? null : [range], signal)
     await this.compare?.(range, signal)
   }
 

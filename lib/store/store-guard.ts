@@ -28,8 +28,8 @@ export interface StoreGuard {
   onStarted (identity: { id: string, start: number }, records: KeptRecords): void
   /** Those of these records that are not null are durable. */
   onDurable (records: KeptRecords): void
-  /** The tables that overlap a range; without one, all of them and the MANIFEST. Null if the store is unknown. */
-  checkTables (store: Store, range: KeyRange | null, pace: Pace): Promise<TableCheck | null>
+  /** The tables that overlap these ranges; with null, all of them and the MANIFEST. Null if the store is unknown. */
+  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null>
   /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
   /** Makes every later start fail too, even if a compaction hides the damage. */

@@ -86,14 +86,14 @@ export class LevelDbGuard implements StoreGuard {
     if (this.#watermark.raise(records)) this.#saveWatermark()
   }
 
-  checkTables (store: Store, range: KeyRange | null, pace: Pace): Promise<TableCheck | null> {
+  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null> {
     return this.#judge(async () => {
-      const all = await (range === null ? this.#checker.survey() : this.#checker.tables())
+      const all = await (ranges === null ? this.#checker.survey() : this.#checker.tables())
       if (all === null) return null
-      const [from, to] = range?.map(key => rootKey(store, key)) ?? []
+      const bounds = ranges?.map(([from, to]) => [rootKey(store, from), rootKey(store, to)] as const)
       const result = { tables: 0, bytes: 0 }
       for (const table of all) {
-        if (from !== undefined && to !== undefined && !overlaps(table, from, to)) continue
+        if (bounds?.some(([from, to]) => overlaps(table, from, to)) === false) continue
         if (!await this.#checker.check(table, pace)) continue
         result.tables++
         result.bytes += table.size
