@@ -85,8 +85,9 @@ export class LogTail {
     }
     this.#base = Math.max(this.#base, position)
 
-    // Shifting an array once per group would cost its length each time.
-    if (this.#head > 1024 || this.#head === this.#groups.length) {
+    // Shifting an array once per group would cost its length each time. But until it is compacted, it keeps the memory
+    // of the dropped groups, and under steady load it is never empty.
+    if (2 * this.#head >= this.#groups.length) {
       this.#groups = this.#groups.slice(this.#head)
       this.#head = 0
     }

@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import tape from 'tape'
 import fc from 'fast-check'
 import type { Group } from '../../../lib/core/model/entry.ts'
@@ -92,4 +95,22 @@ tape('has() knows the names of a log from where it was truncated', { timeout: 30
   t.ok(tail.has({ position: 9, epoch: 4 }) && tail.has({ position: 10, epoch: 5 }), 'what follows changes no name')
   tail.reset({ position: 0, epoch: 0 })
   t.ok(tail.has({ position: 0, epoch: 0 }), 'the empty log')
+})
+
+tape('a tail that is never empty frees the groups that it has dropped', { timeout: 30_000 }, async (t) => {
+  setFlagsFromString('--expose-gc')
+  const collectGarbage = runInNewContext('gc')
+  const tail = new LogTail(0, [])
+  const groups = Array.from({ length: 500 }, (_, i) => {
+    const appended = group(1, i + 1, 1)
+    tail.append(appended)
+    tail.drop(Math.max(0, i - 1))
+    return new WeakRef(appended)
+  })
+  // A WeakRef holds its target until the turn ends.
+  await setImmediate()
+  collectGarbage()
+  const kept = groups.filter(reference => reference.deref() !== undefined).length
+  t.same(groupsOf(tail, tail.base), [499, 500])
+  t.ok(kept <= 4, `${kept} groups are in memory`)
 })
