@@ -1,4 +1,7 @@
 import { isUtf8 } from 'node:buffer'
+import { codes } from '../base/errors.ts'
+import type { Member } from './json-members.ts'
+import { membersOf } from './json-members.ts'
 
 export interface FileEntry {
   /** Where it begins. */
@@ -15,6 +18,9 @@ type Piece = string | Uint8Array | { readonly key: unknown, readonly value: unkn
 
 /** No entry that a node takes is as long. */
 const entryLengthMax = 2 ** 26
+/** Longer entries are checked without `JSON.parse()`, whose result may not fit into the heap. */
+const parsedLengthMax = 2 ** 18
+const memberNames = ['key', 'value']
 
 /**
  * Reads entries as people save them: a line for each or an array of all, in any encoding that shows which one it is.
@@ -136,13 +142,21 @@ class Scanner {
       } else if (char === '"') this.#isText = true
       else if (char === '{' || char === '[') this.#depth++
       else if ((char === '}' || char === ']') && --this.#depth === 0) {
+        this.#assertFits(i + 1 - start)
         yield { line: this.#entryLine, text: this.#entry + piece.slice(start, i + 1) }
         this.#entry = ''
       }
     }
     if (this.#depth === 0) return
+    this.#assertFits(piece.length - start)
     this.#entry += piece.slice(start)
-    if (this.#entry.length > entryLengthMax) this.end()
+  }
+
+  #assertFits (more: number): void {
+    if (this.#entry.length + more <= entryLengthMax) return
+    const message = `the entry that begins in line ${this.#entryLine} is longer than the limit of 64 MiB, ` +
+      'or lacks a closing bracket'
+    throw Object.assign(new SyntaxError(message), { code: codes.tooLarge })
   }
 
   #endLine (char: string): void {
@@ -166,8 +180,9 @@ class Scanner {
 
 function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value'> {
   let entry: unknown
+  let members: Map<string, Member> | undefined
   try {
-    entry = JSON.parse(text)
+    entry = text.length <= parsedLengthMax ? JSON.parse(text) : outlineOf(members = membersOf(text, memberNames))
   } catch (err) {
     const cause = /,\s*}$/.test(text) ? 'a comma before the last }' : (err as Error).message.replace(/\s+/g, ' ')
     throw new SyntaxError(`line ${line} is not JSON: ${cause}`)
@@ -177,7 +192,7 @@ function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value'> {
   const [rawKey, rawValue] = [rawOf(key, line), rawOf(value, line)]
   if (rawKey === null || value === undefined) throw new SyntaxError(unlike(line))
   // Values are text here, so anything else is kept as JSON.
-  return { key: rawKey, value: rawValue ?? jsonOfValue(text) }
+  return { key: rawKey, value: rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json }
 }
 
 /** Text, or bytes that are none: `{"base64": "..."}`. Null: neither. */
@@ -191,44 +206,9 @@ function rawOf (json: unknown, line: number): string | Uint8Array | null {
   return Buffer.from(digits, 'base64')
 }
 
-/** As it is written, but for spaces: numbers may be larger or more exact than those of JavaScript. */
-function jsonOfValue (entry: string): string {
-  let json = ''
-  let depth = 0
-  let isName = true
-  let isValue = false
-  for (const token of tokensOf(entry.slice(1, -1))) {
-    if (depth === 0 && token === ',') isName = true
-    else if (isName && token === ':') isName = false
-    else if (isName) {
-      isValue = JSON.parse(token) === 'value'
-      // Of several, the last one counts.
-      if (isValue) json = ''
-    } else {
-      if (isValue) json += token
-      if (token === '{' || token === '[') depth++
-      else if (token === '}' || token === ']') depth--
-    }
-  }
-  return json
-}
-
-/** The texts, numbers, words and signs of valid JSON. */
-function * tokensOf (json: string): Generator<string> {
-  for (let start = 0, end = 0; start < json.length; start = end) {
-    const char = json[end++]!
-    if (char === '"') {
-      while (json[end] !== '"') end += json[end] === '\\' ? 2 : 1
-      end++
-    } else if (isInWord(char)) {
-      while (isInWord(json[end])) end++
-    }
-    if (char > ' ') yield json.slice(start, end)
-  }
-}
-
-function isInWord (char: string | undefined): boolean {
-  return char !== undefined && char > ' ' && !'"{}[],:'.includes(char)
+/** The key and the value of a long entry. One that is neither text nor `{"base64": "..."}` is given as `[]`. */
+function outlineOf (members: Map<string, Member>): unknown {
+  return Object.fromEntries([...members].map(([name, { json, tokens }]) => [name, tokens <= 5 ? JSON.parse(json) : []]))
 }
 
 function unlike (line: number): string {

@@ -14,6 +14,7 @@ import type { Gate } from './gate.ts'
 import { assertEncoded, toBytes } from './formats.ts'
 import { isReserved } from '../store/keys.ts'
 import { stripPrefix } from './ranges.ts'
+import { tooLarge, tooManyOperations } from './too-large.ts'
 import type { TransactionStep, TransactionView } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 
@@ -207,9 +208,7 @@ function measured (what: 'key' | 'value', data: Data, bytesMax: number, option =
 }
 
 function assertSize (count: number, bytes: number, { writeBytesMax }: WriteLimits): void {
-  if (count > OPERATIONS_MAX) {
-    throw tooLarge(`A write of ${count} operations or more exceeds the limit of ${OPERATIONS_MAX}: split it`)
-  }
+  if (count > OPERATIONS_MAX) throw tooManyOperations(count)
   if (bytes > writeBytesMax) {
     throw tooLarge(
       `A write of ${bytes} bytes or more exceeds the limit of ${writeBytesMax}: split the batch, ` +
@@ -231,8 +230,4 @@ export function idempotencyKeyOf ({ idempotencyKey }: WriteOptions): string {
     throw tooLarge(`An idempotencyKey of ${bytes.length} bytes exceeds the limit of ${KEY_BYTES_MAX}`)
   }
   return idempotencyKey
-}
-
-function tooLarge (message: string): ReplicatorError {
-  return new ReplicatorError(codes.tooLarge, message, { outcome: 'aborted' })
 }

@@ -1,11 +1,13 @@
 import { AbstractLevel, AbstractSublevel } from 'abstract-level'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { OPERATIONS_MAX } from '../wire/operations.ts'
 import type { Condition } from './conditions.ts'
 import { conditionOf, hasCondition } from './conditions.ts'
 import { assertWithin, isWithin, namedIn } from './decoder.ts'
 import type { Gate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
+import { tooManyOperations } from './too-large.ts'
 import type { TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 import { assertNone, conditionOptions, isAnySet, writeOptionsWhere } from './write-options.ts'
@@ -86,6 +88,10 @@ export function interceptWriteCalls (
     batch: (...args) => {
       if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, warn) : batch().call(level)
       const [operations] = args
+      // Before abstract-level copies each operation.
+      if (operations?.length > OPERATIONS_MAX && Array.isArray(operations) && isOn()) {
+        return Promise.reject(tooManyOperations(operations.length))
+      }
       const options = isObject(args[1]) ? args[1] : {}
       const isRead = needsReading(options) || options['keepTtl'] === true
       return Array.isArray(operations) && (isRead || operations.some(needsReading)) && isNew(options)

@@ -24,6 +24,9 @@ import type { TransactionView } from '../database/transaction-view.ts'
 import { sendAll, sendOne } from '../database/write-calls.ts'
 import type { In } from '../database/write-options.ts'
 import { assertNone } from '../database/write-options.ts'
+import { tooManyOperations } from '../database/too-large.ts'
+import { OPERATIONS_MAX } from '../wire/operations.ts'
+import { HeapBudget } from './heap-budget.ts'
 
 /** Of its keys; `any` where that cannot be told. */
 export type KeyOf<T> = T extends AnyLevel<infer K, any> ? K : any
@@ -71,6 +74,8 @@ export class Transaction<KDefault = any, VDefault = any> {
   /** A read waits for that: writes that are called later come behind it. */
   #readsWait = false
   #calls = 0
+  readonly #budget = new HeapBudget()
+  #refusal: Promise<never> | null = null
 
   constructor (db: AnyLevel, view: TransactionView, attempt: number, call: { readonly signal: AbortSignal }) {
     this.#db = db
@@ -218,7 +223,23 @@ export class Transaction<KDefault = any, VDefault = any> {
     return result
   }
 
+  /** Null if there is room for a write. After one refusal, all writes share it, and take no more memory. */
+  #admit (operations: number): Promise<never> | null {
+    if (this.#refusal !== null) return this.#refusal
+    try {
+      if (operations > OPERATIONS_MAX) throw tooManyOperations(operations)
+      this.#budget.spend(operations)
+    } catch (error) {
+      this.#refusal = Promise.reject(error)
+      this.#refusal.catch(() => {})
+      this.#entering.push(this.#refusal)
+    }
+    return this.#refusal
+  }
+
   #send (options: In<any, any>, send: typeof sendOne | typeof sendAll, what: any): Promise<void> {
+    const refusal = this.#admit(Array.isArray(what) ? what.length : 1)
+    if (refusal !== null) return refusal
     const before = this.#arriving
     const written = this.#write(options, (db, options, step) =>
       send(privateApi(db), privateApi(this.#db), db, what, options, step)

@@ -1,10 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { AdminNode, Job, Lines } from './job.ts'
+import { hasMoreValues } from './json-size.ts'
 import type { Failure, RouteName } from './protocol.ts'
 import { adminLimits, TOKEN_HEADER } from './protocol.ts'
 import { refuse, Reply } from './reply.ts'
 import { routes } from './routes.ts'
+
+/** An entry with base64 and a TTL has six JSON values. */
+const VALUES_PER_ITEM = 16
 
 /** With these, a call has had no effect, although its error has no `outcome`. */
 const refusals = new Set<unknown>([
@@ -116,8 +120,12 @@ async function readBody (request: IncomingMessage): Promise<unknown> {
   } finally {
     clearTimeout(stalled)
   }
+  const body = Buffer.concat(chunks)
+  if (hasMoreValues(body, VALUES_PER_ITEM * adminLimits.items)) {
+    throw new ReplicatorError(codes.tooLarge, `An admin request has at most ${adminLimits.items} items`)
+  }
   try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(Buffer.concat(chunks)) || '{}')
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body) || '{}')
   } catch {
     throw new ReplicatorError(codes.protocol, 'The body of the request is not JSON')
   }

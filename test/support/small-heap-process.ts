@@ -1,0 +1,69 @@
+/** Makes one oversized call, and prints how it ended. `cluster/small-heap.test.ts` runs it under a heap limit. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { MemoryLevel } from 'memory-level'
+import { Replicator } from '../../index.ts'
+import { load } from '../../lib/archive/index.ts'
+import { monitor } from '../../lib/monitor/index.ts'
+
+const MILLIONS = 5_000_000
+const token = 'the-admin-token-of-this-test'
+
+const db = new MemoryLevel()
+const replicator = Replicator(db, { writeTimeoutMs: 600_000 })
+const sublevel = db.sublevel('sub')
+await replicator.ready()
+
+const put = { type: 'put', key: 'key', value: 'value' } as const
+
+async function post (body: Buffer<ArrayBuffer>) {
+  const server = createServer(monitor(replicator, { adminToken: token })).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/put`
+  const response = await fetch(url, { method: 'POST', body, headers: { 'quorum-level-token': token } })
+  const { error } = await response.json()
+  server.close().closeAllConnections()
+  if (error !== undefined) throw error
+}
+
+function * inPieces (bytes: Buffer) {
+  for (let at = 0; at < bytes.length; at += 65_536) yield bytes.subarray(at, at + 65_536)
+}
+
+const between = (start: string, repeated: string, length: number, end: string) =>
+  Buffer.concat([Buffer.from(start), Buffer.alloc(length, repeated), Buffer.from(end)])
+
+async function loadValue (json: Buffer) {
+  await load(db, inPieces(Buffer.concat([Buffer.from('{"key":"large","value":'), json, Buffer.from('}\n')])))
+  if (await db.get('large') !== String(json)) throw new Error('another value was stored')
+}
+
+const calls: Record<string, () => Promise<unknown>> = {
+  batch: () => db.batch(new Array(MILLIONS).fill(put)),
+  'batch of a sublevel': () => sublevel.batch(new Array(MILLIONS).fill(put)),
+  'transaction, awaited puts': () => replicator.transaction(async tx => {
+    for (let i = 0; i < MILLIONS; i++) await tx.put(String(i), 'value', { db: sublevel })
+  }),
+  'transaction, puts at once': () => replicator.transaction(async tx => {
+    for (let i = 0; i < MILLIONS; i++) void tx.put(String(i), 'value')
+  }),
+  'transaction, one batch': () => replicator.transaction(tx => tx.batch(new Array(MILLIONS).fill(put))),
+  'transaction, many batches': () => replicator.transaction(async tx => {
+    for (let i = 0; i < MILLIONS; i += 5000) {
+      await tx.batch(Array.from({ length: 5000 }, (_, j) => ({ ...put, key: String(i + j) })))
+    }
+  }),
+  'admin, empty items': () => post(between('{"entries":[', '{},', 33e6, '{}]}')),
+  'admin, nested arrays': () => post(Buffer.concat([between('{"entries":', '[', 16e6, ''), between('', ']', 16e6, '}')])),
+  'load, many objects': () => loadValue(between('[', '{},', 9_999_999, '{}]')),
+  'load, nested arrays': () => loadValue(Buffer.concat([Buffer.alloc(5e6, '['), Buffer.alloc(5e6, ']')])),
+  'load, a line of 100 MB': () => load(db, inPieces(between('{"key":"k","value":"', 'x', 1e8, '"}\n')))
+}
+
+for (const name of process.argv.slice(2)) {
+  const { code = 'resolved', message = '' } = await calls[name]!().then(() => ({}), error => error)
+  await db.put('afterwards', name)
+  console.log(JSON.stringify({ code, message }))
+}
+await replicator.close()
