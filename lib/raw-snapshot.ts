@@ -77,6 +77,12 @@ export class RawSnapshot {
   /** The age of the log now, by which keys expire. */
   get age (): number { return this.#core.clock.age }
 
+  /** A time of the log by the wall clocks. The log's time never goes back, so one wrong clock can leave it ahead. */
+  wallTime (logTime: number): number {
+    const { aheadMs } = this.#core.clock
+    return aheadMs > 0 && logTime > this.#parts.internals.env.wall() ? logTime - aheadMs : logTime
+  }
+
   placeAt (first: number, done = 0): LogPlace {
     return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
   }

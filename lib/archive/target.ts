@@ -34,6 +34,8 @@ export interface Progress {
 
 const PROGRESS = 'restoring'
 const EXCHANGES = hiddenRange('exchange')
+/** Its registration and its head. */
+const EMPTY_EXCHANGE_RECORDS = 2
 /** For so long, a cluster remembers an `idempotencyKey`. */
 const REPEATS_MS = 600_000
 const REPEATS_AT_ONCE = 256
@@ -45,6 +47,7 @@ export class Target {
   readonly #own: OwnKeys
   /** Null unless the database is replicated. */
   readonly #space: HiddenSpace | null
+  readonly #isEventual: boolean
 
   constructor (into: AnyLevel | Replicated) {
     this.#replicator = typeof (into as Partial<Replicated>)?.ready === 'function' ? into as Replicated : null
@@ -53,7 +56,9 @@ export class Target {
       throw new TypeError("The option 'into' must be a database, or its replicator")
     }
     this.#own = ownKeysOf(this.#db)
-    this.#space = kernelOf({ db: this.#db })?.hidden ?? null
+    const kernel = kernelOf({ db: this.#db })
+    this.#space = kernel?.hidden ?? null
+    this.#isEventual = kernel?.settings.consistency === 'eventual'
   }
 
   get db (): AnyLevel { return this.#db }
@@ -107,14 +112,19 @@ export class Target {
     if (space === null || space.level === 1) return await this.#own.put(PROGRESS, progress)
     await space.transaction(async tx => {
       const isResumed = await tx.get(PROGRESS, { db: this.#own }) !== undefined
-      if (!isResumed && await space.lastIn(tx, EXCHANGES) !== undefined) {
-        throw new ReplicatorError(
-          codes.hasData,
-          'The database has the records of an exchange: restore into a new one, before exchange() is called'
-        )
-      }
+      if (!isResumed) await this.#dropEmptyExchange(space, tx)
       await tx.put(PROGRESS, progress, { db: this.#own })
     })
+  }
+
+  /** The exchange of an eventual node begins with the node. Until it has a version, it can begin again. */
+  async #dropEmptyExchange (space: HiddenSpace, tx: Parameters<HiddenSpace['lastIn']>[0]): Promise<void> {
+    for (let left = this.#isEventual ? EMPTY_EXCHANGE_RECORDS : 0; ; left--) {
+      const key = await space.lastIn(tx, EXCHANGES)
+      if (key === undefined) return
+      if (left === 0) throw exchangeError(this.#isEventual)
+      space.writeIn(tx, { type: 'del', key })
+    }
   }
 
   /** Deletes all but the progress: this may be interrupted, too. */
@@ -170,6 +180,12 @@ export class Target {
   async end (): Promise<void> {
     await this.#own.del(PROGRESS)
   }
+}
+
+function exchangeError (isEventual: boolean): ReplicatorError {
+  const when = isEventual ? 'before it writes or connects to a peer' : 'before exchange() is called'
+  const message = `The database has the records of an exchange: restore into a new one, ${when}`
+  return new ReplicatorError(codes.hasData, message)
 }
 
 /** Where it is too large, or its key is that of a newer write, nobody can repeat it either. */

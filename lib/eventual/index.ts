@@ -3,6 +3,7 @@ import type { EventualOptions } from './options.ts'
 import { EventualReplicator } from './replicator.ts'
 
 export { ReplicatorError } from '../base/errors.ts'
+export type { Counters, Sets } from '../exchange/data-types.ts'
 export type { OwnExchange } from './replicator.ts'
 export type { EventualOptions, EventualReplicator }
 

@@ -16,7 +16,8 @@ import { splitOptions } from './options.ts'
 import { tabLockOf } from './tab-lock.ts'
 
 /** The exchange of an eventual replicator. The replicator makes its connections, and closes it. */
-export type OwnExchange<K = any, V = any> = Pick<Exchange<K, V>, 'flush' | 'conflicts' | 'accept' | 'reset' | 'stats'>
+export type OwnExchange<K = any, V = any> =
+  Pick<Exchange<K, V>, 'flush' | 'conflicts' | 'resolve' | 'counters' | 'sets' | 'accept' | 'reset' | 'stats'>
 
 /** The node is alone, whatever addresses its disk remembers. */
 const noNetwork: ServedNetwork = {
@@ -45,7 +46,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
     this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)
   }
 
-  /** Waits for the other nodes, and shows conflicts. */
+  /** Waits for the other nodes, shows and resolves conflicts, and has counters and sets. */
   get exchange (): OwnExchange<KeyOf<T>, ValueOf<T>> { return this.#exchange }
 
   override createServer (): Duplex { return this.#exchange.createServer() }

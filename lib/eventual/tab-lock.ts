@@ -1,33 +1,32 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { withSignal } from '../base/wait.ts'
 import type { Directory } from '../store/files.ts'
+import { lockWithIndexedDb } from './indexeddb-lock.ts'
 
 /** After a reload, the browser may take a moment to release the locks of the page before. */
 const WAIT_MS = 2000
 
 /**
- * Null unless this is a database in IndexedDB, and there are Web Locks. All tabs of a site share such a database, and
- * two nodes on it would overwrite each other's log. In a cluster the peers notice that; here nobody would.
+ * Null unless this is a database in IndexedDB. All tabs of a site share such a database, and two nodes on it would
+ * overwrite each other's log. In a cluster the peers notice that; here nobody would.
  */
 export function tabLockOf (db: AnyLevel, env: Environment): Directory | null {
   const { db: parent, prefix } = db as { db?: unknown, prefix?: unknown }
   const isSublevel = typeof prefix === 'string'
   const { type, namePrefix, location } = (isSublevel ? parent : db) as Record<string, unknown>
-  const locks = globalThis.navigator?.locks
-  if (type !== 'browser-level' || locks === undefined) return null
-  return new TabLock(locks, `${String(namePrefix)}${String(location)}${isSublevel ? prefix : ''}`, env)
+  if (type !== 'browser-level') return null
+  return new TabLock(`${String(namePrefix)}${String(location)}${isSublevel ? prefix : ''}`, env)
 }
 
 class TabLock implements Directory {
-  readonly #locks: LockManager
   readonly #name: string
   readonly #env: Environment
   /** Resolves with the function that releases the lock. */
   #held: Promise<() => void> | null = null
 
-  constructor (locks: LockManager, name: string, env: Environment) {
-    this.#locks = locks
+  constructor (name: string, env: Environment) {
     this.#name = name
     this.#env = env
   }
@@ -55,12 +54,15 @@ class TabLock implements Directory {
   }
 
   #request (): Promise<() => void> {
-    const late = new AbortController()
-    const timer = this.#env.setTimer(() => { late.abort(takenError(this.#name)) }, WAIT_MS)
-    return new Promise<() => void>((resolve, reject) => {
-      const hold = (): Promise<void> => new Promise(_resolve => { resolve(_resolve) })
-      this.#locks.request(`quorum-level ${this.#name}`, { signal: late.signal }, hold).catch(reject)
-    }).finally(() => { timer.cancel() })
+    const name = `quorum-level ${this.#name}`
+    // Only secure contexts have Web Locks, and all tabs of a site are of the same kind.
+    const locks = globalThis.navigator?.locks
+    return withSignal([], signal => locks === undefined
+      ? lockWithIndexedDb(name, signal)
+      : new Promise((resolve, reject) => {
+        const hold = (): Promise<void> => new Promise(_resolve => { resolve(_resolve) })
+        locks.request(name, { signal }, hold).catch(reject)
+      }), { env: this.#env, ms: WAIT_MS, error: () => takenError(this.#name) })
   }
 }
 

@@ -7,7 +7,7 @@ import type { Head } from './model/head.ts'
 import type { Keys } from './model/records.ts'
 import { after, decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
 import type { Author, Row, Version, Visible } from './model/row.ts'
-import { afterShow, finderOf, isLive, NO_ROW } from './model/row.ts'
+import { afterShow, afterWrite, distinctTime, finderOf, isDeletable, isLive, NO_ROW } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { sameDot } from './model/vector.ts'
 import type { RawSnapshot } from '../raw-snapshot.ts'
@@ -38,9 +38,11 @@ export class Draft {
   /** A copy, which the step changes. */
   readonly head: Head
   readonly author: Author
+  /** The writer of the step's new versions. */
+  readonly writer: string
   /** The step has to be committed, even if no row has changed. */
   isDirty = false
-  /** Beside the keys that it overwrites. */
+  /** What the step depends on, beside `guarded`. */
   readonly ranges: KeyRange[] = []
   /** The slots that an import has left pending. */
   readonly joined = new Set<Slot>()
@@ -48,22 +50,29 @@ export class Draft {
   readonly slots = new Map<string, Slot>()
   readonly #keys: Keys
   readonly #shown = new Map<Slot, Visible>()
+  /** Those in which a version has become shown, or that the step writes for the program. */
+  readonly #guarded = new Set<Slot>()
   readonly #others: Array<readonly [key: Uint8Array, value: Uint8Array | null]> = []
   readonly #erased: Uint8Array[] = []
   #cost = 0
 
-  constructor (snapshot: RawSnapshot, scope: Scope, head: Head, newDot: () => Dot) {
+  /** `last`: the writer's last dot, which each new version advances. */
+  constructor (snapshot: RawSnapshot, scope: Scope, head: Head, last: { writer: string, counter: number }) {
     const { site, keepMs, leaseMs } = scope
     this.snapshot = snapshot
     this.scope = scope
     this.head = head
     this.#keys = scope.keys
     const now = Math.max(1, snapshot.age + head.offset)
-    this.author = { site, now, keepMs, leaseMs, newDot }
+    this.writer = last.writer
+    this.author = { site, now, keepMs, leaseMs, newDot: () => ({ writer: last.writer, counter: ++last.counter }) }
   }
 
-  /** The visible keys that it writes, which must not have changed meanwhile. */
-  get overwritten (): Uint8Array[] { return [...this.#shown.keys()].map(({ key }) => key) }
+  /** The visible keys that must not have changed meanwhile: that write would replace versions that it has not seen. */
+  get guarded (): Uint8Array[] { return [...this.#guarded].map(({ key }) => key) }
+
+  /** True while the step has room for one more write of any size. */
+  get isSmall (): boolean { return this.#cost <= COST_SMALL }
 
   /** What it costs to store a version: its key is in the row, the value, the lists and the data. */
   costOf (key: Uint8Array, valueBytes: number): number {
@@ -96,6 +105,8 @@ export class Draft {
     }
     return names.map(name => this.slots.get(name) as Slot)
   }
+
+  async loadOne (key: Uint8Array): Promise<Slot> { return (await this.load([key]))[0] as Slot }
 
   /** In a first copy, one seek shows that none of these rows is there. */
   async #isEmptyAround (records: readonly Uint8Array[]): Promise<boolean> {
@@ -137,9 +148,27 @@ export class Draft {
       }, this.author)
       if (write !== null && !this.take(slot.key.length + (write.value?.length ?? 0), 2 * COST_MAX)) return i
       if (write !== null) this.#shown.set(slot, write)
+      if (write !== null || slot.row.versions.some(({ isShown }) => !isShown)) this.#guarded.add(slot)
       if (write !== null || !isSame(row, slot.row)) this.update(slot, row)
     }
     return fitting.length
+  }
+
+  /** What the key holds, with the writes of this step. */
+  async visibleValue (slot: Slot): Promise<Uint8Array | null> {
+    const written = this.#shown.get(slot)
+    return written === undefined ? (await this.snapshot.getMany([slot.key]))[0] ?? null : written.value
+  }
+
+  /** Writes a key for the program, together with its version; null deletes it. */
+  write (slot: Slot, value: Uint8Array | null): void {
+    if (value === null && !isDeletable(slot.row)) return
+    const time = distinctTime(slot.stored, Math.max(2, Math.floor(this.scope.env.wall())))
+    const row = afterWrite(slot.row, value && { value, lasts: 0 }, time, this.author)
+    this.update(slot, row, value === null ? undefined : { dot: row.versions.at(-1) as Version, value })
+    this.#cost += this.costOf(slot.key, 2 * (value?.length ?? 0))
+    this.#shown.set(slot, { value, ends: 0, site: this.author.site })
+    this.#guarded.add(slot)
   }
 
   /** Writes a record of the exchange that is no part of a row; null deletes it. */

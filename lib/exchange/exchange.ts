@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { abortError, assertSignal } from '../base/abort-error.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { asyncDispose } from '../base/async-dispose.ts'
 import { ErrorReporter } from '../base/error-reporter.ts'
 import { closedError as replicatorClosed, codes, ReplicatorError, secondsOf } from '../base/errors.ts'
@@ -15,10 +16,13 @@ import type { ListenTarget, PeerAddress } from '../options/options.ts'
 import { readListenOptions } from '../options/read-peers.ts'
 import { sameAddress } from '../wire/identity.ts'
 import type { Conflict } from './conflicts.ts'
-import { conflictsOf } from './conflicts.ts'
+import { conflictsOf, resolveConflict } from './conflicts.ts'
+import type { DataTypeHost } from './data-types.ts'
+import { Counters, Sets } from './data-types.ts'
+import { assertWritable } from './edits.ts'
 import { Lag } from './lag.ts'
 import { countBeyond, EMPTY } from './model/vector.ts'
-import type { ExchangeOptions } from './options.ts'
+import type { Encoder, ExchangeOptions } from './options.ts'
 import { assertDuration, readScope } from './options.ts'
 import type { RunHost } from './run.ts'
 import { ExchangeRun } from './run.ts'
@@ -35,6 +39,7 @@ export interface FlushOptions {
 export class Exchange<K = any, V = any> {
   readonly #host: RunHost
   readonly #decoder: Decoder<K, V>
+  readonly #encoder: Encoder<K, V>
   readonly #ports = new Ports()
   readonly #addedPeers: Address[] = []
   readonly #lag = new Lag()
@@ -56,13 +61,14 @@ export class Exchange<K = any, V = any> {
       else options.onError(error)
     }
     const errors = new ErrorReporter(kernel.env, onError)
-    const { scope, decoder, direction } = readScope(kernel, options, error => { errors.report(error) })
+    const { scope, decoder, encoder, direction } = readScope(kernel, options, error => { errors.report(error) })
     if (kernel.isClosed) throw replicatorClosed('replicator')
     if (kernel.exchanges.has(scope.name)) {
       const message = `An exchange ${JSON.stringify(scope.name)} runs on this replicator: close it, or use another name`
       throw new ReplicatorError(codes.exchangeMismatch, message)
     }
     this.#decoder = decoder
+    this.#encoder = encoder
     this.#host = {
       kernel,
       scope,
@@ -111,10 +117,30 @@ export class Exchange<K = any, V = any> {
     })
   }
 
-  /** The keys that several sites wrote concurrently, with all their values. Any write to a key resolves it. */
+  /** The keys that several sites wrote concurrently, with all their values. */
   async * conflicts (): AsyncGenerator<Conflict<K, V>, void, void> {
     yield * conflictsOf(this.#running.site, this.#host.scope, this.#decoder)
   }
+
+  /**
+   * Replaces the versions of a conflict with one value; `undefined` deletes the key. Resolves with false, and writes
+   * nothing, if the key has been written since `conflicts()` listed it.
+   */
+  async resolve (conflict: Conflict<K, V>, value: V | undefined): Promise<boolean> {
+    if (!Array.isArray(conflict?.versions) || conflict.versions.length < 2) {
+      throw new TypeError("The first argument 'conflict' must be an item of conflicts()")
+    }
+    if (value === null) throw new TypeError("The second argument 'value' must not be null: undefined deletes the key")
+    const [key, bytes] = [this.#encoder.key(conflict.key), value === undefined ? null : this.#encoder.value(value)]
+    assertWritable(this.#host.scope, key, bytes?.length)
+    return await this.#dataTypeHost.edit(draft => resolveConflict(draft, key, conflict.versions, bytes))
+  }
+
+  /** The counters in a sublevel, which holds nothing else and lies within the range of this exchange. */
+  counters (db: AnyLevel): Counters { return new Counters(this.#dataTypeHost, db) }
+
+  /** The sets in a sublevel, which holds nothing else and lies within the range of this exchange. */
+  sets (db: AnyLevel): Sets { return new Sets(this.#dataTypeHost, db) }
 
   /** After LEVEL_EXCHANGE_HELD: the deletions were meant, so all sites get them. */
   async accept (): Promise<void> {
@@ -174,6 +200,11 @@ export class Exchange<K = any, V = any> {
   }
 
   async [asyncDispose] (): Promise<void> { await this.close() }
+
+  get #dataTypeHost (): DataTypeHost {
+    const { kernel, scope } = this.#host
+    return { db: kernel.db, scope, edit: edit => this.#running.site.edits.add(edit) }
+  }
 
   get #running (): ExchangeRun {
     if (this.#closing.signal.aborted || this.#run.signal.aborted) throw closedError()

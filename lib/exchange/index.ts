@@ -8,6 +8,7 @@ export { s3 } from './folder/index.ts'
 export type { BucketOptions, Credentials, Folder, Key } from './folder/index.ts'
 export type { ExchangeStats, LinkStats } from '../exchange-stats.ts'
 export type { Conflict } from './conflicts.ts'
+export type { Counters, Sets } from './data-types.ts'
 export type { Direction } from './courier.ts'
 export type { Exchange, FlushOptions } from './exchange.ts'
 export type { ExchangeOptions }

@@ -12,7 +12,7 @@ import { nameOf } from './draft.ts'
 import { beginAudit, isSuspect } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
-import { afterExpiry, afterWrite, differenceOf, isDeletable } from './model/row.ts'
+import { afterExpiry, afterWrite, differenceOf, distinctTime, isDeletable } from './model/row.ts'
 import type { LocalGroup } from '../raw-snapshot.ts'
 
 /** A group that takes several steps, so that it is not read from the log for each. */
@@ -131,14 +131,17 @@ function putOf (value: Uint8Array, lasts: Lasting | undefined, now: number): Loc
   return { value, lasts: lasts === 'owned' ? lasts : lasts === undefined ? 0 : Math.max(1, now + lasts) }
 }
 
-function write (draft: Draft, slot: Slot, put: LocalPut | null, time: number): void {
+/** `logTime`: 0 for adopted data. */
+function write (draft: Draft, slot: Slot, put: LocalPut | null, logTime: number): void {
   // Before its adoption, a key has no row, and another site may have adopted it.
   if (put === null && !isDeletable(slot.row) && draft.head.scan === null) return
   const { audit } = draft.head
   if (put === null && audit !== null && slot.row.shown !== null) {
-    const isNew = slot.row.versions.some(version => version.isOwn && version.time > audit.time)
+    const began = draft.snapshot.wallTime(audit.time)
+    const isNew = slot.row.versions.some(version => version.isOwn && version.time > began)
     if (!isNew) draft.head.audit = { ...audit, deleted: audit.deleted + 1 }
   }
+  const time = logTime === 0 ? 0 : distinctTime(slot.stored, Math.max(1, draft.snapshot.wallTime(logTime)))
   const row = afterWrite(slot.row, put, time, draft.author)
   // Of a key that is written again and again, only the last value is needed.
   slot.values.length = 0

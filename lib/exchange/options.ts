@@ -2,7 +2,7 @@ import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertOptions } from '../base/read-flags.ts'
 import type { Decoder } from '../database/decoder.ts'
-import { decoderOf, namedIn } from '../database/decoder.ts'
+import { decoderOf, keyBytesOf, namedIn } from '../database/decoder.ts'
 import { assertEncoded, toBytes } from '../database/formats.ts'
 import { privateApi } from '../database/private-api.ts'
 import type { ChangesOptions } from '../feeds/changes.ts'
@@ -40,6 +40,11 @@ export interface ExchangeOptions<K = any, V = any>
   onError?: ((error: Error) => void) | undefined
 }
 
+export interface Encoder<K, V> {
+  key (key: K): Uint8Array
+  value (value: V): Uint8Array
+}
+
 export const streamOptions = ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs'] as const
 
 const known = new Set([
@@ -51,7 +56,7 @@ const DURATION_MS_MAX = 2 ** 42
 /** Throws on a wrong option, except those of the couriers. */
 export function readScope<K, V> (
   kernel: Kernel, options: ExchangeOptions<K, V>, onError: (error: Error) => void
-): { scope: Scope, decoder: Decoder<K, V>, direction: Direction } {
+): { scope: Scope, decoder: Decoder<K, V>, encoder: Encoder<K, V>, direction: Direction } {
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   assertOptions(options, known)
   const { name = 'default', site, direction = 'both', merge, keepMs = 30 * 86_400_000, leaseMs = 60_000 } = options
@@ -83,6 +88,15 @@ export function readScope<K, V> (
   const valueBytesMax = Math.min(settings.valueBytesMax, settings.writeBytesMax)
   const encoding = privateApi(level).valueEncoding(options.valueEncoding)
 
+  const encoder: Encoder<unknown, unknown> = {
+    key: key => keyBytesOf(level, db, key, options.keyEncoding),
+    value (value) {
+      const encoded = encoding.encode(value)
+      assertEncoded(encoded, 'value')
+      return new Uint8Array(toBytes(encoded))
+    }
+  }
+
   const merged = (key: Uint8Array, values: readonly Uint8Array[]): Uint8Array | null => {
     if (merge === undefined) return null
     // Copies: the function may change what it is given, and what it returns.
@@ -92,9 +106,7 @@ export function readScope<K, V> (
       value.catch(onError)
       throw new TypeError('It has returned a promise, and must be synchronous')
     }
-    const encoded = encoding.encode(value)
-    assertEncoded(encoded, 'value')
-    const bytes = new Uint8Array(toBytes(encoded))
+    const bytes = encoder.value(value)
     if (bytes.length > valueBytesMax) throw new RangeError(`Its result has more than ${valueBytesMax} bytes`)
     return bytes
   }
@@ -121,7 +133,7 @@ export function readScope<K, V> (
       }
     }
   }
-  return { scope, decoder, direction }
+  return { scope, decoder, encoder, direction }
 }
 
 function assertLabel (text: unknown, option: string): void {

@@ -136,7 +136,7 @@ export class ExchangeRun {
         this.#host.errors.clear(this.error)
         this.error = null
       } catch (error) {
-        if (!signal.aborted) this.#host.errors.report(this.error = error as Error)
+        if (!signal.aborted) this.#fail(error as ReplicatorError)
       }
       // These reject only when they are aborted.
       await Promise.allSettled([
@@ -148,13 +148,24 @@ export class ExchangeRun {
     }
   }
 
+  #fail (error: ReplicatorError): void {
+    this.error = error
+    // An eventual node cannot start its exchange after a restore, so waiting for one is no fault.
+    const isRestoring = error.code === codes.incomplete && this.#host.kernel.settings.consistency === 'eventual'
+    if (!isRestoring) this.#host.errors.report(error)
+  }
+
   /** What is not sent now is stored here, and sent after the next start: so a timeout is no error. */
   async #sendLastWrites (): Promise<void> {
     const { kernel, errors } = this.#host
     if (this.error !== null || kernel.status !== 'ready') return
     const isReachable = ({ links }: Courier): boolean =>
       links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
-    await withSignal([], late => this.flush(late, this.couriers.filter(isReachable)).catch((error: ReplicatorError) => {
+    const flush = async (late: AbortSignal): Promise<void> => {
+      await abortable(this.site.edits.drained, late)
+      await this.flush(late, this.couriers.filter(isReachable))
+    }
+    await withSignal([], late => flush(late).catch((error: ReplicatorError) => {
       if (!late.aborted && error.code !== codes.closed) errors.report(error)
     }), { env: kernel.env, ms: LAST_FLUSH_MS })
   }

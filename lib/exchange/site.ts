@@ -7,6 +7,7 @@ import { toHex } from '../wire/hex.ts'
 import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
 import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { Draft } from './draft.ts'
+import { EditQueue } from './edits.ts'
 import { Export, exportLatest, spooled } from './export.ts'
 import { applyInbox, takePiece } from './inbox.ts'
 import type { Unfinished } from './local.ts'
@@ -36,6 +37,7 @@ type Task<Result> = (draft: Draft, attempt: number) => Promise<Result | null>
 /** One exchange on one node, while its database is open: decides what each step does. */
 export class Site implements Replica {
   readonly steps: Steps
+  readonly edits: EditQueue = new EditQueue(this)
   revision = 0
   /** The newest that this node has seen. */
   head: Head | null = null
@@ -123,7 +125,7 @@ export class Site implements Replica {
   async receive (header: Header, bytes: Uint8Array): Promise<Receipt> {
     const piece = decodePiece(bytes)
     let isChecked = false
-    const receipt = await this.#perform(async draft => {
+    const receipt = await this.perform(async draft => {
       // The site's schema is known only now.
       this.check(header)
       if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
@@ -140,7 +142,7 @@ export class Site implements Replica {
   /** Does all that is due, and resolves with the milliseconds until more is. */
   async upkeep (): Promise<number> {
     for (;;) {
-      const { head, author } = await this.#perform(async draft => {
+      const { head, author } = await this.perform(async draft => {
         await doWhatIsDue(draft)
         return draft
       })
@@ -154,7 +156,7 @@ export class Site implements Replica {
     let from: Uint8Array | null = this.#scope.range[0]
     while (from !== null) {
       const start: Uint8Array = from
-      ;({ from } = await this.#perform(async (draft, attempt): Promise<{ from: Uint8Array | null } | null> => {
+      ;({ from } = await this.perform(async (draft, attempt): Promise<{ from: Uint8Array | null } | null> => {
         const share = this.#scope.batchKeys / 2 ** attempt
         const limit = Math.ceil(share)
         const keys = draft.head.lists[list].count === 0 ? [] : await listedFrom(draft, list, start, limit)
@@ -186,7 +188,8 @@ export class Site implements Replica {
     }
   }
 
-  async #perform<Result> (task: Task<Result>): Promise<Result> {
+  /** Runs steps until one has done the task. */
+  async perform<Result> (task: Task<Result>): Promise<Result> {
     for (;;) {
       const { head, result } = await this.#step(task)
       assertNotHeld(head, this.name)

@@ -38,7 +38,7 @@ export class Steps {
   /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
   #began: number | null = null
   /** Never stored: a site that is restored or cloned must not use its dots again. */
-  #writer = { id: '', counter: -1 }
+  #lastDot = { writer: '', counter: -1 }
   #last: Promise<unknown> = Promise.resolve()
 
   /** `signal`: ends the step that is under way, and no other begins. */
@@ -100,9 +100,9 @@ export class Steps {
     const began = env.now()
     const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
     const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
-    if ((head.vector.get(this.#writer.id) ?? 0) !== this.#writer.counter) this.#drawWriter()
-    const writer = { ...this.#writer }
-    const draft = new Draft(snapshot, this.#scope, head, () => ({ writer: writer.id, counter: ++writer.counter }))
+    if ((head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter) this.#drawWriter()
+    const last = { ...this.#lastDot }
+    const draft = new Draft(snapshot, this.#scope, head, last)
     // There is nothing left to purge.
     if (wiping === 'purge' && head.wiping === null) return draft
     const isErased = await work(draft, attempt) === 'erase'
@@ -113,7 +113,7 @@ export class Steps {
     }
 
     head.stamp = toHex(env.randomBytes(ID_BYTES))
-    if (writer.counter > this.#writer.counter) head.vector = union(head.vector, new Map([[writer.id, writer.counter]]))
+    if (last.counter > this.#lastDot.counter) head.vector = union(head.vector, new Map([[last.writer, last.counter]]))
     const out = draft.finish()
     const base = head.wiping === null ? baseFor(head, stored?.base ?? FIRST_BASE) : FIRST_BASE
     if (base.id === head.stamp) out.add(keys.base, encodeBase(base))
@@ -123,7 +123,7 @@ export class Steps {
     // Transactions of the program, and steps of other nodes, cannot keep it out for long.
     const claimMs = attempt === 0 ? 0 : Math.ceil(2 * (env.now() - began)) + CLAIM_MS_MIN
     try {
-      await snapshot.commit(out.finish(), [keys.head, RESTORING, ...draft.overwritten], draft.ranges, claimMs)
+      await snapshot.commit(out.finish(), [keys.head, RESTORING, ...draft.guarded], draft.ranges, claimMs)
     } catch (error) {
       const { code, outcome } = error as ReplicatorError
       if (code === codes.conflict) return null
@@ -131,7 +131,7 @@ export class Steps {
       if (outcome !== 'aborted') this.#drawWriter()
       throw error
     }
-    this.#writer = writer
+    this.#lastDot = last
     this.latest = stored && latestOf(stored.head, draft)
     this.#keep(isErased ? null : { bytes, base, head }, snapshot, snapshot.position + 1)
     return draft
@@ -167,7 +167,7 @@ export class Steps {
   }
 
   #drawWriter (): void {
-    this.#writer = { id: toHex(this.#scope.env.randomBytes(WRITER_BYTES)), counter: 0 }
+    this.#lastDot = { writer: toHex(this.#scope.env.randomBytes(WRITER_BYTES)), counter: 0 }
   }
 }
 

@@ -1,4 +1,6 @@
+import type { Page } from 'playwright-core'
 import test from 'tape'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { INSECURE_HOST, openMember, openPage, startBrowser } from './chromium.ts'
 import { inPage } from './remote.ts'
 import { startServers } from './servers.ts'
@@ -22,4 +24,21 @@ test('a page that is served by plain HTTP has all features', { timeout: 120_000 
     entries: 1
   })
   t.equal(await server!.member.get('tour'), 'after the server')
+})
+
+test('without Web Locks, a second tab is refused until the first has gone', { timeout: 120_000 }, async (t) => {
+  const [url, browser, [port]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), freePorts(1)])
+  const address = `${url.replace('127.0.0.1', INSECURE_HOST)}offline.html?port=${port}&secret=sixteen-or-more-bytes`
+  const open = (): Promise<Page> => openPage(browser, address, (error) => { t.fail(error.stack) })
+  const write = async (page: Page): Promise<string> => await (await page.waitForFunction(() => globalThis.harness as any))
+    .evaluate(({ db }) => db.open().then(() => db.put('k', 'v')).then(() => 'written', (error: any) => error.cause?.code))
+
+  const first = await open()
+  t.deepEqual([await first.evaluate(() => 'locks' in navigator), await write(first)], [false, 'written'])
+  await first.reload()
+  t.equal(await write(first), 'written', 'a reload keeps it')
+  const others = [await open(), await open()]
+  t.deepEqual(await Promise.all(others.map(write)), ['LEVEL_ALREADY_WRAPPED', 'LEVEL_ALREADY_WRAPPED'])
+  await first.close()
+  t.deepEqual((await Promise.all(others.map(write))).sort(), ['LEVEL_ALREADY_WRAPPED', 'written'], 'one takes over')
 })

@@ -6,21 +6,23 @@ const [MODEL, SIMULATOR, RULES] = ['property/exchange-model', 'sim/exchange', 'u
 const bugs: Array<[rule: number, name: string, test: string, file: string, find: string, replace: string]> = [
   [1, 'the head is not read', SIMULATOR, 'steps.ts', '[keys.head, RESTORING, ...', '[RESTORING, ...'],
   [1, 'the log leaves the head behind', RULES, 'site.ts', 'draft.isDirty ||= this.isLate', ''],
-  [2, 'overwritten keys are not read', RULES, 'steps.ts', ', ...draft.overwritten]', ']'],
+  [2, 'overwritten keys are not read', RULES, 'steps.ts', ', ...draft.guarded]', ']'],
+  [2, 'keys whose value stays are not read', RULES, 'draft.ts', ' || slot.row.versions.some(({ isShown }) => !isShown)', ''],
   [2, 'an import does not wait for the end of the log', RULES, 'site.ts', '!isCurrent || head.isHeld', 'head.isHeld'],
   [3, 'imports are taken for local writes', RULES, '../raw-snapshot.ts', ' || isImport(entry.body)', ''],
   [4, 'a comparison misses deletions', RULES, 'model/row.ts', "shown.ends <= now) ? 'expiry' : 'write'", "shown.ends <= now) ? 'expiry' : null"],
   [4, 'differences are dated now', RULES, 'local.ts', 'Math.max(1, head.time))', 'snapshot.stamp.time)'],
   [5, 'adopted data are dated', RULES, 'model/head.ts', 'scan: { from, time: 0 }', 'scan: { from, time }'],
   [5, 'an adopted value gets no tombstone of its own', MODEL, 'model/row.ts', '!isAdopted(version)), tombstone(author, NO_DELETION)]', '!isAdopted(version))]'],
-  [6, 'a site goes on with its stored writer', RULES, 'steps.ts', '!== this.#writer.counter) this.#drawWriter()', `!== this.#writer.counter) {
+  [6, 'a site goes on with its stored writer', RULES, 'steps.ts', '!== this.#lastDot.counter) this.#drawWriter()', `!== this.#lastDot.counter) {
       const [own] = head.vector
       if (own === undefined) this.#drawWriter()
-      else this.#writer = { id: own[0], counter: own[1] }
+      else this.#lastDot = { writer: own[0], counter: own[1] }
     }`],
   [7, 'a join drops what the other has not seen', MODEL, 'model/row.ts', '!hasDot(theirs, version) || isListed(version)', 'isListed(version)'],
   [7, 'a join brings back what was replaced here', MODEL, 'model/row.ts', ' && !hasDot(ours, dot)', ''],
   [8, 'values are merged in the order of their arrival', MODEL, 'model/row.ts', '!== 0).sort(compareVersions)', '!== 0).sort((a, b) => live.indexOf(a) - live.indexOf(b))'],
+  [8, 'writes are dated by the log', RULES, '../raw-snapshot.ts', '? logTime - aheadMs', '? logTime'],
   [8, 'a start does not merge again', RULES, 'run.ts', 'let merged = 0', 'let merged = 1'],
   [9, 'a local write replaces versions that were not shown', RULES, 'model/row.ts', 'filter(({ isShown }) => !isShown)', 'filter(() => false)'],
   [10, 'half a batch is exported', RULES, 'model/head.ts', 'place.done === 0 && ', ''],
@@ -33,6 +35,9 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [14, 'any site ends a version for all', RULES, 'model/row.ts', 'version.isOwn ? tombstone', 'true ? tombstone'],
   [14, 'expiry is a deletion', RULES, '../raw-snapshot.ts', 'entry.origin === NOBODY', 'false'],
   [15, 'an overwritten ephemeral key is still renewed', RULES, 'model/row.ts', "!isThere && version.kind === 'ephemeral'", 'false'],
+  [15, 'a renewal revives a deleted key', MODEL, 'model/row.ts', 'withoutRevoked(current, author), author', 'current, author'],
+  [15, 'a later write drops a revocation', MODEL, 'model/row.ts', '[...earlier, ...added.map(', '[...added.map('],
+  [15, 'two writes share a time', RULES, 'model/row.ts', 'time = last + 1', 'continue'],
   [15, 'ephemeral keys travel without a TTL', RULES, 'model/row.ts', "kind === 'ephemeral' ? leaseMs :", "kind === 'ephemeral' ? null :"],
   [16, 'the range of a delta is not checked', RULES, 'model/admission.ts', '!isSameRange(header.range, range)', 'false'],
   [16, 'a stored range is not checked', RULES, 'heads.ts', 'isSameRange(known.range, range)', 'true'],

@@ -7,6 +7,7 @@
  */
 import test from 'tape'
 import { sleep } from '../../lib/base/wait.ts'
+import { Counters, Sets } from '../../lib/exchange/data-types.ts'
 import { isFull } from '../../lib/exchange/model/delta.ts'
 import { isWhole } from '../../lib/exchange/model/head.ts'
 import { covers } from '../../lib/exchange/model/vector.ts'
@@ -54,7 +55,8 @@ async function run (seed: number): Promise<string[]> {
   /** By site: the writes that were acknowledged there, and that no restore has taken back. */
   const acknowledged = new Map(['a', ...SINGLES].map(site => [site, new Set<string>()]))
   const [mail, images]: [Delta[], Array<{ image: ReturnType<SimMachine['image']>, ids: Set<string> }>] = [[], []]
-  let writes = 0
+  const deleting = new Set<string>()
+  let [writes, increments] = [0, 0]
 
   const fail = (error: any) => { if (!passing.test(error?.code)) violations.push(String(error?.stack)) }
   const stop = (machine: SimMachine) => {
@@ -76,6 +78,24 @@ async function run (seed: number): Promise<string[]> {
       await tx.put(`note/${id}`, JSON.stringify({ key, isPut, saw }))
     })
     ids.add(id)
+  }
+  const typesOf = ({ db }: SimMachine, { site, scope }: Running) => {
+    const host = { db, scope, edit: site.edits.add.bind(site.edits) }
+    return { counters: new Counters(host, db), sets: new Sets(host, db) }
+  }
+  /** Each increment adds a base-4 digit of its own, so a sum tells which ones it has, and one that counts twice shows. */
+  const count = async (machine: SimMachine, own: Running) => {
+    const [number, ids] = [increments++, acknowledged.get(machine.name[0]!)!]
+    await typesOf(machine, own).counters.increment('count', 4 ** number)
+    ids.add(`count ${number}`)
+  }
+  /** Each element is added once, and perhaps deleted by a site that has it. */
+  const changeSet = async (machine: SimMachine, own: Running) => {
+    const [{ sets }, ids, added] = [typesOf(machine, own), acknowledged.get(machine.name[0]!)!, `e${++writes}`]
+    const [element] = random.chance(0.5) ? await sets.values('set') : []
+    if (element !== undefined) deleting.add(element)
+    await (element === undefined ? sets.add('set', added) : sets.delete('set', element))
+    ids.add(element === undefined ? `add ${added}` : `delete ${element}`)
   }
   const heat = async ({ db, name }: SimMachine) => {
     await Promise.all([0, 1].map(async () => { for (let i = 0; i < 40; i++) await db.put('hot', `${name}.${++writes}`) }))
@@ -124,6 +144,8 @@ async function run (seed: number): Promise<string[]> {
   for (let turn = 0; turn < 160 && violations.length === 0; turn++) {
     const [machine, other, dice] = [random.pick(machines), random.pick(machines), random.next()]
     const [own, theirs, isSingle] = [running.get(machine), running.get(other), SINGLES.includes(machine.name)]
+    if (own !== undefined && increments < 26 && random.chance(0.15)) count(machine, own).catch(fail)
+    if (own !== undefined && random.chance(0.15)) changeSet(machine, own).catch(fail)
     if (!machine.up) begin(machine)
     else if (dice < 0.4) write(machine).catch(fail)
     else if (own === undefined) continue
@@ -164,7 +186,17 @@ async function run (seed: number): Promise<string[]> {
   const all = await cluster.until(Promise.all(machines.map(({ db }) => db.iterator({ lt: 'x' }).all())))
   if (new Set(all.map(entries => JSON.stringify(entries))).size > 1) violations.push('the sites differ')
   const data = new Map(all[0])
-  for (const ids of acknowledged.values()) for (const id of ids) if (!data.has(`note/${id}`)) violations.push(`${id} is lost`)
+  const { counters, sets } = typesOf(cluster.machine('b'), ring[1]!)
+  const [sum, elements] = await cluster.until(Promise.all([counters.get('count'), sets.values('set')]))
+  const digits = [...sum.toString(4)].reverse()
+  if (digits.some(digit => digit > '1')) violations.push(`an increment counts twice: ${sum.toString(4)}`)
+  const holds = (id: string): boolean => {
+    const [kind, what = ''] = id.split(' ')
+    if (kind === 'count') return digits[Number(what)] === '1'
+    if (kind === 'add') return elements.includes(what) || deleting.has(what)
+    return kind === 'delete' ? !elements.includes(what) : data.has(`note/${id}`)
+  }
+  for (const ids of acknowledged.values()) for (const id of ids) if (!holds(id)) violations.push(`${id} is lost`)
   const { keys } = await cluster.until(ring[0]!.site.settle())
   if (keys !== data.size) violations.push(`${keys} keys are counted, of ${data.size}`)
   for (const machine of machines) stop(machine)

@@ -45,7 +45,7 @@ const rooms: Record<string, string[]> = {
   'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/factory.ts': ['lib/eventual/', 'lib/replicator.ts', 'lib/options/'],
-  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
+  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/exchange/data-types.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
   'lib/sim/': ['lib/autopilot/volume.ts', 'lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],

@@ -47,6 +47,10 @@ export const NO_ROW: Row = { versions: [], shown: null, isPending: false, isConf
 /** The time of a tombstone that the exchange writes itself: it is dated, and conflicts with nothing. */
 const NO_DELETION = 1
 
+/** The `site` of a revocation begins with this. */
+const REVOKED = '\0'
+const REVOCATIONS_MAX = 8
+
 /** The site, in one step. */
 export interface Author {
   readonly site: string
@@ -79,14 +83,66 @@ export function isDeletion ({ kind, time }: Version): boolean {
 export function afterWrite (row: Row, put: LocalPut | null, time: number, author: Author): Row {
   const unseen = row.versions.length === 0 ? [] : row.versions.filter(({ isShown }) => !isShown)
   const isPending = unseen.length > 0
+  const kept = row.versions.length === 0 ? unseen : [...unseen, ...revocationsAfterWrite(row, author)]
   if (put === null) {
-    return { versions: [...unseen, tombstone(author, time)], shown: null, isPending, isConflict: false }
+    return { versions: [...kept, tombstone(author, time)], shown: null, isPending, isConflict: false }
   }
   const ends = put.lasts === 'owned' ? 0 : put.lasts
   const version = put.lasts === 'owned'
     ? own(author, 'ephemeral', time, put.value.length, author.now)
     : own(author, 'put', time, put.value.length, ends)
-  return { versions: [...unseen, version], shown: { print: printOf(put.value), ends }, isPending, isConflict: false }
+  return { versions: [...kept, version], shown: { print: printOf(put.value), ends }, isPending, isConflict: false }
+}
+
+/**
+ * A version of another site that has a TTL may be ephemeral, and its renewal may be under way. A write that replaces it
+ * leaves a revocation: a tombstone whose `site` names that write by its site and time, which renewals keep.
+ */
+function revocationsAfterWrite ({ versions }: Row, author: Author): Version[] {
+  const replaced = versions.filter(version => version.isShown && !version.isOwn && isRevocable(version))
+  const added = [...new Set(replaced.map(revocationOf))].slice(-REVOCATIONS_MAX)
+  // A site's later write has replaced its earlier one.
+  const isNeeded = ({ site }: Version): boolean => !added.some(label => label.split(' ')[0] === site.split(' ')[0])
+  const earlier = versions.filter(version => version.isShown && isRevocation(version) && isNeeded(version))
+  return [...earlier, ...added.map(site => revocation(author, site))].slice(-REVOCATIONS_MAX)
+}
+
+/** Removes the renewals of revoked writes. Their revocations get new dots, so that older releases learn of that. */
+function withoutRevoked (versions: Version[], author: Author): Version[] {
+  const labels = versions.length < 2 ? [] : versions.filter(isRevocation).map(({ site }) => site)
+  if (labels.length === 0) return versions
+  const revoked = versions.filter(version => isRevocable(version) && labels.includes(revocationOf(version)))
+  const used = new Set(revoked.map(revocationOf))
+  const kept = versions.filter(each => !revoked.includes(each) && !(isRevocation(each) && used.has(each.site)))
+  return [...[...used].map(site => revocation(author, site)), ...kept]
+}
+
+/** Adopted versions need no revocation: they lose to any write. */
+function isRevocable ({ kind, at, time }: Version): boolean {
+  return time > 0 && (kind === 'ephemeral' || kind === 'expired' || (kind === 'put' && at > 0))
+}
+
+function isRevocation ({ kind, time, site }: Version): boolean {
+  return kind === 'tombstone' && time === NO_DELETION && site.startsWith(REVOKED)
+}
+
+function revocationOf ({ site, time }: Version): string {
+  return `${REVOKED}${crc32c(new TextEncoder().encode(site)).toString(36)} ${time.toString(36)}`
+}
+
+function revocation (author: Author, site: string): Version {
+  return { ...tombstone(author, NO_DELETION), site }
+}
+
+/**
+ * The time for a local write. It differs from that of the site's last write of this key, even within one millisecond,
+ * because a revocation tells the two apart by it. `stored`: the row before this step.
+ */
+export function distinctTime (stored: Row, time: number): number {
+  for (const { isOwn, time: last } of stored.versions) {
+    if (isOwn && time > NO_DELETION && last >= time && last < time + 1000) time = last + 1
+  }
+  return time
 }
 
 /** Whether deleting the key here changes anything that another site could see. */
@@ -148,7 +204,7 @@ export interface Values {
 /** Makes the visible value that of the versions. `write`: null if the key has it already. */
 export function afterShow (row: Row, values: Values, author: Author): { row: Row, write: Visible | null } {
   const current = row.versions.map(version => hasEnded(version, author) ? ended(version, author) : version)
-  const versions = withoutOutdated(current, author)
+  const versions = withoutOutdated(withoutRevoked(current, author), author)
   const live = versions.filter(isLive)
   const rivals = distinct(live, values)
   const isDeleted = versions.some(isDeletion)
@@ -170,7 +226,7 @@ export function afterShow (row: Row, values: Values, author: Author): { row: Row
     if (!isThere && version.kind === 'ephemeral') return changed(version, 'put', endOf(version, author))
     return version.isShown ? version : changed(version, version.kind, version.at)
   })
-  const site = (winner ?? versions.at(-1))?.site ?? null
+  const site = (winner ?? versions.filter(version => !isRevocation(version)).at(-1))?.site ?? null
   return {
     row: { versions: next, shown: isThere ? row.shown : shown, isPending: false, isConflict },
     write: isThere ? null : { value, ends, site }
@@ -189,7 +245,7 @@ export function afterCollection (row: Row, author: Author): { row: Row, collecte
 
 /** Replaces an ephemeral version by a copy with a new dot, which other sites keep for another lease. */
 export function afterRenewal (row: Row, version: Version, author: Author): { row: Row, renewed: Version } {
-  const renewed = own(author, 'ephemeral', version.time, version.bytes, author.now)
+  const renewed = { ...own(author, 'ephemeral', version.time, version.bytes, author.now), site: version.site }
   return { row: { ...row, versions: row.versions.map(each => each === version ? renewed : each) }, renewed }
 }
 

@@ -16,6 +16,7 @@ import type { EventualOptions } from '../../../lib/eventual/index.ts'
 import { acquire, runOnOne, tryAcquire } from '../../../lib/lock/index.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
 import { runBlock } from '../../support/eventual-manual.ts'
+import { MemoryFolder } from '../archive/memory-folder.ts'
 
 const timeout = 30_000
 const host = '127.0.0.1'
@@ -245,4 +246,30 @@ test('what a node writes as a strong one is sent when it is eventual again', { t
   const again = start(t, { peers: [(await first.listen({ host, port: 0 })).address] }, second.db)
   await again.exchange.flush()
   t.deepEqual(await first.db.keys().all(), ['b'])
+})
+
+test('a node that is restored from its archive keeps its versions, so later edits are no conflicts', { timeout }, async (t) => {
+  const [server, phone] = await pair(t)
+  await phone.db.batch(['kept', 'edited', 'deleted'].map(key => ({ type: 'put', key, value: 'old' })))
+  await phone.exchange.flush()
+  const folder = new MemoryFolder()
+  await archive(server, folder).close()
+  await server.db.close()
+  await phone.db.batch([{ type: 'put', key: 'edited', value: 'new' }, { type: 'del', key: 'deleted' }])
+
+  for (const hasBegun of [false, true]) {
+    const restored = start(t).on('error', error => { t.fail(error.stack) })
+    if (hasBegun) await restored.exchange.flush()
+    await restore({ folder, into: restored })
+    await restored.exchange.flush()
+    t.deepEqual([restored.exchange.stats().keys, restored.exchange.stats().writers], [3, 1], 'nothing is adopted')
+    restored.addPeer({ host, port: (await phone.listen({ host, port: 0 })).address.port })
+    await restored.exchange.flush()
+    t.deepEqual([await restored.db.iterator().all(), restored.exchange.stats().conflicts], [[['edited', 'new'], ['kept', 'old']], 0])
+  }
+
+  const used = start(t)
+  await used.exchange.sets(used.db).add('set', 'element')
+  await used.db.clear()
+  t.equal((await failure(restore({ folder, into: used })))?.code, 'LEVEL_HAS_DATA', 'a node with versions is refused')
 })

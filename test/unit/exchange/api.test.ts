@@ -56,9 +56,9 @@ test('the manual: a list loses an entry under last-write-wins, and keeps both wi
   t.same(await oslo.calendar.keys().all(), ['monday/lisbon', 'monday/oslo'])
 
   for (const { sync } of sites) await sync.close()
-  await block('add', { calendar: lisbon.calendar, appointment: 'dentist' })
+  await block('add', { ...lisbon, appointment: 'dentist' })
   await new Promise(resolve => setTimeout(resolve, 20))
-  await block('add', { calendar: oslo.calendar, appointment: 'yoga' })
+  await block('add', { ...oslo, appointment: 'yoga' })
   const plain = sites.map(({ replicator, site, calendar }) => exchange(replicator, { name: 'calendar', site, db: calendar, folder }))
   await flush(...plain)
   t.same(await Promise.all(sites.map(({ calendar }) => calendar.get('tuesday'))), [['yoga'], ['yoga']])
@@ -72,6 +72,65 @@ test('the manual: a list loses an entry under last-write-wins, and keeps both wi
   await block('conflicts', { sync: merging[0], calendar: lisbon.calendar })
   await flush(...merging)
   t.same([merging[1].stats().conflicts, await oslo.calendar.get('tuesday')], [0, ['dentist', 'yoga']])
+})
+
+test('the manual: its recipes lose nothing that another site writes meanwhile', { timeout }, async t => {
+  const { start } = await setUp(t)
+  const merge = (_key: string, values: string[][]) => [...new Set(values.flat())].sort()
+  const [a, b] = ['a', 'b'].map(name => {
+    const { db, replicator } = start(name)
+    const calendar = db.sublevel('calendar', { valueEncoding: 'json' })
+    return { replicator, calendar, sync: exchange(replicator, { site: name, db: calendar, merge }) }
+  }) as [any, any]
+  await flush(a.sync, b.sync)
+  for (const { calendar, sync } of [a, b]) for (const key of ['friday', 'monday', 'sunday']) await calendar.put(key, [sync.stats().site])
+  a.sync.addPeer({ host: '127.0.0.1', port: (await b.sync.listen({ host: '127.0.0.1', port: 0 })).address.port })
+  await flush(a.sync)
+
+  async function * conflicts () {
+    for await (const conflict of a.sync.conflicts()) {
+      if (conflict.key === 'friday') await b.calendar.put('monday', ['surgery']).then(() => flush(a.sync))
+      if (conflict.key === 'sunday') t.equal(await a.sync.resolve(JSON.parse(JSON.stringify(conflict)), undefined), true)
+      yield conflict
+    }
+  }
+  await block('conflicts', { sync: { conflicts, resolve: a.sync.resolve.bind(a.sync) } })
+  await flush(a.sync, b.sync)
+  t.same([await b.calendar.iterator().all(), b.sync.stats().conflicts], [[['friday', ['a', 'b']], ['monday', ['surgery']]], 0])
+
+  await Promise.all([a, b].map(async (site, i) => {
+    for (let n = 0; n < 60; n++) await block('add', { ...site, appointment: `${i} ${n}` })
+  }))
+  await flush(a.sync, b.sync)
+  t.equal((await a.calendar.get('tuesday')).length, 120)
+})
+
+test('the manual: counters and sets', { timeout }, async t => {
+  const { start, folder } = await setUp(t)
+  const sites = ['a', 'b', 'c'].map(name => start(name)).map(({ db, replicator }) => ({ db, sync: exchange(replicator, { folder }) }))
+  const all = await Promise.all(sites.map(site => block('types', site, '{ likes, tags }')))
+  await Promise.all(all.flatMap(({ likes }) => Array.from({ length: 300 }, () => likes.increment('post 1'))))
+  await flush(...sites.map(({ sync }) => sync))
+  for (const { likes, tags } of all) {
+    t.same(await Promise.all(['post 17', 'post 1', 'post'].map(name => likes.get(name))), [3, 900, 0])
+    t.same([await tags.values('post 17'), await tags.has('post 17', 'news'), await tags.has('post 17', 'draft')], [['news'], true, false])
+  }
+
+  const [{ likes, tags }, { db, sync }] = [all[0], sites[0]!]
+  for (const element of ['', '"', '\ud800', '\u{10ffff}']) await tags.add('odd', element)
+  t.same(await tags.values('odd'), ['', '"', '\ud800', '\u{10ffff}'])
+  await likes.increment('large', Number.MAX_SAFE_INTEGER)
+  t.same(await Promise.all([likes.increment('large'), likes.increment('small'), tags.add('x', 'x'.repeat(1e7))].map(codeOf)),
+    ['LEVEL_NOT_A_NUMBER', 'resolved', 'LEVEL_TOO_LARGE'], 'a write fails alone')
+  for (const wrong of [likes.increment('n', 0.5), likes.get(1), tags.add('set'), sync.resolve({} as any, '')].map(call => call.catch((error: Error) => error))) {
+    t.ok(await wrong instanceof TypeError)
+  }
+  const other = start('d')
+  t.throws(() => sync.counters(other.db), { code: 'LEVEL_NOT_SUPPORTED' })
+  t.throws(() => exchange(other.replicator, { db: other.db.sublevel('shared') }).sets(other.db.sublevel('private')), RangeError)
+  const last = likes.increment('last')
+  await db.close()
+  t.same([await codeOf(last), await codeOf(likes.increment('late'))], ['resolved', 'LEVEL_REPLICATOR_CLOSED'])
 })
 
 test('the manual: streams, and scopes with directions', { timeout }, async t => {

@@ -559,3 +559,67 @@ test('with 10,000 writers, a step still writes little', {}, async (t, { a, b }) 
   t.equal((await b.site.standing()).vector.size, 10_002)
   t.ok(b.machine.replicator.stats().logBytes - before < 2000)
 })
+
+test('a deletion that races with the import of a losing put does not erase it', {}, async (t, { a, b, wait }) => {
+  let raced = 0
+  for (let i = 0; i < 40; i++) {
+    await b.db.batch([{ type: 'put', key: `k${i}`, value: 'b' }, { type: 'put', key: `marker${i}`, value: '' }])
+    await wait(10)
+    await a.db.put(`k${i}`, 'a')
+    const delta = await exported(b, (await a.site.standing()).vector)
+    const remove = () => a.machine.replicator.transaction(async tx => {
+      if (await tx.get(`marker${i}`) !== undefined) return false
+      await tx.del(`k${i}`)
+      return true
+    })
+    const [isDeleted] = await Promise.all([wait(i / 20).then(remove), wait(1).then(() => deliver(a, delta!))])
+    await carry(a, b)
+    await a.site.showAll('pending')
+    if (!isDeleted) continue
+    raced++
+    if (await a.db.get(`k${i}`) !== 'b' || await b.db.get(`k${i}`) !== 'b') t.fail(`the put of round ${i} is lost`)
+  }
+  t.ok(raced > 0 && raced < 40, `${raced} deletions came first`)
+})
+
+test('a renewal does not undo a deletion or a put that it crosses', { exchange: { leaseMs: 3000, merge: sorted } }, async (t, { a, b, c, wait, everywhere }) => {
+  for (const key of ['deleted', 'overwritten', 'kept']) await a.db.put(key, 'a', { ephemeral: true } as object)
+  await everywhere()
+  await b.db.batch([{ type: 'del', key: 'deleted' }, { type: 'put', key: 'overwritten', value: 'b' }])
+  await wait(1600)
+  await carry(a, b)
+  t.same(await b.all(), { kept: 'a', overwritten: 'b' }, 'not even for a moment')
+  await everywhere()
+  await wait(1600)
+  await everywhere()
+  for (const site of [a, b, c]) t.same([await site.all(), await site.conflicts()], [{ kept: 'a', overwritten: 'b' }, []])
+  await a.db.put('deleted', 'again', { ephemeral: true } as object)
+  await everywhere()
+  t.equal(await b.db.get('deleted'), 'again', 'a new put is no renewal')
+})
+
+test('a revocation spares a later write with the same time', short, async (t, { a, b, everywhere }) => {
+  await a.db.put('k', 'first', { ttlMs: 1e7 } as object)
+  await carry(a, b)
+  await b.db.del('k')
+  // A comparison dates its differences at the last step.
+  await a.stop()
+  await a.db.put('k', 'second', { ttlMs: 1e7 } as object)
+  await fillLog(a)
+  await a.restart()
+  await everywhere()
+  t.same([await a.db.get('k'), await b.db.get('k')], ['second', 'second'])
+})
+
+test('a clock that was ahead for one write wins nothing once it is corrected', {}, async (t, { a, b, wait, everywhere }) => {
+  a.machine.jumpClock(3e10)
+  await a.db.put('other', '')
+  a.machine.jumpClock(-3e10)
+  await b.db.put('b first', 'b')
+  await wait(200)
+  for (const key of ['a first', 'b first']) await a.db.put(key, 'a')
+  await wait(200)
+  await b.db.put('a first', 'b')
+  await everywhere()
+  t.same(await b.db.getMany(['a first', 'b first']), ['b', 'a'])
+})
