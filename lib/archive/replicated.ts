@@ -60,7 +60,8 @@ interface Fed {
   /** `local`: the other nodes may be shutting down, too. */
   log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
   lineage (): Array<{ readonly line: string, readonly from: number }>
-  stats (): ReturnType<Lockable['stats']> & { readonly logStart: number, readonly status?: string }
+  stats (): ReturnType<Lockable['stats']> &
+    { readonly logStart: number, readonly status?: string, readonly epoch?: number }
   ready (): Promise<void>
   sync (): Promise<void>
 }

@@ -17,6 +17,8 @@ export class Turn {
   #lock: Lock | AbortController | 'unsupported' | null = null
   /** It was asked for below level 3, so its place is among the user's keys. */
   #isOld = false
+  /** The epoch in which it was last asked for. */
+  #askedIn: number | undefined
 
   constructor (replicator: Replicated, folder: string, onChange: (error?: Error) => void) {
     this.#replicator = replicator
@@ -27,7 +29,10 @@ export class Turn {
   /** Joins the line for the lock, unless it is there. A node without other members, or without locks, needs none. */
   claim (): boolean {
     if (this.#isOld && this.#isHidden) this.pass()
-    if (this.#lock === 'unsupported' || this.#replicator.stats().members.length < 2) return true
+    const { epoch, members } = this.#replicator.stats()
+    // Whether the cluster has locks depends on its view.
+    if (this.#lock === 'unsupported' && epoch !== this.#askedIn) this.#lock = null
+    if (this.#lock === 'unsupported' || members.length < 2) return true
     if (this.#lock === null) this.#ask()
     return !(this.#lock instanceof AbortController)
   }
@@ -45,6 +50,7 @@ export class Turn {
 
   #ask (): void {
     this.#isOld = !this.#isHidden
+    this.#askedIn = this.#replicator.stats().epoch
     const asking = this.#lock = new AbortController()
     acquire(this.#replicator, this.#name, { signal: asking.signal, queue: true }).then(lock => {
       if (this.#lock !== asking) return release(lock)

@@ -268,10 +268,13 @@ async function comeFirst (
   }
 }
 
-/** If no member is ever excluded, a dead node keeps its lock forever. */
+/**
+ * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while the
+ * cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
+ */
 function assertPasses (replicator: Replicated): void {
   const { lease, members } = replicator.stats()
-  if (lease !== 'free' || members.length < 2) return
+  if (lease !== 'free' || members.length < 2 || requireKernel(replicator).settings.minConsensus !== null) return
   throw new ReplicatorError(
     codes.notSupported,
     'Without minConsensus, this cluster waits for all of its members, ' +
