@@ -139,6 +139,14 @@ groups:
           summary: "{{ $labels.instance }} cannot read or write the archive"
           description: Its page names the error. Another node may have taken over.
 
+      - alert: QuorumLevelArchiveShared
+        expr: max by (job, level_database) (quorum_level_archive_shared) == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: A second cluster writes to the folder of the archive
+          description: A restore now needs a branch. Give each cluster a folder of its own.
+
       - alert: QuorumLevelNobodyArchives
         # Also for a day after the last node with an archive has gone, or was deployed without one.
         # The last part is for a job with several clusters, of which another one has a writer.

@@ -14,7 +14,8 @@ export interface ArchiveOptions {
   keepMs?: number | undefined
   /**
    * Called with each error, but not again while the same one repeats. The archive retries by itself, except after
-   * LEVEL_ARCHIVE_BEHIND. Default: a warning of the process.
+   * LEVEL_ARCHIVE_BEHIND. LEVEL_ARCHIVE_FORKED means that another cluster writes to the folder; this archive goes on.
+   * Default: a warning of the process.
    */
   onError?: ((error: Error) => void) | undefined
 }
@@ -35,4 +36,6 @@ export interface ArchiveStats {
   running: boolean
   /** The error that stops the archive; null if none does. */
   error: string | null
+  /** Says so while another cluster writes to the same folder, and for a day after; else null. */
+  conflict: string | null
 }

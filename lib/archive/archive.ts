@@ -174,7 +174,8 @@ export class Archive {
 }
 
 function warn (error: Error & { code?: unknown }): void {
-  process.emitWarning(error.code === codes.archiveBehind ? error.message : `The archive waits: ${error.message}`)
+  const isSentence = error.code === codes.archiveBehind || error.code === codes.archiveForked
+  process.emitWarning(isSentence ? error.message : `The archive waits: ${error.message}`)
 }
 
 function closedError (cause?: unknown): Error {

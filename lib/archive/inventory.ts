@@ -4,6 +4,7 @@ import { Catalog, isIn } from './catalog.ts'
 import type { Folder } from './folder.ts'
 import type { Uploader } from './uploader.ts'
 import type { ArchiveFile, Point } from './names.ts'
+import { OtherClusters } from './other-clusters.ts'
 import type { Reader } from './reader.ts'
 import { isUnread, UNREAD_MAX } from './reader.ts'
 import { unlessDamaged } from './seal.ts'
@@ -34,12 +35,17 @@ export class Inventory {
   loose: Point[] = []
   /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
   origins: Point[] = []
+  readonly #others: OtherClusters
 
   constructor (folder: Folder, reader: Reader, uploader: Uploader) {
     this.#folder = folder
     this.#reader = reader
     this.#uploader = uploader
+    this.#others = new OtherClusters(folder.toString())
   }
+
+  /** Null unless another cluster has lately written to the folder. */
+  get conflict (): Error | null { return this.#others.errorAt(this.#uploader.env.wall()) }
 
   /** This node has stored a file. */
   add (file: ArchiveFile, next = ''): void {
@@ -60,7 +66,9 @@ export class Inventory {
    * added any. Rejects with LEVEL_ARCHIVE_GAP if known ones are gone: the next look then finds what is left.
    */
   async look (scope: 'new' | 'needed' | 'all', history: History, logStart: number, end: AbortSignal): Promise<boolean> {
-    const from = this.place === null || scope === 'all' ? 0 : scope === 'new' ? this.place.last.time : this.#from
+    // Only a full listing shows that the files of another cluster are gone.
+    const isFull = scope === 'all' || (scope === 'needed' && this.conflict !== null)
+    const from = this.place === null || isFull ? 0 : scope === 'new' ? this.place.last.time : this.#from
     const known = [...this.#files.values()].map(({ file }) => file)
     // Names begin with their time.
     const first = new Date(from).toISOString().replace(/[:.]/g, '-')
@@ -69,6 +77,9 @@ export class Inventory {
     const expected = known.filter(({ time }) => time >= Math.max(from, this.#from))
     await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)
     const listed = await Catalog.of([...names, ...this.#files.keys()])
+    if (from > 0 && !this.#others.noteRecent(listed.files, history)) {
+      return await this.look('all', history, logStart, end)
+    }
     const pruned = new Set<string>()
     for (const file of from > 0 ? [] : listed.files.filter(({ kind }) => kind === 'gone')) {
       const content = await this.#uploader.inTime(this.#reader.read(file), end).catch(unlessDamaged)
@@ -76,6 +87,7 @@ export class Inventory {
     }
     for (const name of pruned) this.#files.delete(name)
     const all = listed.without(pruned)
+    if (from === 0) this.#others.noteAll(all, history)
     const hasNews = all.files.some(file => {
       return !this.#files.has(file.name) && file.time >= this.#from && isIn(history, file.end)
     })

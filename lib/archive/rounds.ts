@@ -51,6 +51,8 @@ export class Rounds {
   #aside: Promise<void> | null = null
   /** The checkpoints among the user's keys are deleted, or being deleted. */
   #isTidy = false
+  /** `onError` has been told of another cluster in the folder. */
+  #isConflictReported = false
   /** What was applied when the archive was told to close. */
   #closedAt: number | null = null
 
@@ -85,7 +87,8 @@ export class Rounds {
       behindMs: behindEntries === 0 ? 0 : Math.max(1, this.#now - time),
       behindEntries,
       coveredMs: since === null ? 0 : Math.max(0, this.#now - since),
-      running: this.#running
+      running: this.#running,
+      conflict: this.#inventory.conflict?.message ?? null
     }
   }
 
@@ -196,6 +199,9 @@ export class Rounds {
       return await this.#inventory.look(scope, this.#writer.history, this.#replicator.stats().logStart, ending)
     } finally {
       if (this.#inventory.place === null) this.#lack(-1)
+      const { conflict } = this.#inventory
+      if (conflict !== null && !this.#isConflictReported) this.#uploader.notify(conflict)
+      this.#isConflictReported = conflict !== null
     }
   }
 

@@ -64,6 +64,9 @@ export class Uploader {
     return true
   }
 
+  /** Calls `onError` for something that keeps no file from being stored. */
+  notify (error: Error): void { this.#errors.report(error) }
+
   clearError (): void {
     this.error = null
     this.#errors.clearAll()

@@ -7,6 +7,7 @@ import { gapsOf } from './choice.ts'
 import type { Folder } from './folder.ts'
 import { folderOf } from './folder.ts'
 import type { ArchiveFile, Point } from './names.ts'
+import { describeSharing } from './other-clusters.ts'
 import { covers, momentsOf } from './plan.ts'
 import { Fault, Reader } from './reader.ts'
 import type { Key } from './seal.ts'
@@ -36,6 +37,8 @@ export interface Verified {
   unencrypted: string[]
   /** Several histories are current: `restore()` needs the option `branch`. */
   forked: boolean
+  /** A second cluster has written to the folder within the last day. */
+  shared: boolean
   /** All reasons why it is not whole, in words. */
   problems: string[]
 }
@@ -53,6 +56,13 @@ const FAILURES_MAX = 16
 
 /** Lists the histories of an archive, by the names of its files. It reads only those of checkpoints: that is cheap. */
 export async function branches (folder: Folder | string, options: { key?: Key | undefined } = {}): Promise<Branch[]> {
+  return (await survey(folder, options)).branches
+}
+
+/** The histories, and in `sharing` the problem that a second cluster writes to the folder. */
+export async function survey (
+  folder: Folder | string, options: Pick<VerifyOptions, 'key'>
+): Promise<{ branches: Branch[], sharing: string[] }> {
   const reader = new Reader(folderOf(folder), readBranchesOptions(options).key)
   const catalog = await reader.catalog()
   const marks = new Map<ArchiveFile, string>()
@@ -60,7 +70,7 @@ export async function branches (folder: Folder | string, options: { key?: Key | 
     // It works without the key, and `verify()` is there to report files.
     if (!(content instanceof Fault) && content.head.checkpoint !== undefined) marks.set(file, content.head.checkpoint)
   }
-  return branchesOf(catalog, catalog, marks)
+  return { branches: branchesOf(catalog, catalog, marks), sharing: describeSharing(catalog, Date.now()) }
 }
 
 /** Reads all of an archive, and proves that it can be restored. */
@@ -75,8 +85,10 @@ export async function verify (folder: Folder | string, options: VerifyOptions = 
     .map(([file, { error }]) => ({ file, why: error.message }))
     .reverse()
   const [damaged, unavailable] = [listed('damaged', 'key'), listed('unavailable')]
+  const sharing = describeSharing(catalog, Date.now())
   const problems = [
     ...branches.length === 0 ? ['There is no complete snapshot: nothing can be restored'] : branches.flatMap(gapsOf),
+    ...sharing,
     ...unmarked(catalog, branches, checkpoints),
     ...damaged.map(({ why }) => why),
     ...unavailable.map(({ file, why }) => `The file ${file} of the archive is unavailable: ${why}`),
@@ -93,6 +105,7 @@ export async function verify (folder: Folder | string, options: VerifyOptions = 
     unavailable,
     unencrypted: unencrypted.reverse(),
     forked: branches.filter(({ replaced }) => !replaced).length > 1,
+    shared: sharing.length > 0,
     problems
   }
 }

@@ -1,9 +1,12 @@
 import { gapsOf, isWhole } from '../archive/choice.ts'
 import type { Branch } from '../archive/index.ts'
 import { branches, verify as verifyArchive } from '../archive/index.ts'
+import { survey } from '../archive/verify.ts'
 import { command } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { printableInLine } from './printable.ts'
+
+const SHARED = 'Nothing is missing, but the folder is shared'
 
 export const verify = command({
   summary: 'Which moments and checkpoints an archive has, and whether it is whole.',
@@ -20,22 +23,24 @@ export const verify = command({
   async run ([text = ''], { quick, 'allow-unencrypted': allowUnencrypted }, output) {
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
     if (quick) {
-      const found = await branches(folder, { key })
-      const [whole, problems] = [isWhole(found), found.flatMap(gapsOf)]
-      const verdict = whole ? 'Nothing is missing' : verdictOf(found)
+      const { branches: found, sharing } = await survey(folder, { key })
+      const shared = sharing.length > 0
+      const [whole, problems] = [isWhole(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
+      const verdict = whole ? 'Nothing is missing' : isWhole(found) ? SHARED : verdictOf(found)
       const lines = [...linesOf(found), ...problems, 'Only the names of the files were checked', verdict]
-      await output.tell({ branches: found, damaged: [], whole, problems, quick }, lines.join('\n'))
+      await output.tell({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
       return whole
     }
     const found = await verifyArchive(folder, { key, allowUnencrypted })
     const { whole, problems, damaged, unavailable, unencrypted } = found
     const isUnencrypted = unencrypted.length > 0 && !allowUnencrypted
     // Files in cold storage, or behind a bad connection, may be sound.
-    const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted &&
+    const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted && !found.shared &&
       isWhole(await branches(folder, { key }))
     const lines = [...linesOf(found.branches), ...problems]
     if (isUnencrypted) lines.push('If the archive got its key later, add --allow-unencrypted')
     if (whole) lines.push('Nothing is missing')
+    else if (found.shared && problems.length === 1) lines.push(SHARED)
     else if (isUnencrypted && problems.length === 1) lines.push('Not all files are encrypted')
     else if (!isUnknown) lines.push(verdictOf(found.branches))
     await output.tell(found, lines.join('\n'))

@@ -266,6 +266,7 @@ gauge('exchange_tombstones', 'Deleted keys that are remembered.', exchanges(({ t
 counter('exchange_errors_total', 'Errors that the exchange has reported here.', exchanges(({ errors }) => errors))
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
+ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)
 ofArchive('archive_failing', 'Whether the archive has an error here.', ({ error }) => Number(error !== null))
 ofArchive(
   'archive_behind_seconds',

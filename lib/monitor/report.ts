@@ -125,6 +125,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...nodes.flatMap(remarksOn),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
+    ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),
     // If this one could not open its database, what has no id is itself.
     ...answers.filter(answer => id !== '' || !('self' in answer)).flatMap(remarksOnSilence)
@@ -279,6 +280,12 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
     if (!running) return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
     return { health: 'good', text: `The archive ${folder} ${state}` }
   })
+}
+
+/** A plain restore fails while two clusters share a folder. */
+function remarksOnSharedArchive (selves: readonly Self[]): Remark[] {
+  const conflicts = selves.flatMap(({ archive: { folder, conflict } }) => conflict ? [[folder, conflict] as const] : [])
+  return [...new Map(conflicts).values()].map(text => ({ health: 'fair', text }))
 }
 
 function remarksOnSilence (answer: Answer): Remark[] {

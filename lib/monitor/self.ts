@@ -22,8 +22,8 @@ type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
-  const tolerance = { hasMinConsensus: false, failureTolerance: null }
-  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], autopilot: null, ...tolerance, ...stats, peers }
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */
@@ -36,6 +36,8 @@ export interface ArchiveStats {
   /** It is written from this node. */
   running: boolean
   error: string | null
+  /** Says so if another cluster writes to the same folder. */
+  conflict?: string | null
 }
 
 export interface Archive {
@@ -69,7 +71,9 @@ export interface Self {
   medianMs: number
   p99Ms: number
   /** Without a folder: there is none. */
-  archive: { folder: string, behindMs: number, behindEntries: number, running: boolean, error: string }
+  archive: {
+    folder: string, behindMs: number, behindEntries: number, running: boolean, error: string, conflict?: string
+  }
   exchanges: OwnExchange[]
 }
 
@@ -90,7 +94,7 @@ const nobody: Self = {
   diskSize: 0,
   medianMs: 0,
   p99Ms: 0,
-  archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '' },
+  archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '', conflict: '' },
   exchanges: []
 }
 
@@ -116,8 +120,9 @@ export async function describeSelf (replicator: Watched, history: History, archi
     ...disk,
     medianMs: lastMinute?.medianMs ?? 0,
     p99Ms: lastMinute?.p99Ms ?? 0,
-    archive:
-      archived === undefined ? nobody.archive : like(nobody.archive, { ...archived, error: archived.error ?? '' }),
+    archive: archived === undefined
+      ? nobody.archive
+      : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now()))
   }
 }

@@ -79,6 +79,7 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_exchange_links{instance="${instance}",exchange="e",state="disconnected"}`]: '0 1 0x58',
   [`quorum_level_exchange_lag_seconds{instance="${instance}",exchange="e"}`]: '1x60',
   [`quorum_level_archive_running{instance="${instance}"}`]: instance === 'a' ? '1x60' : '0x60',
+  [`quorum_level_archive_shared{instance="${instance}"}`]: '0x60',
   [`quorum_level_archive_failing{instance="${instance}"}`]: '0 1 0x58',
   [`quorum_level_archive_behind_seconds{instance="${instance}"}`]: '10x60'
 })))
@@ -121,6 +122,7 @@ const cases: Case[] = [
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
   { alert: 'QuorumLevelDiskNearlyFull', series: { 'quorum_level_disk_free_bytes{instance="a"}': '9x60' }, minutes: 6 },
   { alert: 'QuorumLevelArchiveBehind', series: both('archive_behind_seconds', '', '1000x60'), minutes: 6 },
+  { alert: 'QuorumLevelArchiveShared', series: { 'quorum_level_archive_shared{instance="b"}': '1x60' }, minutes: 2 },
   { alert: 'QuorumLevelArchiveFails', series: { 'quorum_level_archive_failing{instance="b"}': '1x60' }, minutes: 6 },
   ...['0x60', '1x5 stale'].map((values) => ({ alert: 'QuorumLevelNobodyArchives', series: both('archive_running', '', values), minutes: 25 })),
   { alert: 'QuorumLevelExchangeHeld', series: both('exchange_status', ',exchange="e",status="held"', '1x60'), minutes: 2 },

@@ -91,7 +91,7 @@ test('what cannot be kept at once is kept later, and nothing is missing', { time
   for (let i = 0; i < 30; i++) await db.put(`k${i % 7}`, `${i}`)
   while (kept.stats().behindEntries > 0 || kept.stats().position === 0) await new Promise(setImmediate)
   const { coveredMs, ...stats } = kept.stats()
-  t.deepEqual(stats, { folder: 'memory', position: replicator.stats().applied, behindMs: 0, behindEntries: 0, running: true, error: null })
+  t.deepEqual(stats, { folder: 'memory', position: replicator.stats().applied, behindMs: 0, behindEntries: 0, running: true, error: null, conflict: null })
   t.ok(coveredMs >= 0 && coveredMs < timeout, `the log has the last ${coveredMs} ms`)
   await kept.close()
   t.ok(errors.length >= 1 && errors.every(message => message === 'the folder is away'), `${errors.length} errors`)

@@ -42,7 +42,7 @@ test('the file that spans a restart is missing', { timeout }, async (t) => {
 test('another history in the folder has lost its only snapshot', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   for (const { db, replicator } of [alone(t), alone(t)]) await fill(db, replicator, folder, ['a'])
-  t.deepEqual(await verify(folder).then(({ whole, forked }) => [whole, forked]), [true, true])
+  t.deepEqual(await verify(folder).then(({ shared, forked, problems }) => [shared, forked, problems.length]), [true, true, 1])
   folder.files.delete(folder.names('state')[0] as string)
   const { whole, problems } = await verify(folder)
   t.notOk(whole)
