@@ -1,5 +1,6 @@
 import type { Application } from '../log/application.ts'
 import type { CoreConfig } from '../model/config.ts'
+import { CopyCheck } from './copy-check.ts'
 import type { Copying } from './copying.ts'
 import type { MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
@@ -76,6 +77,7 @@ export class CatchUp {
   /** How many bytes are still to be copied; 0 if that is not known. */
   #left = 0
   #verifying: Verification | null = null
+  readonly #check = new CopyCheck()
   /** How long the other digest may take. */
   #digestMs = DIGEST_MS
 
@@ -170,6 +172,7 @@ export class CatchUp {
       this.#giveUp()
     }
     if (this.#verifying !== null && this.#isLate(this.#verifying)) {
+      if (this.#verifying.begun) this.#check.onLate(this.#verifying.peer)
       this.#verifying = null
       this.#giveUp()
     }
@@ -268,6 +271,7 @@ export class CatchUp {
     ) return
     this.#waiting = 'disk'
     this.#left = left
+    this.#check.onChunk(from, copy.after.length === 0)
     for (const [key, value] of entries) this.#copied += key.length + value.length
     const part = this.#part
     const end = through === null || (part !== null && isBeyondPart(part, through)) ? null : through
@@ -355,7 +359,29 @@ export class CatchUp {
       // No member has the digest of a part; and it would read all of its data for nothing.
       this.#waiting = 'disk'
       this.#finish()
-    } else this.#ask(source, 'verify', { type: 'verify', applied })
+    } else this.#conclude()
+  }
+
+  /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */
+  #conclude (): void {
+    const { knownView } = this.#ownViews
+    const { applied } = this.#application
+    const available = this.#sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))
+    // A member needs sessions with all live members anyway. An observer may never reach more than one.
+    const reached = this.#follows ? [] : available.flatMap(id => this.#peers.status(id)?.connected ?? [])
+    const expected = knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
+    const decision = this.#check.decide(available, expected, this.#host.now, this.#patienceMinMs)
+    if (decision.is === 'accept') {
+      this.#waiting = 'disk'
+      this.#finish()
+    } else if (decision.is === 'diverged') {
+      this.#waiting = 'disk'
+      this.#host.emit({ type: 'diverged', position: decision.position, peer: decision.peer })
+    } else if (decision.is === 'verify' && this.#waiting === null) {
+      this.#ask(this.#source = decision.peer, 'verify', { type: 'verify', applied })
+    } else if (decision.is === 'recopy' && this.#waiting === null && !this.#ownViews.isCountedOn) {
+      this.#ask(this.#source = decision.peer, 'copy', { type: 'copy', after: null, applied })
+    }
   }
 
   /** The key after which the next chunk begins. A copy of a part skips all keys before it. */
@@ -369,10 +395,9 @@ export class CatchUp {
     const { peer, ours, theirs, position } = verifying
     // Compare only once.
     verifying.ours = verifying.theirs = null
-    this.#waiting = 'disk'
-    const differ = ours !== theirs && ours !== '' && theirs !== ''
-    if (differ) this.#host.emit({ type: 'diverged', position, peer })
-    else this.#finish()
+    this.#check.onCompared(peer, position, ours === theirs || ours === '' || theirs === '')
+    if (!this.#check.isAccepted) this.#verifying = null
+    this.#conclude()
   }
 
   #finish (): void {

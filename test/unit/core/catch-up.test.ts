@@ -76,7 +76,8 @@ class FakeHost extends PartHost {
   get state (): CopyState | null { return this.copy }
   get complete (): boolean { return this.copy === null }
   get end (): number { return this.tail.end.position }
-  sources (): readonly string[] { return this.live }
+  sources (): string[] { return [...this.live] }
+  status (): undefined { return undefined }
 
   /** What was done since. */
   take (): string[] {
@@ -432,8 +433,13 @@ tape('a copy that falls behind the log of its source begins anew', { timeout }, 
 
 /** The data are copied, and the other side digests its own at 4. */
 function verifying (): { host: FakeHost, catchUp: CatchUp } {
-  const set = copying(null, 2)
+  const set = setUp({ copy: { after: bytes(''), high: 2 }, tail: tailOf(group(1, 1, 2)), live: ['d'] })
   const { host, catchUp } = set
+  // The only chunk comes from d, so one digest of another member is enough.
+  catchUp.onFetched('d', fetched(host, 2, 2))
+  catchUp.onChunk('d', chunk('', null, 2))
+  host.live = ['b', 'c']
+  catchUp.onRestored()
   catchUp.onFetched('b', fetched(host, 2, 2))
   if (host.take().pop() !== 'b: verify at 2') throw new Error('it does not ask to verify')
   catchUp.onVerifying('b', 4)
@@ -485,6 +491,7 @@ tape('copies that differ are noticed, and those that cannot be compared are beli
     host.applied = host.committed = 4
     catchUp.onApplied()
     host.take()
+    host.live = ['b']
     catchUp.onDigested(4, ours)
     catchUp.onDigest('b', { type: 'digest', position: 4, digest: theirs })
     return host.take()[0] ?? ''
