@@ -4,6 +4,7 @@ export const commands: Commands = {
   demo: async () => (await import('../examples/cluster/demo.ts')).demo,
   status: async () => (await import('../lib/command/status.ts')).status,
   check: async () => (await import('../lib/command/check.ts')).check,
+  scrub: async () => (await import('../lib/command/admin/scrub.ts')).scrub,
   get: async () => (await import('../lib/command/admin/get.ts')).get,
   scan: async () => (await import('../lib/command/admin/scan.ts')).scan,
   watch: async () => (await import('../lib/command/admin/watch.ts')).watch,

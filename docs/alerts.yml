@@ -123,6 +123,32 @@ groups:
           summary: "Less than a tenth of the disk of {{ $labels.instance }} is free"
           description: A node stops when its disk is full.
 
+      - alert: QuorumLevelReplicaDamaged
+        # The first scrub may repair a node before it is first scraped, which increase() would miss.
+        expr: |
+          quorum_level_scrub_repaired_keys_total > 0
+          unless quorum_level_scrub_repaired_keys_total == quorum_level_scrub_repaired_keys_total offset 1d
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} held wrong data in the last day, and was repaired"
+          description: Check its disk, and that nothing writes to its database past the replicator.
+
+      - alert: QuorumLevelReplicasDiffer
+        expr: max by (job, level_database) (quorum_level_scrub_disputed_keys) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: The members hold different data, and no majority of them agrees
+          description: Bring back the members that are away. Or list the keys with quorum-level scrub, and write them again.
+
+      - alert: QuorumLevelScrubOverdue
+        expr: quorum_level_scrub_overdue == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The data of {{ $labels.instance }} have not been checked for twice scrubIntervalMs"
+          description: A scrub needs a majority of the members that hold data. A large database needs a higher scrubBytesPerSecond.
+
       - alert: QuorumLevelArchiveBehind
         # Each node checks its own folder, whether or not it writes there.
         expr: max by (job, level_database) (quorum_level_archive_behind_seconds) > 900

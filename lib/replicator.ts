@@ -4,6 +4,7 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from './base/any-level.ts'
 import { asyncDispose } from './base/async-dispose.ts'
 import { captureContext } from './base/context.ts'
+import { abortable } from './base/wait.ts'
 import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
 import type { KernelParts } from './kernel-parts.ts'
@@ -18,9 +19,10 @@ import { Runner } from './runner.ts'
 import type { ListenTarget, PeerAddress, ReplicatorOptions, Settings } from './options/options.ts'
 import type { WriteOutcome } from './node/outcomes.ts'
 import { readTransaction } from './node/outcomes.ts'
-import { flag, optionsOf } from './base/options.ts'
+import { flag, optionsOf, signal as signalOption } from './base/options.ts'
 import { readOptions } from './options/read-options.ts'
 import { readAddress, readListenOptions } from './options/read-peers.ts'
+import type { ScrubOptions, ScrubReport } from './scrub/report.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
 import { keyBytesOf, namedIn } from './database/decoder.ts'
@@ -39,6 +41,7 @@ import type { Transactions } from './transactions/transactions.ts'
 import type { PutOptions } from './database/write-options.ts'
 
 const readForce = optionsOf<{ force?: boolean }>()({ force: flag })
+const readScrubOptions = optionsOf<ScrubOptions>()({ signal: signalOption })
 const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
 const readReleaseOptions = optionsOf<{ purge?: boolean, force?: boolean }>()({ purge: flag, force: flag })
 
@@ -314,6 +317,23 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     await this.#consistent()
     this.#runner.assertState()
     return await digestReplica(this.#runner.interception.store)
+  }
+
+  /**
+   * Checks the tables of all members, compares their data, and repairs a member that a majority outvotes. The same
+   * runs in the background: see the option `scrubIntervalMs`. Rejects with LEVEL_CORRUPTION if a table of this node is
+   * damaged.
+   *
+   * @example
+   * const { complete, repairedKeys, disputedKeys } = await replicator.scrub()
+   */
+  async scrub (options: ScrubOptions = {}): Promise<ScrubReport> {
+    const { signal } = readScrubOptions(options)
+    await abortable(this.#runner.opened(), signal)
+    const { node } = this.#runner
+    // A node that has just started has to find its cluster first.
+    await abortable(node.requests.until(() => node.ready), signal)
+    return await node.scrubber.scrub(signal)
   }
 
   /**

@@ -7,6 +7,7 @@ import { failureToleranceOf } from './node/failure-tolerance.ts'
 import type { Node } from './node/node.ts'
 import type { WritePause } from './node/readiness.ts'
 import type { Settings } from './options/options.ts'
+import type { ScrubStats } from './scrub/report.ts'
 import type { DiskPace } from './node/tracer.ts'
 import type { Latency } from './base/latency.ts'
 import { nameOf as memberName } from './core/model/view.ts'
@@ -162,6 +163,7 @@ export interface ReplicatorStats {
   exchanges: ExchangeStats[]
   /** Null without the option `autopilot`. */
   autopilot: AutopilotStats | null
+  scrub: ScrubStats
   /** What this node waits for before it can be ready; empty if for nothing. */
   waitingFor: string
   /** Why this node has stopped taking part; null if it has not. */
@@ -279,6 +281,7 @@ export function statsOf (
     secrets,
     exchanges,
     autopilot,
+    scrub: node.scrubber.stats,
     waitingFor:
       status === 'ready' || status === 'closed'
         ? ''

@@ -72,6 +72,10 @@ export const codes = {
   dataConflict: 'LEVEL_DATA_CONFLICT',
   /** The data of this node differ from those of another member at the same position: it has stopped taking part. */
   diverged: 'LEVEL_DIVERGED',
+  /** Entries of this node differed from those of a majority of the members, and are repaired from them. */
+  damaged: 'LEVEL_DAMAGED',
+  /** The members hold different data, and no majority of them agrees. */
+  noMajority: 'LEVEL_NO_MAJORITY',
   /** The data of this node are being copied from another: they are not a state of the database yet. */
   incomplete: 'LEVEL_INCOMPLETE',
   /** A start of this node id older than one seen, or a second live one: a copied or restored disk. */

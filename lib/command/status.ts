@@ -3,6 +3,7 @@ import { describeAbsence } from '../monitor/absence.ts'
 import { lastContactIn } from '../monitor/exchanges.ts'
 import { counted, decimal, duration, sinceOf, size } from '../monitor/format.ts'
 import { isKnownToCoordinate } from '../monitor/report.ts'
+import { describeLastScrub } from '../monitor/scrub.ts'
 import { askMonitor, monitorAt } from './ask-monitor.ts'
 import { command } from './command.ts'
 import { printableInLine } from './printable.ts'
@@ -22,7 +23,7 @@ export const status = command({
     // Monitors of earlier versions tell of no exchanges.
     const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
     const table = fitTable(
-      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version'],
+      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version', 'last scrub'],
       nodes.map(rowOf),
       output.columns
     )
@@ -54,13 +55,14 @@ function rowOf (node: NodeReport): Cell[] {
     isKnownToCoordinate(node) ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
     behind === 0 ? null : decimal(behind),
     ...(self === null
-      ? [null, null, null, null, null]
+      ? [null, null, null, null, null, null]
       : [
           decimal(self.waitingWrites),
           self.p99Ms === 0 ? null : duration(self.p99Ms),
           self.diskSize === 0 ? null : size(self.diskFree),
           size(self.logBytes),
-          self.version
+          self.version,
+          describeLastScrub(self.scrub)
         ])
   ]
 }

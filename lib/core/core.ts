@@ -38,6 +38,7 @@ export class Core implements Host {
   #now: number
   #wall: number
   #wasFit = true
+  #isDamaged = false
   #ready: boolean
 
   /** `now` and `wall`: the clocks, as for `step`. */
@@ -154,7 +155,10 @@ export class Core implements Host {
   lease (now: number, wall: number): LeaseState { return this.#parts.heartbeats.lease(now, wall) }
 
   /** This node's data are the cluster's at this moment: a prefix of the one order, without gaps. */
-  readable (now: number, wall: number): boolean { return this.#parts.standing.readable(now, wall) }
+  readable (now: number, wall: number): boolean { return !this.#isDamaged && this.#parts.standing.readable(now, wall) }
+
+  /** What the last input `damaged` said. */
+  get isDamaged (): boolean { return this.#isDamaged }
 
   /** Readable, in a view with its coordinator, and with enough live members connected. */
   get ready (): boolean { return this.#ready }
@@ -245,6 +249,9 @@ export class Core implements Host {
         break
       case 'issued':
         submissions.onReadsIssued(input.number)
+        break
+      case 'damaged':
+        this.#isDamaged = input.isOn
         break
       case 'sync':
         observer?.onSync(input.number)

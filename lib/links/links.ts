@@ -1,5 +1,6 @@
 import createDebug from 'debug'
 import type { MemberId } from '../core/model/entry.ts'
+import { SCRUB_LEVEL } from '../core/model/level.ts'
 import type { Message } from '../core/model/messages.ts'
 import { levelOf } from '../core/model/messages.ts'
 import { majority, nameOf } from '../core/model/view.ts'
@@ -12,6 +13,8 @@ import type { Settings } from '../options/options.ts'
 import type { Trace } from '../trace.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { VersionRange } from '../wire/handshake.ts'
+import type { ScrubMessage } from '../wire/scrub-messages.ts'
+import { isScrubMessage } from '../wire/scrub-messages.ts'
 import { Addresses } from './addresses.ts'
 import { Admission } from './admission.ts'
 import type { Received } from './inbox.ts'
@@ -134,6 +137,13 @@ export class Links implements NetworkHandler {
     if (isTaken === false && message.type === 'chunk') this.#events.onError(uncopiedError(chunkBytes(message)))
   }
 
+  /** Dropped without a session that knows these messages. */
+  sendScrub (to: MemberId, message: ScrubMessage): void {
+    const link = this.#links.get(to)
+    if (link !== undefined && link.session.version >= SCRUB_LEVEL) link.outbox.push(message)
+    this.#events.onOutput()
+  }
+
   /** The end of a turn. */
   flush (): void {
     for (const { outbox } of this.#links.values()) outbox.flush()
@@ -211,6 +221,8 @@ export class Links implements NetworkHandler {
       if (message.type === 'addresses') {
         link.advertised = message.addresses
         this.#addresses.update()
+      } else if (isScrubMessage(message)) {
+        this.#events.onScrub?.(session.peer.id, message)
       } else this.#events.onInput({ type: 'message', from: session.peer.id, message })
     }
   }

@@ -41,7 +41,8 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'chunk',
   'snapshot',
   'verifying',
-  'digest'
+  'digest',
+  'compared'
 ])
 /** These carry data. */
 const bulky: ReadonlySet<WireMessage['type']> = new Set([
@@ -51,7 +52,8 @@ const bulky: ReadonlySet<WireMessage['type']> = new Set([
   'fetched',
   'snapshot',
   'chunk',
-  'relay'
+  'relay',
+  'compared'
 ])
 
 /**

@@ -4,6 +4,7 @@ import type { View } from '../core/model/view.ts'
 import type { ErrorCode } from '../base/errors.ts'
 import type { Address } from '../net/network.ts'
 import type { Sighting } from '../store/layout.ts'
+import type { ScrubMessage } from '../wire/scrub-messages.ts'
 
 /** Who this node is, as its links need to know. */
 export interface LinkOwner {
@@ -24,6 +25,7 @@ export interface LinkOwner {
 /** What the links of a node tell it. */
 export interface LinkEvents {
   onInput (input: Input): void
+  onScrub? (from: MemberId, message: ScrubMessage): void
   /** Something waits for the end of the turn. */
   onOutput (): void
   onConnect (address: Address): void

@@ -207,6 +207,21 @@ histogram('write_duration_seconds', 'How long committed writes took that were ca
 histogram('append_duration_seconds', 'How long it took to append to the log, durably.', ({ append }) => append)
 histogram('apply_duration_seconds', 'How long it took to apply writes to the data.', ({ apply }) => apply)
 
+gauge(
+  'scrub_last_timestamp_seconds',
+  'When the last complete scrub of the node ended; missing if there was none since its start.',
+  ({ scrub }) => scrub.last === null ? [] : scrub.last.endedAt / 1000
+)
+gauge('scrub_overdue', 'Whether some data are unchecked for twice the interval.', ({ scrub }) => Number(scrub.overdue))
+gauge('scrub_repairing', 'Whether the node is outvoted, and being repaired.', ({ scrub }) => Number(scrub.repairing))
+gauge(
+  'scrub_damaged_keys',
+  'Entries on which a member was outvoted in the last complete scrub.',
+  ({ scrub }) => scrub.last?.damagedKeys ?? 0
+)
+gauge('scrub_disputed_keys', 'Entries on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
+counter('scrub_repaired_keys_total', 'Entries that were repaired on the node.', ({ scrub }) => scrub.repairedKeys)
+
 const members = (read: (peer: PeerStats) => number) => ({ members, peers }: ReplicatorStats): Value[] => {
   return peers.filter(({ id }) => members.includes(id)).map(peer => [{ peer: peer.id, name: peer.name }, read(peer)])
 }

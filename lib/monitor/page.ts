@@ -9,6 +9,7 @@ import type { Health, Remark } from './health.ts'
 import { Html, html } from './html.ts'
 import type { NodeReport, Status } from './report.ts'
 import { isKnownToCoordinate } from './report.ts'
+import { describeLastScrub } from './scrub.ts'
 import type { Self } from './self.ts'
 import type { Told } from './words.ts'
 
@@ -185,6 +186,7 @@ function facts (self: Self): Html[] {
     fact('99 % of writes took', p99Ms === 0 ? '–' : duration(p99Ms)),
     fact('disk', disk),
     fact('log', size(logBytes)),
+    fact('last scrub', describeLastScrub(self.scrub)),
     fact('version', version)
   ]
 }

@@ -8,6 +8,7 @@ import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
 import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
+import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
 import type { Told } from './words.ts'
@@ -124,6 +125,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     // An observer need not be connected with it.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...nodes.flatMap(remarksOn),
+    ...remarksOnScrubs(nodes),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
     ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),

@@ -4,6 +4,8 @@ import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
 import { like } from './like.ts'
+import type { OwnScrub } from './scrub.ts'
+import { describeScrub, noScrub } from './scrub.ts'
 
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
@@ -16,13 +18,13 @@ export interface Watched {
 
 /** Fields that a program's own wrapper of a replicator may lack. */
 type Newer =
-  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot'
+  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'scrub'
 type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
-  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null }
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, scrub: noScrub }
   return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers }
 }
 
@@ -75,6 +77,7 @@ export interface Self {
     folder: string, behindMs: number, behindEntries: number, running: boolean, error: string, conflict?: string
   }
   exchanges: OwnExchange[]
+  scrub?: OwnScrub
 }
 
 const nobody: Self = {
@@ -95,7 +98,8 @@ const nobody: Self = {
   medianMs: 0,
   p99Ms: 0,
   archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '', conflict: '' },
-  exchanges: []
+  exchanges: [],
+  scrub: describeScrub(noScrub)
 }
 
 export async function describeSelf (replicator: Watched, history: History, archive: Archive | null): Promise<Self> {
@@ -123,7 +127,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     archive: archived === undefined
       ? nobody.archive
       : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
-    exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now()))
+    exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
+    scrub: describeScrub(stats.scrub)
   }
 }
 

@@ -6,6 +6,7 @@ import type { View } from '../core/model/view.ts'
 import { holders, isQuorum, majority } from '../core/model/view.ts'
 
 export const BUSY_STORE = 'the database of this node is busy with a write, or hangs'
+export const REPAIRING = 'its data differ from those of the majority, and are being repaired'
 
 /** What the links of a node know of the others. */
 export interface Others {

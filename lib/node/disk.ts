@@ -23,7 +23,7 @@ import type { StoreGuard } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import { HISTORY_MAX, nonceBytes } from '../wire/identity.ts'
-import type { Lasting } from '../wire/operations.ts'
+import type { Lasting, Operation } from '../wire/operations.ts'
 import { checkDisk } from './check-disk.ts'
 import { Expiry } from './expiry.ts'
 
@@ -59,6 +59,8 @@ export class Disk {
   readonly #sync: boolean
   #ending = false
   #applying: Promise<void> = Promise.resolve()
+  /** The write of a repair, which later changes of the data wait for. */
+  #repairing: Promise<unknown> | null = null
   readonly #reading = new Set<Promise<void>>()
   /** The next start can rely on the log, whatever happens. */
   #markedIntact: boolean
@@ -183,14 +185,16 @@ export class Disk {
             () => {}
           )
         }
-        this.#change('Committed writes could not be applied to the data', this.#applier.apply(effect), {
+        this.#change('Committed writes could not be applied to the data', () => this.#applier.apply(effect), {
           type: 'applied',
           through: effect.through
         })
         break
       case 'restore':
         this.#going.forget()
-        this.#change('A copy of the data could not be written', restore(this.#store, effect), { type: 'restored' })
+        this.#change('A copy of the data could not be written', () => restore(this.#store, effect), {
+          type: 'restored'
+        })
         break
       case 'load':
         this.#read('The log could not be read for another node', this.readLog(effect.from, effect.bytes), groups => {
@@ -213,6 +217,28 @@ export class Disk {
             if (!this.#ending) this.#host.input({ type: 'digested', position: effect.position, digest })
           }
         )
+    }
+  }
+
+  /**
+   * Writes entries that are in no log entry. `operations` is called in the turn from which on applies wait, and must
+   * leave out the keys of an apply that is under way. If the store refuses, the node fails.
+   */
+  async repair (operations: () => readonly Operation[]): Promise<void> {
+    try {
+      // The new values must not survive a power cut that takes the applies of their writes.
+      if (this.#sync && this.#store.flushes) await this.#store.flush()
+      if (this.#ending) return
+      const writing = this.#store.batch(operations(), { sync: true })
+      // The filter of expiring keys lacks those that get their records back.
+      this.#going.forget()
+      this.#repairing = Promise.allSettled([writing])
+      await writing.finally(() => { this.#repairing = null })
+      if (!this.#ending) this.#learnGoing()
+    } catch (cause) {
+      const error = storeError('Damaged entries could not be repaired', cause)
+      this.#host.fail(error)
+      throw error
     }
   }
 
@@ -301,8 +327,8 @@ export class Disk {
     this.#read('A record of the state could not be written', this.#store.batch(batch, { sync: true }), () => {})
   }
 
-  #change (what: string, change: Promise<void>, then: Input): void {
-    this.#applying = change.then(
+  #change (what: string, change: () => Promise<void>, then: Input): void {
+    this.#applying = (this.#repairing?.then(change) ?? change()).then(
       () => {
         this.#host.input(then)
       },

@@ -15,6 +15,7 @@ import { staleIdentityError } from '../links/sightings.ts'
 import type { Address, Network } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
 import type { Settings } from '../options/options.ts'
+import { Scrubber } from '../scrub/scrubber.ts'
 import type { Directory } from '../store/files.ts'
 import { NoteWriter } from '../store/note-writer.ts'
 import { storeError } from '../store/store-error.ts'
@@ -23,7 +24,7 @@ import type { Trace } from '../trace.ts'
 import { toHex } from '../wire/hex.ts'
 import { Changes } from './changes.ts'
 import { beginsWithout, coreConfig } from './core-config.ts'
-import { BUSY_STORE, describePause, describeWaiting } from './describe.ts'
+import { BUSY_STORE, describePause, describeWaiting, REPAIRING } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
 import { Integrity } from './integrity.ts'
@@ -33,6 +34,7 @@ import { OwnerSession } from './owner-session.ts'
 import type { WritePause } from './readiness.ts'
 import { areEnough, Readiness } from './readiness.ts'
 import { Requests } from './requests.ts'
+import { scrubHostOf } from './scrub-host.ts'
 import { Seeding } from './seeding.ts'
 import { Standing } from './standing.ts'
 import { Steps } from './steps.ts'
@@ -63,6 +65,7 @@ export class Node {
   readonly changes: Changes
   readonly session: OwnerSession
   readonly integrity: Integrity
+  readonly scrubber: Scrubber
 
   readonly #links: Links
   readonly #notes: NoteWriter
@@ -139,6 +142,7 @@ export class Node {
         onInput: input => {
           this.input(input)
         },
+        onScrub: (from, message) => { this.scrubber.onMessage(from, message) },
         onOutput: () => {
           this.#steps.scheduleTurn()
         },
@@ -163,6 +167,8 @@ export class Node {
     this.#effects = new Effects(this, this.standing, this.#links, verdicts, this.#tracer)
     this.#steps = new Steps(this, this.standing, env, this.#effects, this.#links, this.#tracer)
     this.#seeding = new Seeding(this, store)
+    this.scrubber = new Scrubber(scrubHostOf(this, { env, store, settings, links: this.#links, events }))
+    this.integrity.compare = (range, signal) => this.scrubber.confirm(range, signal)
     for (const peer of settings.peers) this.#links.addConfigured(peer, false)
   }
 
@@ -217,6 +223,7 @@ export class Node {
 
     disk.begin()
     this.#links.start(found)
+    this.scrubber.start()
   }
 
   /**
@@ -316,8 +323,9 @@ export class Node {
   }
 
   async #release (): Promise<void> {
+    const scrubbing = this.scrubber.end(this.stopError)
     await this.#network.close()
-    await Promise.all([this.#seeding.ended, this.#notes.stop()])
+    await Promise.all([scrubbing, this.#seeding.ended, this.#notes.stop()])
     await this.standing.disk?.end(this.#failure === null)
   }
 
@@ -372,6 +380,7 @@ export class Node {
   /** What keeps this node from being ready, for people. */
   get waitingFor (): string {
     if (this.failure === null && this.#readiness.waitsForStore) return BUSY_STORE
+    if (this.failure === null && this.core?.isDamaged === true) return REPAIRING
     const reason = this.failure?.message ?? describeWaiting(this.core, this.#settings.minConsensus, this.#links)
     // A pause has lasted too long.
     return reason === '' && this.ready && !this.isAnnouncedReady ? describePause(this.core, '', this.#links) : reason
@@ -444,6 +453,7 @@ export class Node {
     const { core } = this
     if (core === null) return
 
+    this.scrubber.observe()
     this.requests.onChange(core)
     this.session.observe()
     if (core.intact) this.standing.disk?.onIntact()
@@ -462,7 +472,7 @@ export class Node {
     this.#progress = progress
     if (progress !== null && JSON.stringify(progress) !== JSON.stringify(before)) this.#events.onSync(progress)
     this.#tracer.observe(core, this.ready)
-    this.#readiness.update(core, this.stopping)
+    this.#readiness.update(core, this.stopping || core.isDamaged)
     this.#settling.check()
     if (core.mustSeed) this.#seeding.begin()
     this.onWaiting()

@@ -3,7 +3,7 @@ import type { Input, WriteCall } from '../core/model/effects.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import type { ReadSet } from '../core/model/read-set.ts'
-import { readBytes } from '../core/model/read-set.ts'
+import { NO_LINE, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
@@ -134,6 +134,10 @@ export class Requests {
 
   /** `deadline`: null for a founder's own data. */
   submit (write: SubmittedWrite, deadline: number | null, isCounted = true): Promise<boolean> {
+    // A transaction that may have read damaged data conflicts, and so runs again.
+    if (write.reads !== undefined && write.reads.position <= this.#host.standing.repairedAt) {
+      write = { ...write, reads: { ...write.reads, line: NO_LINE } }
+    }
     const bytes = write.body.length + readBytes(write.reads)
     const seed = deadline === null
     const refusal = refusalOf(this.#host, write, this.#settings) ?? (seed ? null : this.#fullError(bytes))

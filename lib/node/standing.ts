@@ -16,6 +16,8 @@ import type { Disk } from './disk.ts'
 export class Standing implements LinkOwner {
   disk: Disk | null = null
   core: Core | null = null
+  /** A state that was read at or before this position may have had entries that a scrub has repaired since. */
+  repairedAt = -1
   readonly #settings: Settings
   readonly #env: Environment
 

@@ -1,5 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { witnessError } from './changes.ts'
+import { REPAIRING } from './describe.ts'
 import type { Node } from './node.ts'
 
 /** Why the data in this node's store are no state of the database; null if they are one. */
@@ -13,6 +14,7 @@ export function whyNoState (
   }
   // It could not start: what a power cut has taken was not applied again.
   if (standing.core === null) return failure
+  if (standing.core.isDamaged) return new ReplicatorError(codes.incomplete, `This node cannot be read: ${REPAIRING}`)
   return standing.complete
     ? null
     : new ReplicatorError(

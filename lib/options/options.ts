@@ -103,6 +103,19 @@ export interface ReplicatorOptions {
    * node moves it when that changes.
    */
   log?: 'files' | 'store' | undefined
+  /**
+   * How often this node checks its data, after it has done so at its start: see docs/scrub.md. `Infinity` switches
+   * that off; the node still takes part in the scrubs of others.
+   *
+   * @defaultValue 86,400,000, a day
+   */
+  scrubIntervalMs?: number | undefined
+  /**
+   * How many bytes of data a scrub that this node leads compares in a second. Tables are checked eight times as fast.
+   *
+   * @defaultValue 2 MiB
+   */
+  scrubBytesPerSecond?: number | undefined
   /** How many observers may be connected to this node, from 0 to 10,000. Default 100. */
   observersMax?: number | undefined
   /** How many events are kept in memory for `trace()`, from 0 to 65,536. Default 512. */

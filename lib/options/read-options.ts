@@ -29,6 +29,8 @@ const readEach = optionsOf<ReplicatorOptions>()({
   ...limits,
   failAfter: optional(integer({ ...optionLimits.failAfter, infinity: true }), optionLimits.failAfter.value),
   valueBytesMax: optional(integer(optionLimits.valueBytesMax)),
+  scrubIntervalMs: optional(integer({ min: 1000, infinity: true }), 86_400_000),
+  scrubBytesPerSecond: optional(integer({ min: 2 ** 16, infinity: true }), 2 * 2 ** 20),
   host: unchecked,
   port: unchecked,
   peers: optional(unchecked, []),

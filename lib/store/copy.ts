@@ -14,7 +14,7 @@ const ENTRY_BYTES = 8
 const BEHIND_EMPTY = new Uint8Array(1)
 
 /** What replicas have in common: the user's data, the records of expiring keys, and the hidden space. */
-const COPIED = [[new Uint8Array(0), RESERVED], [goingStart, goingEnd], [HIDDEN, HIDDEN_END]] as const
+export const COPIED = [[new Uint8Array(0), RESERVED], [goingStart, goingEnd], [HIDDEN, HIDDEN_END]] as const
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 

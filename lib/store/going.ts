@@ -142,9 +142,7 @@ export class GoingKeys {
     const replaced: Operation[] = before === undefined ? [] : [{ type: 'del', key: soonKey(before, key) }]
     if (operation.type === 'put' && operation.lasts !== undefined) {
       this.#add(key)
-      const going: Going = operation.lasts === 'owned'
-        ? { by: 'owner', at: origin }
-        : { by: 'time', at: age + operation.lasts }
+      const going = endOf(operation.lasts, origin, age)
       if (going.by === 'time') this.#coming = Math.min(this.#coming, going.at)
       if (before !== undefined || ends.size < REPLACED_MAX) ends.set(toHex(key), going)
       return [...replaced, ...goingOperations(key, going)]
@@ -203,6 +201,11 @@ export class GoingKeys {
 function addTo (bits: Int32Array, key: Uint8Array): void {
   const bit = hashKey(key) >>> (32 - FILTER_BITS)
   bits[bit >>> 5] = (bits[bit >>> 5] as number) | (1 << bit)
+}
+
+/** When a key expires that this origin has put at this age of the log. */
+export function endOf (lasts: Lasting, origin: number, age: number): Going {
+  return lasts === 'owned' ? { by: 'owner', at: origin } : { by: 'time', at: age + lasts }
 }
 
 /** The records of an expiring key: one by key, which counts, and one by time, to find it. */

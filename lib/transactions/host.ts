@@ -36,6 +36,7 @@ class SharedMoment implements Moment {
   get isNewest (): boolean {
     return (
       this.#users > 0 &&
+      this.position > this.#node.standing.repairedAt &&
       this.core?.applied === this.position &&
       lineAt(this.core.lineageApplied, this.position) === this.line
     )

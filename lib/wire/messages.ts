@@ -7,9 +7,11 @@ import { catchingUp, stampedSnapshot } from './catch-up-messages.ts'
 import type { FlowMessage } from './flow-messages.ts'
 import { flow } from './flow-messages.ts'
 import { following, stampedHeartbeat } from './following-messages.ts'
-import type { Format, Formats } from './message-format.ts'
+import type { Format } from './message-format.ts'
 import { readAddresses, writeAddresses } from './message-parts.ts'
 import { observing } from './observer-messages.ts'
+import type { ScrubMessage } from './scrub-messages.ts'
+import { scrubbing } from './scrub-messages.ts'
 import { writing } from './writing-messages.ts'
 
 /** Addresses of the cluster that the sender knows. The shells exchange it; the core never sees it. */
@@ -18,7 +20,7 @@ export interface AddressesMessage {
   readonly addresses: ReadonlyArray<{ readonly host: string, readonly port: number }>
 }
 
-export type WireMessage = Message | AddressesMessage | FlowMessage
+export type WireMessage = Message | AddressesMessage | FlowMessage | ScrubMessage
 
 /** In one frame. */
 export const MESSAGES_MAX = 10_000
@@ -29,7 +31,7 @@ const addresses: Format<AddressesMessage> = {
   read: reader => ({ type: 'addresses', addresses: readAddresses(reader) })
 }
 
-const formats: Formats<Message['type']> & typeof flow & { readonly addresses: Format<AddressesMessage> } = {
+const formats: { readonly [T in WireMessage['type']]: Format<Extract<WireMessage, { readonly type: T }>> } = {
   ...agreement,
   ...autopilot,
   ...following,
@@ -37,6 +39,7 @@ const formats: Formats<Message['type']> & typeof flow & { readonly addresses: Fo
   ...catchingUp,
   ...observing,
   ...flow,
+  ...scrubbing,
   addresses
 }
 

@@ -38,6 +38,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/probes',
   'sim/readiness',
   'sim/readme',
+  'sim/scrub',
   'sim/slow-lines',
   'transcript/admission',
   'transcript/stalls',

@@ -439,6 +439,26 @@ export class Generator {
       piece: () => ({ type: 'piece', last: this.random.chance(0.5), bytes: Uint8Array.of(0x0b, this.random.below(5)) }),
       mark: () => ({ type: 'mark' }),
       receipt: () => ({ type: 'receipt' }),
+      compare: () => {
+        const from = this.bytes()
+        const range = [from, Uint8Array.of(...from, 0, ...this.bytes())] as const
+        return { type: 'compare', id: this.integer(), range, position: this.position(), withEntries: this.flag() }
+      },
+      compared: () => {
+        const entries = this.list(() => [this.bytes(), this.bytes()] as const)
+        const digest = { end: this.bytes(), position: this.position(), line: this.hex(8), checksum: 7, entries }
+        return { type: 'compared', id: this.integer(), digest: this.flag() ? digest : null }
+      },
+      check: () => ({ type: 'check', id: this.integer(), repairFrom: this.flag() ? this.bytes() : null }),
+      checked: () => {
+        const result = { tables: this.integer(), repairedKeys: this.integer() }
+        return { type: 'checked', id: this.integer(), result: this.flag() ? result : null }
+      },
+      scrubbed: () => {
+        const [keys, bytes, damagedKeys, disputedKeys] = [this.integer(), this.integer(), this.integer(), this.integer()]
+        const findings = { keys, bytes, damagedKeys, repairedKeys: this.integer(), disputedKeys }
+        return { type: 'scrubbed', tookMs: this.integer(), findings }
+      },
       unrelayed: () => ({ type: 'unrelayed', node: this.id() })
     }
   }

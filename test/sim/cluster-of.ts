@@ -20,6 +20,8 @@ export function clusterOf (settings: SimSettings): SimCluster {
       log,
       logBytesMax: settings.goingBytes > 0 ? SMALL_LOG : logBytesMax,
       failAfter: 1000,
+      // No healthy node may ever be blamed. Scrubs would take a thin line for themselves.
+      ...settings.seed % 4 === 0 && bandwidth >= 1000 ? { scrubIntervalMs: 2000 } : {},
       queueMax: settings.queueMax
     },
     replicators: Object.fromEntries(names.map((name, i) => [name, {

@@ -4,7 +4,9 @@ import type { SimMachine } from '../../lib/sim/index.ts'
 /** What a node says of a disk that does not hold what was once durable. */
 const damages: ReadonlySet<string> = new Set([codes.logTorn, codes.logCorrupt, codes.logFormat])
 /** What no node says of a cluster in which nothing has gone wrong but what the failure model allows. */
-const forbidden: ReadonlySet<string> = new Set([...damages, codes.internal, codes.diverged, codes.staleIdentity])
+const forbidden: ReadonlySet<string> = new Set([
+  ...damages, codes.internal, codes.diverged, codes.staleIdentity, codes.damaged, codes.noMajority
+])
 
 /** Codes of errors that no disk is to blame for: a rule of files is broken. */
 const misuses: ReadonlySet<string> = new Set(['EBADF', 'EEXIST', 'EINVAL', 'ENOENT'])

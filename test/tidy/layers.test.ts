@@ -9,7 +9,7 @@ const timeout = 30_000
 const coreLayers = ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/'].map(name => `lib/core/${name}`)
 
 /** The folders between the API and the core, from the top. Each imports only those below it, and the core. */
-const kernel = ['transactions', 'feeds', 'node', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
+const kernel = ['transactions', 'feeds', 'node', 'scrub', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
 
 /** Limits, trace events and settings: any folder of the kernel but `wire` may import them. */
 const shared = ['lib/limits.ts', 'lib/trace.ts', 'lib/options/options.ts']
@@ -49,7 +49,7 @@ const rooms: Record<string, string[]> = {
   'lib/sim/': ['lib/autopilot/volume.ts', 'lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
-  'lib/browser/': ['lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
+  'lib/browser/': ['lib/scrub/', 'lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
   'lib/autopilot/': ['lib/life/', 'lib/internals.ts', 'lib/events.ts', 'lib/stats.ts', ...shared, ...kernel, 'lib/core/', 'node:', 'abstract-level'],
   'lib/life/': [...shared, 'lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
   'lib/': ['lib/autopilot/', 'lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],

@@ -16,6 +16,8 @@ export const all: Required<ReplicatorOptions> = {
   host: maybe.host,
   port: maybe.port,
   peers,
+  scrubIntervalMs: Infinity,
+  scrubBytesPerSecond: undefined,
   level: undefined,
   schema: { newest: 2, oldest: 1 },
   logger: console,

@@ -157,6 +157,8 @@ export type Input =
   | { readonly type: 'demand', readonly through: number }
   /** This node's reads up to this number have reached the store: see `WriteCall.afterRead`. */
   | { readonly type: 'issued', readonly number: number }
+  /** Whether a scrub has found this node's data wrong: then it is not readable, but takes part as before. */
+  | { readonly type: 'damaged', readonly isOn: boolean }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
   /** A caller asks what became of this write: if its origin cannot submit it any more, it is withdrawn. */

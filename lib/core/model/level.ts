@@ -10,6 +10,9 @@ export const AUTOMATIC_LEVEL = 2
 /** From this level on, writes may have keys in the hidden space. */
 export const HIDDEN_LEVEL = 3
 
+/** From this level on, members compare their data. */
+export const SCRUB_LEVEL = 4
+
 /** The versions of the application's data that one node can read and write. */
 export interface Schema {
   readonly newest: number

@@ -1,5 +1,6 @@
-/** The routes that show and change the members, and that show the locks. */
+/** The routes that show and change the members, show the locks, and run a scrub. */
 import type { ReplicatorStats } from '../../../index.ts'
+import { toJson } from '../../archive/dump.ts'
 import { flag, list, object, text } from './fields.ts'
 import type { Route } from './job.ts'
 import { line } from './job.ts'
@@ -37,6 +38,19 @@ export const locks: Route = (node, request) => {
       for await (const lock of heldLocks(node)) yield line(lock)
       return {}
     }
+  }
+}
+
+export const scrub: Route = ({ replicator }, request) => {
+  object({})(request, 'request')
+  return {
+    // As a task, it ends when a shutdown begins, instead of keeping the HTTP server from closing.
+    run: gone => replicator.task(async closing => {
+      const report = await replicator.scrub({ signal: AbortSignal.any([gone, closing]) }).catch((error: unknown) => {
+        throw closing.aborted ? closing.reason : error
+      })
+      return { ...report, differingKeys: report.differingKeys.map(toJson) }
+    })
   }
 }
 

@@ -2,6 +2,7 @@
  * What the admin routes and the commands agree on. A request is `POST admin/ROUTE` with a JSON object. The reply has
  * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
  */
+import type { ScrubReport } from '../../../index.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
 export const TOKEN_HEADER = 'quorum-level-token'
@@ -96,6 +97,7 @@ export interface Replies {
   remove: [line: never, end: object]
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
+  scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
 }
 
 export type RouteName = keyof Replies

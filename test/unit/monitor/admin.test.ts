@@ -26,7 +26,8 @@ const requests: Record<RouteName, object> = {
   members: {},
   remove: { member: 'b' },
   recover: { members: ['a'] },
-  locks: {}
+  locks: {},
+  scrub: {}
 }
 
 async function open (node: string, route: string, body: unknown, headers: object = { [TOKEN_HEADER]: TOKEN }, method = 'POST'): Promise<IncomingMessage> {

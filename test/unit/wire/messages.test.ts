@@ -263,6 +263,35 @@ const arbitraries: Arbitraries = {
   piece: fc.record({ type: fc.constant('piece'), last: fc.boolean(), bytes: fc.uint8Array() }),
   mark: fc.record({ type: fc.constant('mark') }),
   receipt: fc.record({ type: fc.constant('receipt') }),
+  compare: fc.record({
+    type: fc.constant('compare'),
+    id: integer,
+    range: bytes.map(key => [key, Uint8Array.of(...key, 0)] as const),
+    position: integer,
+    withEntries: fc.boolean()
+  }),
+  compared: fc.record({
+    type: fc.constant('compared'),
+    id: integer,
+    digest: fc.option(fc.record({
+      end: bytes,
+      position: integer,
+      line: fc.constant('fedcba9876543210'),
+      checksum: fc.nat(0xffffffff),
+      entries: fc.array(fc.tuple(bytes, bytes), { maxLength: 4 })
+    }))
+  }),
+  check: fc.record({ type: fc.constant('check'), id: integer, repairFrom: fc.option(bytes) }),
+  checked: fc.record({
+    type: fc.constant('checked'), id: integer, result: fc.option(fc.record({ tables: integer, repairedKeys: integer }))
+  }),
+  scrubbed: fc.record({
+    type: fc.constant('scrubbed'),
+    tookMs: integer,
+    findings: fc.record({
+      keys: integer, bytes: integer, damagedKeys: integer, repairedKeys: integer, disputedKeys: integer
+    })
+  }),
   unrelayed: fc.record({ type: fc.constant('unrelayed'), node: id })
 }
 

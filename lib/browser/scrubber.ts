@@ -1,0 +1,25 @@
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { ScrubHost } from '../scrub/host.ts'
+import type { Scrubber as Full } from '../scrub/scrubber.ts'
+
+/** Takes the place of the scrubber: a page checks nothing, and declines the requests of other members. */
+export class Scrubber implements Pick<Full, keyof Full> {
+  readonly stats = { last: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+  readonly onMessage: Full['onMessage']
+
+  constructor (host: ScrubHost) {
+    this.onMessage = (peer, message) => {
+      if (message.type === 'compare') host.send(peer, { type: 'compared', id: message.id, digest: null })
+      if (message.type === 'check') host.send(peer, { type: 'checked', id: message.id, result: null })
+    }
+  }
+
+  start (): void {}
+  observe (): void {}
+  async end (): Promise<void> {}
+  async confirm (): Promise<void> {}
+
+  async scrub (): Promise<never> {
+    throw new ReplicatorError(codes.notSupported, 'A browser has no scrubber: call scrub() on a server')
+  }
+}

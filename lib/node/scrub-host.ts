@@ -1,0 +1,38 @@
+import type { ReplicatorError } from '../base/errors.ts'
+import type { Input } from '../core/model/effects.ts'
+import type { Links } from '../links/links.ts'
+import type { ScrubHost } from '../scrub/host.ts'
+import type { Disk } from './disk.ts'
+import type { Integrity } from './integrity.ts'
+import type { NodeEvents } from './node-events.ts'
+import type { Standing } from './standing.ts'
+
+interface ScrubbedNode {
+  readonly standing: Standing
+  readonly integrity: Integrity
+  input (input: Input): void
+  fail (error: ReplicatorError): void
+}
+
+type Parts = Pick<ScrubHost, 'env' | 'store' | 'settings'> & { readonly links: Links, readonly events: NodeEvents }
+
+/** Connects a scrubber with the parts of its node. */
+export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {
+  const { standing } = node
+  const isDamaged = (): boolean => standing.core?.isDamaged === true
+  return {
+    ...parts,
+    core: () => standing.core,
+    send: (to, message) => { links.sendScrub(to, message) },
+    checkTables: options => node.integrity.checkTables(options),
+    repair: operations => (standing.disk as Disk).repair(operations),
+    isDamaged,
+    setDamaged (isOn) {
+      if (isOn === isDamaged()) return
+      standing.repairedAt = standing.core?.end ?? 0
+      node.input({ type: 'damaged', isOn })
+    },
+    report: error => { events.onError(error) },
+    fail: error => { node.fail(error) }
+  }
+}

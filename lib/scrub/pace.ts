@@ -1,0 +1,20 @@
+import type { Pace } from './host.ts'
+
+/** Shorter pauses are added up: a timer for each small read would cost more than the read. */
+const PAUSE_MIN_MS = 20
+
+export const fullSpeed: Pace = () => {}
+
+/** Holds a reader to a byte budget. Reads for which `applies` is false are free. */
+export function paceOf (
+  bytesPerSecond: number, pause: (ms: number) => Promise<void>, applies = (): boolean => true
+): Pace {
+  let owedMs = 0
+  return async bytes => {
+    if (applies()) owedMs += 1000 * bytes / bytesPerSecond
+    if (owedMs < PAUSE_MIN_MS) return
+    const ms = owedMs
+    owedMs = 0
+    await pause(ms)
+  }
+}

@@ -1,0 +1,61 @@
+export interface ScrubOptions {
+  /** Ends the scrub, which then rejects with LEVEL_ABORTED. A repair that has begun goes on. */
+  signal?: AbortSignal | undefined
+}
+
+/** What a scrub has checked and found. Times are milliseconds since 1970. */
+export interface ScrubSummary {
+  startedAt: number
+  endedAt: number
+  /** The LevelDB tables of this node whose checksums were checked, and their size. 0 for other stores. */
+  tables: number
+  tableBytes: number
+  /** The entries that were compared with other members, and their size. A TTL or an owner is an entry of its own. */
+  keys: number
+  bytes: number
+  /** The entries on which a member was outvoted, added up over all members, and how many of them are repaired. */
+  damagedKeys: number
+  repairedKeys: number
+  /** The entries on which members differ without a majority. They were left as they are. */
+  disputedKeys: number
+}
+
+/** The part of one member in a scrub. */
+export interface ScrubbedMember {
+  id: string
+  name: string
+  /** All of its data were compared. */
+  compared: boolean
+  /** How many tables it has checked; null if it has not answered. */
+  tables: number | null
+  damagedKeys: number
+  repairedKeys: number
+}
+
+/** The result of `replicator.scrub()`. */
+export interface ScrubReport extends ScrubSummary {
+  /** False if a member that holds data could not be checked, or not repaired. */
+  complete: boolean
+  /** Why it is not complete, for people; empty if it is. */
+  why: string
+  /** The members that hold data, this node included. Empty if this node has only checked its own tables. */
+  members: ScrubbedMember[]
+  /** Up to 100 of the user's keys that are disputed, or were damaged, as they are stored. Disputed keys come first. */
+  differingKeys: Uint8Array[]
+}
+
+/** The state of the scrubber of one node. */
+export interface ScrubStats {
+  /** The last complete scrub that covered this node, whichever member ran it; null if none has since the start. */
+  last: ScrubSummary | null
+  /** This node checks its tables, or leads a comparison. */
+  running: boolean
+  /** This node was outvoted, and answers no reads until it is repaired. */
+  repairing: boolean
+  /** Some of this node's data have not been checked for twice `scrubIntervalMs`. */
+  overdue: boolean
+  /** The entries that were repaired on this node since its start. */
+  repairedKeys: number
+  /** The entries without a majority, as far as they were found by the last complete scrub or since. */
+  disputedKeys: number
+}
