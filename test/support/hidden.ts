@@ -8,6 +8,13 @@ export function nodeOf (replicator: object): Node {
   return kernelParts.get(replicator)!.runner.node
 }
 
+/** Changes a value in the store of one node, past its replicator, as a bad disk would. */
+export async function plant (replicator: object, key: string, value: string): Promise<void> {
+  const { node, interception } = kernelParts.get(replicator)!.runner
+  await node.requests.sync()
+  await interception.store.batch([{ type: 'put', key: Buffer.from(key), value: Buffer.from(value) }], { sync: true })
+}
+
 /** The hidden keys of an owner that are applied on this node, as text and without their prefix. */
 export async function hiddenKeys (replicator: object, owner: Owner): Promise<string[]> {
   const [gte, lt] = hiddenRange(owner)
