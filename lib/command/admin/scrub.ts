@@ -25,7 +25,7 @@ export const scrub = command({
       return [labelOf(member), compared ? 'yes' : 'no', tables, damagedKeys, repairedKeys]
     })
     const table = formatTable(['member', 'compared', 'tables', 'damaged keys', 'repaired'], rows, Infinity)
-    await output.tell(report, [checkedIn(report), ...rows.length === 0 ? [] : table, foundIn(report)].join('\n\n'))
+    await output.tell(report, [checkedIn(report), ...rows.length === 0 ? [] : [table], foundIn(report)].join('\n\n'))
     return report.complete && report.disputedKeys === 0
   }
 })
