@@ -6,7 +6,6 @@ import type { MemberId } from '../core/model/entry.ts'
 import { SCRUB_LEVEL } from '../core/model/level.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { holders, majority, nameOf } from '../core/model/view.ts'
-import { goingStart } from '../store/layout.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../wire/scrub-messages.ts'
 import { Calls } from './calls.ts'
 import { Comparer } from './comparer.ts'
@@ -153,8 +152,7 @@ export class Scrubber {
   async confirm (range: KeyRange | null, signal?: AbortSignal): Promise<void> {
     if (this.#passes.members.length === 0) return
     await this.#forCaller(signal, async signal => {
-      // Expiry records and the hidden space say what the user's keys mean.
-      const ranges: KeyRange[] = range === null ? [ALL_DATA] : [range, [goingStart, ALL_DATA[1]]]
+      const ranges = [range ?? ALL_DATA]
       const patienceMs = this.#host.settings.readTimeoutMs
       const { outcome, tally } =
         await this.#passes.run({ ranges, needs: 'anybody', patienceMs, pace: fullSpeed, signal })
