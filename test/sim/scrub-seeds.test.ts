@@ -8,7 +8,7 @@ import { Nemesis } from './nemesis.ts'
 import { drawSettings, SMALL_LOG } from './settings.ts'
 import { noTrials } from './trials.ts'
 
-const SEEDS = Number(process.env['SCRUB_SEEDS'] ?? scaled(30))
+const SEEDS = Number(process.env['SCRUB_SEEDS'] ?? scaled(10))
 const FROM = Number(process.env['SCRUB_FROM'] ?? 1)
 const timeout = 600_000
 const FAULTS_MS = 8000

@@ -22,7 +22,7 @@ async function damagedCluster (t: Test) {
 
 async function restored (folder: string): Promise<string | undefined> {
   const db = new MemoryLevel<string, string>()
-  await restore(db, { folder })
+  await restore({ folder, into: db })
   return await db.get('key')
 }
 
