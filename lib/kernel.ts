@@ -46,7 +46,7 @@ export class Kernel {
   get status (): ReplicatorStatus { return this.#runner.status }
   /** The replicator is closed for good, not just its database. */
   get isClosed (): boolean { return this.#runner.closed }
-  get waitingFor (): string { return this.#runner.node.waitingFor }
+  get waitingFor (): string { return this.#runner.waitingFor }
   get cluster (): string { return this.#runner.node.standing.cluster }
   get schema (): number { return this.#runner.node.standing.knownView?.schema ?? this.settings.schema.oldest }
 

@@ -193,7 +193,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   stats (): ReplicatorStats {
-    const { node, status, statusSince, lastError, waitingFor } = this.#runner
+    const { node, status, statusSince, lastError } = this.#runner
+    const waitingFor = status === 'ready' ? '' : this.#runner.waitingFor
     const autopilot = this.#runner.autopilot?.stats ?? null
     const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
     const { secrets = [] } = this.#runner.run.network

@@ -132,8 +132,11 @@ export class Runner {
     return status === 'opening' && this.db.status === 'closed' ? 'closed' : status
   }
 
-  /** What this replicator waits for before it has a node that runs, for people; empty if for nothing. */
-  get waitingFor (): string { return this.#busy.waitingFor || (this.autopilot?.waitingFor ?? '') }
+  /** What keeps this replicator from being ready, for people. */
+  get waitingFor (): string {
+    const { node } = this.#run
+    return this.#busy.waitingFor || this.autopilot?.waitingFor(node) || node.waitingFor
+  }
 
   get statusSince (): number { return this.#seen.since }
 

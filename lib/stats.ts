@@ -287,7 +287,7 @@ export function statsOf (
         ? ''
         : status === 'failed'
           ? (lastError?.message ?? '')
-          : waitingFor || node.waitingFor,
+          : waitingFor,
     // If the database cannot be opened, there is no node that could fail, or only the previous one.
     failure: status === 'failed' ? (lastError as ReplicatorError) : node.isRestarting ? null : node.failure,
     lastError

@@ -83,8 +83,12 @@ export class Autopilot implements Restarter {
     }
   }
 
-  /** What a restart waits for, for people. */
-  get waitingFor (): string { return this.#describeWait() }
+  /** What this node waits for, for people; empty if autopilot has nothing to add to what the node says. */
+  waitingFor (node: Node): string {
+    if (node.isRestarting) return this.#describeWait()
+    if (this.#state === null || node.core?.knownView !== null) return ''
+    return `${node.waitingFor}. This node has known a cluster, and founds none until its whole directory is deleted`
+  }
 
   get stats (): AutopilotStats {
     return { members: this.#options.members, deadAfterMs: this.#options.deadAfterMs, actions: { ...this.#actions } }
@@ -135,10 +139,7 @@ export class Autopilot implements Restarter {
         await run.network.close()
         node.failForGood(cause === error ? error : storeError(FAILED, cause))
       })
-      .finally(() => {
-        this.#describeWait = () => ''
-        this.#waiting.check()
-      })
+      .finally(() => { this.#waiting.check() })
     const why = kind === 'removed' ? 'it was removed from its cluster' : 'its data are damaged'
     const message = `Autopilot is restarting this node, because ${why}: try again, or use another node`
     return new ReplicatorError(codes.unreachable, message, { cause: error })
@@ -167,7 +168,7 @@ export class Autopilot implements Restarter {
     }
     const isOver = (): boolean => run.node !== node || !node.isRestarting || run.stopping
     if (await this.#waiting.until(isOver, { timeoutMs: isWrite ? writeTimeoutMs : readTimeoutMs })) return
-    throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${this.waitingFor}`, details)
+    throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${this.#describeWait()}`, details)
   }
 
   /** Stores what this node knows of its cluster, if that is new. */
@@ -259,7 +260,7 @@ export class Autopilot implements Restarter {
         this.#describeWait = () => describeWait(verdict, error, probe.missing)
         if (!isReported && env.now() - since >= PATIENCE_MS) {
           isReported = true
-          this.#report({ action: 'wait', member: { id: state.id, name }, message: this.waitingFor, error })
+          this.#report({ action: 'wait', member: { id: state.id, name }, message: this.#describeWait(), error })
         }
         await run.changed.until(() => run.stopping, { timeoutMs: POLL_MS })
       }

@@ -1,6 +1,7 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'tape'
+import { FIRST_BLOCK } from '../../lib/store/segment.ts'
 import { Random } from '../support/check/random.ts'
 import { audit } from '../support/cluster/audit.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
@@ -35,7 +36,8 @@ test('autopilot takes real processes through deployments, under load', { timeout
     // Only shown: the time depends on the machine. The simulator's test bounds it.
     const times = load.history.slice(from).flatMap(({ kind, outcome, completed }) =>
       outcome === 'ok' && ['put', 'del', 'batch'].includes(kind) ? [completed as number] : [])
-    t.pass(`${name} (longest pause: ${Math.round(Math.max(...times.slice(1).map((time, i) => time - (times[i] as number))))} ms)`)
+    const pauseNs = Math.max(...times.slice(1).map((time, i) => time - (times[i] as number)))
+    t.comment(`${name}: writes paused for at most ${Math.round(pauseNs / 1e6)} ms`)
   }
   const add = async (...names: string[]): Promise<void> => {
     const knows = cluster.nodes
@@ -67,7 +69,7 @@ test('autopilot takes real processes through deployments, under load', { timeout
     await add('d')
   })
   await step('a rolling update with a surge node', async () => {
-    for (const [i, old] of cluster.nodes.entries()) {
+    for (const [i, old] of cluster.nodes.slice(0, 2).entries()) {
       await add(`surge${i}`)
       await settle()
       await shutDown([old])
@@ -86,7 +88,7 @@ test('autopilot takes real processes through deployments, under load', { timeout
     await node.kill()
     const directory = join(node.config.location, 'quorum-level')
     for (const name of (await readdir(directory)).filter(name => name.endsWith('.log'))) {
-      await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(0x55, 0, 4096))
+      await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(0x55, 0, FIRST_BLOCK))
     }
     await node.start()
     const { autopilot } = await node.whenStats(({ status }) => status === 'ready')

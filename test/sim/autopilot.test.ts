@@ -148,6 +148,41 @@ test('with two of three disks lost, the nodes wait for a person, and say so', { 
   t.deepEqual(await fleet.lost(), [])
 })
 
+test('two damaged nodes follow the third after recover()', { timeout }, async t => {
+  const [fleet, a, b, c] = await Fleet.founded(16)
+  for (const machine of [b, c]) machine.kill()
+  for (const machine of [b, c]) {
+    fleet.damage(machine)
+    fleet.start(machine)
+  }
+  await fleet.wait(3000)
+  t.deepEqual(fleet.takeActions(), ['m2 wait', 'm3 wait'])
+  await fleet.cluster.until(a.recover(['m1']))
+  t.ok(await fleet.settle(), fleet.describe())
+  t.deepEqual(await fleet.lost(), [])
+})
+
+test('an existing cluster turns autopilot on, one node at a time, at its level', { timeout }, async t => {
+  const fleet = new Fleet(17)
+  const names = ['a', 'b', 'c']
+  fleet.deploy(names.map(name => fleet.cluster.addMachine(name, names, { level: 3 })))
+  fleet.cluster.start()
+  for (const machine of fleet.deployed) {
+    await fleet.settle()
+    await fleet.terminate([machine])
+    machine.options = {}
+    fleet.start(machine)
+  }
+  await fleet.settle()
+  const [a, b] = fleet.deployed as [SimMachine, SimMachine]
+  fleet.add(1)
+  await fleet.settle()
+  fleet.undeploy(a)
+  await fleet.terminate([a])
+  t.deepEqual([fleet.takeActions(), b.replicator.stats().level], [['a leave', 'm1 join'], 3])
+  t.deepEqual(await fleet.lost(), [])
+})
+
 test('a failure that a copy would not cure is left to a person', { timeout }, async t => {
   const [fleet, a] = await Fleet.founded(9)
   a.kill()
@@ -222,6 +257,7 @@ test('nodes that have known a cluster found none', { timeout }, async t => {
   }
   await fleet.wait(2000)
   t.deepEqual(machines.map(({ replicator }) => replicator.stats().cluster), ['', '', ''])
+  t.match(waitingAt(machines[0]), /has known a cluster, and founds none/)
   t.equal(await errorCode(() => machines[0].db.getSync('key 1')), 'LEVEL_INCOMPLETE', 'an empty store is no state')
 })
 

@@ -12,8 +12,9 @@ import type { AutopilotEvent, ReplicatorOptions } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
 import { archive, restore } from '../../../lib/archive/index.ts'
 import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
+import { exchange } from '../../../lib/exchange/index.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
-import { Node } from '../../../lib/node/node.ts'
+import { nodeOf } from '../../support/hidden.ts'
 import type { TestCluster, TestNode } from '../../support/toolkit.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../support/toolkit.ts'
 
@@ -31,17 +32,8 @@ function eventsOf ({ replicator }: TestNode): AutopilotEvent[] {
 }
 
 /** As when a check of the tables finds a bad block. */
-async function failAsDamaged ({ replicator }: TestNode): Promise<void> {
-  const { observe } = Node.prototype
-  const { id } = replicator.stats()
-  const node = await new Promise<Node>(resolve => {
-    Node.prototype.observe = function () {
-      observe.call(this)
-      if (this.id === id) resolve(this)
-    }
-  })
-  Node.prototype.observe = observe
-  node.fail(new ReplicatorError(codes.corruption, 'Damaged by a test'))
+function failAsDamaged ({ replicator }: TestNode): void {
+  nodeOf(replicator).fail(new ReplicatorError(codes.corruption, 'Damaged by a test'))
 }
 
 /** A cluster on disks, with one key, whose node a is closed. */
@@ -95,7 +87,7 @@ test('a store is replaced under open iterators, snapshots, transactions, an arch
   }))
   await eventually(() => hasRead)
 
-  await failAsDamaged(a)
+  failAsDamaged(a)
   t.equal(a.replicator.status, 'notready')
   const write = sublevel.put('during', 'the restart')
   const compactions = (async () => {
@@ -188,7 +180,7 @@ test('a node that cannot move its data fails, and keeps them', { timeout }, asyn
   const obstacle = join(a.directory as string, 'autopilot', 'damaged.partial')
   await writeFile(obstacle, '')
   defer(t, () => rm(obstacle))
-  await failAsDamaged(a)
+  failAsDamaged(a)
   t.equal(await errorCode(a.replicator.ready()), 'LEVEL_STORE_FAILED')
   t.match(a.replicator.stats().waitingFor, /could not set the data of this node aside/)
   t.equal(await errorCode(a.db.get('key')), 'LEVEL_STORE_FAILED')
@@ -199,8 +191,22 @@ test('a database in memory is emptied', { timeout }, async t => {
   const { a, b } = await cluster(t, pilot())
   const events = eventsOf(a)
   await a.db.put('old', 'value')
-  await failAsDamaged(a)
+  failAsDamaged(a)
   await b.db.batch([{ type: 'del', key: 'old' }, { type: 'put', key: 'new', value: 'value' }])
   t.deepEqual(await a.db.keys().all(), ['new'])
   t.match(events[0]?.message ?? '', /its old data are deleted/)
+})
+
+test('an exchange goes on after a restart', { timeout }, async t => {
+  const [{ a }, folder, db] = [await cluster(t, pilot()), await tempDirectory(t), new MemoryLevel()]
+  defer(t, () => db.close())
+  const sites = [a.replicator, Replicator(db)].map((replicator, i) =>
+    exchange(replicator, { name: 'test', site: `site${i}`, folder, intervalMs: 50, onError: () => {} }))
+  defer(t, () => Promise.all(sites.map(site => site.close())))
+  await a.db.put('before', 'value')
+  await eventually(() => db.has('before'))
+  failAsDamaged(a)
+  await Promise.all([a.db.put('out', 'value'), db.put('in', 'value')])
+  await eventually(async () => await db.has('out') && await a.db.has('in'))
+  t.equal(a.replicator.stats().autopilot?.actions['set-aside'], 1)
 })

@@ -1,0 +1,152 @@
+/** A new process starts while the old one has the directory and the port. Installs PM2 at its first run. */
+import { execFile, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:net'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import type { ReplicatorOptions } from '../../index.ts'
+import { Replicator } from '../../index.ts'
+import { bundle } from '../support/cluster/compile.ts'
+import type { ServiceConfig } from '../support/cluster/reloaded-process.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
+
+const timeout = 300_000
+const host = '127.0.0.1'
+const PM2_VERSION = '7.0.4'
+
+const run = promisify(execFile)
+let compiled: string | null = null
+const script = (): string => (compiled ??= join(bundle({ service: 'test/support/cluster/reloaded-process.ts' }), 'service.js'))
+
+/** PM2 is no dependency: it brings some 80 packages, and another licence. */
+async function installPm2 (): Promise<string> {
+  const folder = resolve('.tmp', `pm2-${PM2_VERSION}`)
+  const done = join(folder, 'installed')
+  if (!existsSync(done)) {
+    await mkdir(folder, { recursive: true })
+    await writeFile(join(folder, 'package.json'), '{ "private": true }\n')
+    const flags = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
+    await run('npm', ['install', '--prefix', folder, ...flags, `pm2@${PM2_VERSION}`], { cwd: folder })
+    await writeFile(done, '')
+  }
+  return join(folder, 'node_modules', 'pm2', 'bin', 'pm2')
+}
+
+interface Answer { count: number, pid: number, id: string }
+
+function ask ({ httpPort }: ServiceConfig): Promise<Answer> {
+  return eventually(async () => {
+    const response = await fetch(`http://${host}:${httpPort}`, { headers: { connection: 'close' } }).catch(() => null)
+    return response?.ok === true && await response.json() as Answer
+  })
+}
+
+test('pm2 reload, with and without autopilot', { timeout }, async t => {
+  const [bin, directory, ports] = [await installPm2(), await tempDirectory(t), await freePorts(8)]
+  const home = join(directory, 'pm2')
+  await mkdir(home)
+  await writeFile(join(home, 'module_conf.json'), JSON.stringify({ pm2: { sysmonit: 'false' } }))
+  // These keep PM2 from contacting its makers.
+  const offline = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
+  const env = { PATH: process.env['PATH'], HOME: directory, PM2_HOME: home, ...offline }
+  const pm2 = async (...args: string[]): Promise<string> => (await run(process.execPath, [bin, ...args], { env })).stdout
+
+  const peers = ports.slice(0, 3).map(port => ({ host, port }))
+  const services = ['a', 'b', 'c', 'alone'].map((name, i): ServiceConfig => ({
+    location: join(directory, name),
+    httpPort: ports[4 + i] as number,
+    options: { name, host, port: ports[i] as number, ...name === 'alone' ? {} : { peers, autopilot: { members: 3 } } }
+  }))
+  const apps = services.map(service => ({
+    name: service.options.name,
+    script: script(),
+    exec_mode: 'cluster',
+    wait_ready: true,
+    kill_timeout: 20_000,
+    pmx: false,
+    vizion: false,
+    error_file: join(directory, `${service.options.name}.log`),
+    merge_logs: true,
+    env: { SERVICE: JSON.stringify(service) }
+  }))
+  await writeFile(join(directory, 'apps.json'), JSON.stringify({ apps }))
+  defer(t, () => pm2('kill'))
+  await pm2('start', join(directory, 'apps.json'))
+
+  for (const service of [services[0], services[3]] as ServiceConfig[]) {
+    const name = service.options.name as string
+    const before = await ask(service)
+    await pm2('reload', name)
+    const after = await ask(service)
+    t.ok(after.pid !== before.pid && after.id === before.id, `${name}: a new process runs the same node`)
+    t.ok(after.count > before.count, 'with its data')
+    const list = JSON.parse(await pm2('jlist')) as Array<{ name: string, pm2_env: { restart_time: number } }>
+    t.equal(list.find(app => app.name === name)?.pm2_env.restart_time, 1, 'and no worker has crashed')
+  }
+})
+
+test('the wait for a directory ends with its timeout, or with a close', { timeout }, async t => {
+  const [location, [port, httpPort]] = [await tempDirectory(t), await freePorts(2) as [number, number]]
+  const service: ServiceConfig = { location, httpPort, options: { host, port } }
+  const holder = fork(script(), { execArgv: [], env: { SERVICE: JSON.stringify(service) } })
+  const exit = once(holder, 'exit')
+  defer(t, () => holder.kill('SIGKILL'))
+  await once(holder, 'message')
+
+  const lines: string[] = []
+  const log = (text: string): void => { lines.push(text) }
+  const start = (options: ReplicatorOptions = {}): Replicator<ClassicLevel> => {
+    const db = new ClassicLevel(location)
+    defer(t, () => db.close())
+    return Replicator(db, { logger: { debug: log, info: log, warn: log, error: log }, ...options })
+  }
+  const isWaiting = (replicator: Replicator<ClassicLevel>): Promise<unknown> =>
+    eventually(() => replicator.stats().waitingFor === 'another process has the database open')
+
+  for (const busyTimeoutMs of [0, 300]) {
+    const replicator = start({ busyTimeoutMs })
+    t.equal(await errorCode(replicator.ready()), 'LEVEL_STORE_FAILED', `after ${busyTimeoutMs} ms`)
+    t.equal((replicator.stats().failure?.cause as { code?: string }).code, 'LEVEL_LOCKED')
+  }
+  t.equal(lines.filter(line => line.includes('Another process has the database')).length, 1, 'the wait is logged once')
+  for (const closed of ['db', 'replicator'] as const) {
+    const replicator = start({ busyTimeoutMs: 2 * timeout })
+    await isWaiting(replicator)
+    await (closed === 'db' ? replicator.db : replicator).close()
+    await eventually(() => replicator.db.status === 'closed')
+    t.pass(`the ${closed} closes meanwhile`)
+  }
+
+  const replicator = start()
+  const [listening, write] = [replicator.listen({ host, port }), replicator.db.put('key', 'value')]
+  await isWaiting(replicator)
+  holder.kill('SIGKILL')
+  await Promise.all([exit, listening, write])
+  t.equal(await replicator.db.get('key'), 'value', 'the next process takes over')
+})
+
+test('a port alone is awaited only if an option says so', { timeout }, async t => {
+  const [port] = await freePorts(1) as [number]
+  const server = createServer().listen(port, host)
+  await once(server, 'listening')
+  const lines: string[] = []
+  const log = (text: string): void => { lines.push(text) }
+  const listen = (options: ReplicatorOptions): Promise<unknown> => {
+    const db = new MemoryLevel()
+    defer(t, () => db.close())
+    return Replicator(db, { logger: { debug: log, info: log, warn: log, error: log }, ...options }).listen({ host, port })
+  }
+  const waits = (): number => lines.filter(line => line.includes('Another process has the port')).length
+  t.deepEqual([await errorCode(listen({})), waits()], ['EADDRINUSE', 0])
+  t.deepEqual([await errorCode(listen({ busyTimeoutMs: 1000 })), waits()], ['EADDRINUSE', 1])
+  const listening = listen({ name: 'a', autopilot: { members: 3 } })
+  await eventually(() => waits() === 2)
+  server.close()
+  t.equal(await errorCode(listening), 'resolved')
+})
