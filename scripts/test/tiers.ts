@@ -29,7 +29,6 @@ export const fullTierOnly: readonly string[] = [
   'sim/autopilot',
   'sim/cluster',
   'sim/crowd',
-  'sim/deployments',
   'sim/disk-use',
   'sim/failover',
   'sim/founding',
