@@ -56,6 +56,8 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/directories',
   'unit/command/log',
   'unit/command/restore',
+  'unit/damage/leaving',
+  'unit/damage/node',
   'unit/database/key-index',
   'unit/examples',
   'unit/exchange/api',
