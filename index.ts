@@ -12,7 +12,7 @@ export type { AutopilotAction, AutopilotEvent, ReplicatorEvents, SyncProgress, V
 export type { Listener } from './lib/net/stream-network.ts'
 export type { TraceEvent } from './lib/trace.ts'
 export type { AutopilotStats, ReplicatorStats, ReplicatorStatus, PeerStats } from './lib/stats.ts'
-export type { ExchangeStats, LinkStats } from './lib/exchange-stats.ts'
+export type { ExchangeStats, LinkStats, SiteStats } from './lib/exchange-stats.ts'
 export type { ScrubbedMember, ScrubOptions, ScrubReport, ScrubStats, ScrubSummary } from './lib/scrub/report.ts'
 export type { ReplicaDigest } from './lib/store/survey.ts'
 export type { Change, Changed, ChangesOptions, Piece } from './lib/feeds/changes.ts'

@@ -19,15 +19,30 @@ export interface ExchangeStats {
   pending: number
   /** The size of the version vector. */
   writers: number
-  /** The highest of its links. */
+  /** The highest of its links. On an eventual node, also how long a write has been on no other node. */
   lagMs: number
   /** How many errors it has reported since it started. */
   errors: number
   /** Why it does not work now, or else the error of one of its links. */
   error: { code: string, message: string } | null
   links: LinkStats[]
+  /**
+   * The other sites that this node has met on a stream, or whose files it has seen in the folder, by name; at most
+   * 1,000. It stays empty if the folder is mistyped.
+   */
+  sites: SiteStats[]
   /** One for each entry of its option `secret`, in that order. */
   secrets: SecretUse[]
+}
+
+/** Another site of an exchange. */
+export interface SiteStats {
+  site: string
+  /**
+   * When it last answered on a stream, or a file with new writes of it arrived, in milliseconds since 1970. Null: not
+   * since this node started. A site that writes nothing is not heard through a folder.
+   */
+  lastHeard: number | null
 }
 
 /** The other side of an exchange: a folder, a peer that is dialled, or an inbound connection. */

@@ -48,6 +48,13 @@ export class Kernel {
   get isClosed (): boolean { return this.#runner.closed }
   get waitingFor (): string { return this.#runner.waitingFor }
   get cluster (): string { return this.#runner.node.standing.cluster }
+
+  /** How many members hold data; 1 while that is not known. */
+  get members (): number {
+    const view = this.#runner.node.standing.knownView
+    return view === null ? 1 : view.members.length - view.witnesses.length
+  }
+
   get schema (): number { return this.#runner.node.standing.knownView?.schema ?? this.settings.schema.oldest }
 
   /** The applied position, if no acknowledged write lies beyond it; else null. */

@@ -3,8 +3,10 @@ import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { untilFree } from '../store/system-files.ts'
 import { fileSlots } from './file-slots.ts'
 import { pathOf } from './location.ts'
+import { Presence } from './presence.ts'
 import { RecentNames } from './recent-names.ts'
 import { BucketFolder } from './s3-bucket.ts'
 import type { Variables } from './s3-url.ts'
@@ -44,14 +46,17 @@ const READ_MS = 600_000
 export class DirectoryFolder implements Folder {
   readonly #path: string
   readonly #recent: RecentNames
+  readonly #presence: Presence | null
   #isReady = false
 
-  constructor (path: string) {
+  /** `mustStay`: once the directory has existed, its absence is an error, and it is not made again. */
+  constructor (path: string, mustStay = false) {
     if (typeof path !== 'string' || path === '') {
       throw new TypeError("The first argument 'path' must be that of a directory")
     }
     this.#path = resolve(path)
     this.#recent = new RecentNames(this.#path)
+    this.#presence = mustStay ? new Presence(this.#path) : null
   }
 
   toString (): string {
@@ -67,6 +72,7 @@ export class DirectoryFolder implements Folder {
   }
 
   async #list (): Promise<string[]> {
+    await this.#presence?.check()
     const names = await readdir(this.#path).catch(unlessMissing)
     // Without its parent, the disk may be away, and the archive with it.
     if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
@@ -97,7 +103,9 @@ export class DirectoryFolder implements Folder {
   }
 
   async delete (name: string): Promise<void> {
-    await fileSlots.run(this.#path, WRITE_MS, async () => await unlink(join(this.#path, name)).catch(unlessMissing))
+    await fileSlots.run(this.#path, WRITE_MS, async () => {
+      await untilFree(() => unlink(join(this.#path, name))).catch(unlessMissing)
+    })
   }
 
   /** Writes under another name first: a partial file must not become a file of the archive. */
@@ -112,7 +120,7 @@ export class DirectoryFolder implements Folder {
       } finally {
         await file.close()
       }
-      await rename(unfinished, join(this.#path, name))
+      await untilFree(() => rename(unfinished, join(this.#path, name)))
     } catch (error) {
       // The disk may be full: free the space.
       await unlink(unfinished).catch(() => {})
@@ -124,8 +132,10 @@ export class DirectoryFolder implements Folder {
 
   /** Makes the directory durably, and removes unfinished files of processes that died. */
   async #prepare (): Promise<void> {
-    await mkdir(this.#path).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw this.#withoutParent(error)
+    await this.#presence?.check()
+    await mkdir(this.#path).catch(async (error: NodeJS.ErrnoException) => {
+      // For the root of a drive, Windows gives EPERM instead of EEXIST.
+      if (!await stat(this.#path).then(() => true, () => false)) throw this.#withoutParent(error)
     })
     // Also if it exists: the process that made it may have crashed before this. The parent need not be readable.
     await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
@@ -167,10 +177,11 @@ function unlessMissing (error: NodeJS.ErrnoException): undefined {
 }
 
 /** A folder for `archive()` and the others: a text is the path of a directory, or `s3://bucket/prefix`. */
-export function folderOf (folder: Folder | string, env: Variables = process.env): Folder {
+export function folderOf (folder: Folder | string, env: Variables = process.env, mustStay = false): Folder {
   if (typeof folder === 'string') {
     const isBucket = /^\s*s3:\/\//i.test(folder)
-    return isBucket ? new BucketFolder(bucketOptionsOf(folder.trim(), env)) : new DirectoryFolder(pathOf(folder))
+    if (isBucket) return new BucketFolder(bucketOptionsOf(folder.trim(), env))
+    return new DirectoryFolder(pathOf(folder), mustStay)
   }
   const methods = ['list', 'read', 'create', 'delete'] as const
   if (typeof folder === 'object' && folder !== null && methods.every(name => typeof folder[name] === 'function')) {

@@ -8,10 +8,13 @@ const REMEMBERED_MAX = 1000
 export class ErrorReporter {
   readonly #env: Pick<Environment, 'now'>
   readonly #onError: (error: Error) => void
+  readonly #forgetMs: number
   /** When each error was last seen, oldest first. */
   readonly #seen = new Map<string, number>()
 
-  constructor (env: Pick<Environment, 'now'>, onError: (error: Error) => void) {
+  /** `forgetMs`: Infinity for an owner that clears its errors, and may pause for longer. */
+  constructor (env: Pick<Environment, 'now'>, onError: (error: Error) => void, forgetMs = FORGET_MS) {
+    this.#forgetMs = forgetMs
     this.#env = env
     this.#onError = onError
   }
@@ -19,7 +22,7 @@ export class ErrorReporter {
   /** Errors with the same `key` count as one. */
   report (error: Error, key = keyOf(error)): void {
     const now = this.#env.now()
-    const isNew = now - (this.#seen.get(key) ?? -Infinity) > FORGET_MS
+    const isNew = now - (this.#seen.get(key) ?? -Infinity) >= this.#forgetMs
     this.#seen.delete(key)
     this.#seen.set(key, now)
     if (this.#seen.size > REMEMBERED_MAX) this.#seen.delete(this.#seen.keys().next().value as string)
@@ -32,7 +35,11 @@ export class ErrorReporter {
     if (error != null) this.#seen.delete(typeof error === 'string' ? error : keyOf(error))
   }
 
-  clearAll (): void { this.#seen.clear() }
+  /** All errors are over, except those with these keys. */
+  clearAll (except: readonly string[] = []): void {
+    const kept = new Set(except)
+    for (const key of this.#seen.keys()) if (!kept.has(key)) this.#seen.delete(key)
+  }
 }
 
 function keyOf ({ code, message }: Error & { code?: unknown }): string {

@@ -46,6 +46,10 @@ export interface Standing {
 export interface Replica {
   readonly name: string
   readonly site: string
+  /** The id of the site's cluster, once `standing()` has resolved. Unlike `site`, only a clone has the same. */
+  readonly cluster: string
+  /** How many nodes of the site hold its data. */
+  readonly members: number
   readonly env: Environment
   /** Rises whenever the site may have something new: a local write, an import on any node. */
   readonly revision: number
@@ -53,7 +57,7 @@ export interface Replica {
   changed (revision: number, options?: WaitOptions): Promise<boolean>
   standing (): Promise<Standing>
   /** What a site with this vector lacks, of all that was written here before the call; null if nothing. */
-  export (since: Vector): Promise<Outgoing | null>
+  export (since: Vector, id?: string): Promise<Outgoing | null>
   /**
    * Throws if this site can never take such a delta (LEVEL_EXCHANGE_MISMATCH: another name or range), or not yet
    * (LEVEL_UPGRADE_NEEDED: another schema).
@@ -90,6 +94,10 @@ export interface Courier {
   readonly links: readonly Link[]
   /** Of a courier that authenticates connections. */
   readonly secrets?: SecretUse[]
+  /** When each other site was last heard, by the wall clock; null: not since this node started. */
+  readonly heard?: ReadonlyMap<string, number | null>
+  /** For people: what keeps `flush()` waiting, if that is no error yet. */
+  readonly waitingFor?: string | null
   /**
    * Resolves when each other side (a folder, each configured address, each inbound connection that is up) has all of
    * `vector`, and this site has all that the other side had at some moment after the call, as far as the directions

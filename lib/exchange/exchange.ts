@@ -24,6 +24,7 @@ import { Lag } from './lag.ts'
 import { countBeyond, EMPTY } from './model/vector.ts'
 import type { Encoder, ExchangeOptions } from './options.ts'
 import { assertDuration, readScope } from './options.ts'
+import { OtherSites } from './other-sites.ts'
 import type { RunHost } from './run.ts'
 import { ExchangeRun } from './run.ts'
 import { Site } from './site.ts'
@@ -76,6 +77,7 @@ export class Exchange<K = any, V = any> {
       direction,
       folderCourier,
       events: { onWarning: warning => { kernel.warn(warning) }, ...events },
+      others: new OtherSites(),
       errors,
       onError,
       onHead: ({ vector }) => { this.#lag.note(vector, scope.env.now()) }
@@ -102,6 +104,7 @@ export class Exchange<K = any, V = any> {
 
   /**
    * Resolves when the folder and all peers have what was written here before the call, and this site has what they had.
+   * On an eventual node, at least one other node must have the writes.
    * Rejects with LEVEL_TIMEOUT if one stays out of reach, and at once with an error that no retry can fix.
    */
   async flush (options: FlushOptions = {}): Promise<void> {
@@ -111,7 +114,7 @@ export class Exchange<K = any, V = any> {
     assertSignal(signal)
     const run = this.#running
     const timeout = { env: this.#host.scope.env, ms: timeoutMs, error: () => this.#lateError(timeoutMs) }
-    await withSignal([run.signal, signal], signal => run.flush(signal), timeout).catch((error: unknown) => {
+    await withSignal([run.signal, signal], signal => run.flush(signal, this.#needsCopy), timeout).catch((error: unknown) => {
       if (signal?.aborted === true) throw abortError('The flush was aborted by its signal', signal.reason)
       throw run.signal.aborted ? closedError() : error
     })
@@ -165,7 +168,7 @@ export class Exchange<K = any, V = any> {
   }
 
   stats (): ExchangeStats {
-    const { scope: { name, site, env }, direction } = this.#host
+    const { scope: { name, site, env }, direction, others } = this.#host
     const { site: { head }, couriers, error, signal } = this.#run
     const links = couriers.flatMap(({ links }) => links).map(({ vector, sends, error, ...link }): LinkStats => ({
       ...link,
@@ -174,6 +177,8 @@ export class Exchange<K = any, V = any> {
       lagMs: sends && (vector !== null || !link.connected) ? this.#lag.of(vector ?? EMPTY, env.now()) : 0,
       error: plain(error)
     }))
+    const isAlone = this.#needsCopy && !links.some(({ connected }) => connected)
+    const aloneMs = isAlone ? this.#lag.of(others.copied(couriers), env.now()) : 0
     const isStarting = head === null || head.scan !== null || head.audit !== null
     return {
       name,
@@ -185,10 +190,11 @@ export class Exchange<K = any, V = any> {
       tombstones: head?.lists.ended.count ?? 0,
       pending: head?.lists.pending.count ?? 0,
       writers: head?.vector.size ?? 0,
-      lagMs: links.reduce((highest, { lagMs }) => Math.max(highest, lagMs), 0),
+      lagMs: links.reduce((highest, { lagMs }) => Math.max(highest, lagMs), aloneMs),
       errors: this.#errors,
       error: plain(error ?? this.#outage()) ?? links.find(link => link.error !== null)?.error ?? null,
       links,
+      sites: others.stats(couriers),
       secrets: couriers.flatMap(({ secrets = [] }) => secrets)
     }
   }
@@ -205,6 +211,9 @@ export class Exchange<K = any, V = any> {
     const { kernel, scope } = this.#host
     return { db: kernel.db, scope, edit: edit => this.#running.site.edits.add(edit) }
   }
+
+  /** An eventual node has no other members, so only another node makes its writes safe. */
+  get #needsCopy (): boolean { return this.#host.kernel.settings.consistency === 'eventual' }
 
   get #running (): ExchangeRun {
     if (this.#closing.signal.aborted || this.#run.signal.aborted) throw closedError()
@@ -242,7 +251,13 @@ export class Exchange<K = any, V = any> {
   #lateError (timeoutMs: number): ReplicatorError {
     const { error, links } = this.stats()
     const away = links.filter(({ connected }) => !connected).map(({ to }) => to).join(', ')
-    const why = error?.message ?? (away === '' ? 'it goes on' : `not connected: ${away}`)
+    const waits = [
+      error?.message,
+      away === '' ? null : `not connected: ${away}`,
+      ...this.#run.couriers.map(({ waitingFor }) => waitingFor),
+      this.#needsCopy && links.length === 0 ? 'no other node is connected, or known to have the writes' : null
+    ]
+    const why = waits.find(text => text != null) ?? 'it goes on'
     return new ReplicatorError(codes.timeout, `The exchange was not flushed within ${secondsOf(timeoutMs)} (${why})`)
   }
 }

@@ -6,7 +6,7 @@ import type { ExchangeOptions } from './options.ts'
 
 export { s3 } from './folder/index.ts'
 export type { BucketOptions, Credentials, Folder, Key } from './folder/index.ts'
-export type { ExchangeStats, LinkStats } from '../exchange-stats.ts'
+export type { ExchangeStats, LinkStats, SiteStats } from '../exchange-stats.ts'
 export type { Conflict } from './conflicts.ts'
 export type { Counters, Sets } from './data-types.ts'
 export type { Direction } from './courier.ts'

@@ -9,8 +9,11 @@ import type { Courier, CourierHost } from './courier.ts'
 import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
+import type { Vector } from './model/vector.ts'
+import { covers } from './model/vector.ts'
 import type { ExchangeOptions } from './options.ts'
 import { streamOptions } from './options.ts'
+import type { OtherSites } from './other-sites.ts'
 import type { Scope } from './scope.ts'
 import { Site } from './site.ts'
 import type { StreamEvents } from './stream/index.ts'
@@ -26,6 +29,7 @@ export interface RunHost extends Omit<CourierHost, 'replica'> {
   readonly scope: Scope
   readonly options: ExchangeOptions
   readonly events: StreamEvents
+  readonly others: OtherSites
   /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
   readonly errors: ErrorReporter
   /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
@@ -43,6 +47,7 @@ export class ExchangeRun {
   readonly #over = new AbortController()
   readonly #timers: Pick<Environment, 'setTimer'>
   readonly #pauses: Conditions
+  readonly #sessions: Conditions
   readonly #courierHost: CourierHost
   #stream: StreamCourier | null = null
 
@@ -52,6 +57,7 @@ export class ExchangeRun {
     this.#host = host
     this.#timers = backgroundTimers(scope.env)
     this.#pauses = new Conditions(this.#timers)
+    this.#sessions = new Conditions(this.#timers)
     this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
     this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
@@ -69,7 +75,12 @@ export class ExchangeRun {
   /** Made when it is first needed. */
   stream (): StreamCourier {
     if (this.#stream !== null) return this.#stream
-    const { options, kernel, events } = this.#host
+    const { options, kernel, others } = this.#host
+    const events: StreamEvents = {
+      ...this.#host.events,
+      onSession: () => { this.#sessions.check() },
+      onSessionEnd: link => { others.onDeparted(link) }
+    }
     this.couriers.push(this.#stream = new StreamCourier(this.#courierHost, options, kernel.internals, events))
     if (this.signal.aborted) void this.#stream.close()
     return this.#stream
@@ -91,9 +102,15 @@ export class ExchangeRun {
     }
   }
 
-  async flush (signal: AbortSignal, couriers = this.couriers): Promise<void> {
+  /** `needsCopy`: if no other side has the writes and none is connected, it waits for one. */
+  async flush (signal: AbortSignal, needsCopy: boolean, couriers = this.couriers): Promise<void> {
     const { vector } = await abortable(this.site.settle(), signal)
-    await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
+    for (;;) {
+      await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
+      if (!needsCopy || this.#isCopied(vector)) break
+      const isReached = ({ links }: Courier): boolean => links.some(({ connected, sends }) => connected && sends)
+      await this.#sessions.until(() => couriers.some(isReached), { signal })
+    }
     // So that stats() and conflicts() tell what other nodes of this site have imported.
     await abortable(this.site.settle(), signal)
   }
@@ -104,6 +121,10 @@ export class ExchangeRun {
     this.#over.abort(closedError('replicator'))
     await Promise.all(closing)
     await this.site.steps.alone(async () => {})
+  }
+
+  #isCopied (vector: Vector): boolean {
+    return covers(this.#host.others.copied(this.couriers), vector)
   }
 
   async #watch (range: KeyRange): Promise<void> {
@@ -163,7 +184,7 @@ export class ExchangeRun {
       links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
     const flush = async (late: AbortSignal): Promise<void> => {
       await abortable(this.site.edits.drained, late)
-      await this.flush(late, this.couriers.filter(isReachable))
+      await this.flush(late, false, this.couriers.filter(isReachable))
     }
     await withSignal([], late => flush(late).catch((error: ReplicatorError) => {
       if (!late.aborted && error.code !== codes.closed) errors.report(error)

@@ -70,6 +70,10 @@ export class Site implements Replica {
 
   get site (): string { return this.#scope.site }
 
+  get cluster (): string { return this.#kernel.cluster }
+
+  get members (): number { return this.#kernel.members }
+
   get env (): Scope['env'] { return this.#scope.env }
 
   /** The range or the head was written. */
@@ -102,18 +106,19 @@ export class Site implements Replica {
     return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: inbox && { id: inbox.id, pieces: inbox.pieces } }
   }
 
-  async export (since: Vector): Promise<Outgoing | null> {
+  async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<Outgoing | null> {
     for (;;) {
       const head = await this.settle()
       if (covers(since, head.vector)) return null
       const { latest } = this.steps
-      const quick = latest?.draft.head.stamp === head.stamp ? exportLatest(latest, this.#headerOf(head, since)) : null
+      const isLatest = latest?.draft.head.stamp === head.stamp
+      const quick = isLatest ? exportLatest(latest, this.#headerOf(head, since, id)) : null
       if (quick !== null) return quick
       await this.#checks.beforeExport(since, head.vector)
       const outgoing = this.#kernel.db.supports.explicitSnapshots === true
-        ? await this.#exportFromSnapshot(since)
+        ? await this.#exportFromSnapshot(since, id)
         : await this.steps.alone(() => this.steps.read(async snapshot => {
-          const source = await this.#exportAt(snapshot, since)
+          const source = await this.#exportAt(snapshot, since, id)
           return source && await spooled(source)
         }))
       if (outgoing !== null) return outgoing
@@ -239,11 +244,11 @@ export class Site implements Replica {
     return undefined
   }
 
-  async #exportFromSnapshot (since: Vector): Promise<Outgoing | null> {
+  async #exportFromSnapshot (since: Vector, id: string): Promise<Outgoing | null> {
     const snapshot = await this.#kernel.snapshot(this.#signal)
     let outgoing: Outgoing | null = null
     try {
-      outgoing = await this.#exportAt(snapshot, since)
+      outgoing = await this.#exportAt(snapshot, since, id)
       return outgoing
     } finally {
       if (outgoing === null) await snapshot.close()
@@ -251,15 +256,15 @@ export class Site implements Replica {
   }
 
   /** Null if a step has come in between, and left no whole head. */
-  async #exportAt (snapshot: RawSnapshot, known: Vector): Promise<Outgoing | null> {
+  async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<Outgoing | null> {
     const { head } = await this.steps.heads.at(snapshot) ?? {}
     if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
-    return new Export(snapshot, this.#scope, this.#headerOf(head, known), head.offset)
+    return new Export(snapshot, this.#scope, this.#headerOf(head, known, id), head.offset)
   }
 
-  #headerOf ({ vector, horizon }: Head, known: Vector): Header {
-    const { name, range, site, schema, env } = this.#scope
-    const [id, since] = [toHex(env.randomBytes(ID_BYTES)), intersection(vector, known)]
+  #headerOf ({ vector, horizon }: Head, known: Vector, id: string): Header {
+    const { name, range, site, schema } = this.#scope
+    const since = intersection(vector, known)
     return { id, name, range, schema: schema.current, site, since, vector, horizon }
   }
 }

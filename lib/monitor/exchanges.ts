@@ -36,9 +36,21 @@ export interface OwnExchange {
   connectedCount: number
   /** At most five: first those with an error, then those that are not connected, then by their lag. */
   links: OwnLink[]
+  /** Whether it is to import from a folder, and knows of no other site. */
+  isAlone: boolean
+  siteCount: number
+  /** At most five other sites: those that have been silent longest. `silentMs` is as for a link. */
+  sites: OwnSite[]
+}
+
+export interface OwnSite {
+  site: string
+  silentMs: number
 }
 
 const noLink: OwnLink = { to: '', connected: false, silentMs: -1, lagMs: 0, error: '' }
+
+const noSite: OwnSite = { site: '', silentMs: -1 }
 
 const noExchange: OwnExchange = {
   name: '',
@@ -53,11 +65,14 @@ const noExchange: OwnExchange = {
   error: '',
   linkCount: 0,
   connectedCount: 0,
-  links: []
+  links: [],
+  isAlone: false,
+  siteCount: 0,
+  sites: []
 }
 
 export function describeExchange (stats: ExchangeStats, now: number): OwnExchange {
-  const { name, site, direction, status, keys, conflicts, lagMs, errors, error, links } = stats
+  const { name, site, direction, status, keys, conflicts, lagMs, errors, error, links, sites = [] } = stats
   const since = (at: number | null): number => at === null ? -1 : Math.max(0, now - at)
   const trouble = ({ error, connected }: LinkStats): number => error !== null ? 2 : connected ? 0 : 1
   const worst = [...links].sort((a, b) => trouble(b) - trouble(a) || b.lagMs - a.lagMs).slice(0, LINKS_MAX)
@@ -80,7 +95,13 @@ export function describeExchange (stats: ExchangeStats, now: number): OwnExchang
       silentMs: since(lastContact),
       lagMs,
       error: inWords(error)
-    }))
+    })),
+    isAlone: direction !== 'push' && sites.length === 0 && links.some(({ kind }) => kind === 'folder'),
+    siteCount: sites.length,
+    sites: [...sites]
+      .sort((a, b) => (a.lastHeard ?? 0) - (b.lastHeard ?? 0))
+      .slice(0, LINKS_MAX)
+      .map(({ site, lastHeard }) => ({ site, silentMs: since(lastHeard) }))
   }
 }
 
@@ -96,10 +117,11 @@ function inWords (error: ExchangeStats['error']): string {
 
 /** From the answer of another monitor. Those of earlier versions have no such list. */
 export function readExchanges (json: unknown): OwnExchange[] {
-  const listOf = (given: unknown): Array<{ links?: unknown } | null> => Array.isArray(given) ? given : []
+  const listOf = (given: unknown): Array<{ links?: unknown, sites?: unknown } | null> => Array.isArray(given) ? given : []
   return listOf(json).map(given => ({
     ...like(noExchange, given),
-    links: listOf(given?.links).slice(0, LINKS_MAX).map(link => like(noLink, link))
+    links: listOf(given?.links).slice(0, LINKS_MAX).map(link => like(noLink, link)),
+    sites: listOf(given?.sites).slice(0, LINKS_MAX).map(site => like(noSite, site))
   }))
 }
 

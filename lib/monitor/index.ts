@@ -15,7 +15,7 @@ import { describeSelf, readSelf, statsOf } from './self.ts'
 
 export type { Absence } from './absence.ts'
 export type { ExchangeReport } from './exchange-report.ts'
-export type { OwnExchange, OwnLink } from './exchanges.ts'
+export type { OwnExchange, OwnLink, OwnSite } from './exchanges.ts'
 export type { FailureTolerance } from './failure-tolerance.ts'
 export type { Health, Remark } from './health.ts'
 export type { Moment } from './history.ts'

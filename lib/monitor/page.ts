@@ -204,7 +204,15 @@ ${name} <span class="tag">on ${node}</span> <span class="tag">site ${site}</span
   fact('keys', decimal(keys)),
   fact('conflicts', decimal(conflicts)),
   fact('errors since its start', decimal(errors))
-]}</dl>${links.map(linkLine)}${more > 0 ? html`<p class="link soft">and ${decimal(more)} more</p>` : null}</article>`
+]}</dl>${links.map(linkLine)}${more > 0 ? html`<p class="link soft">and ${decimal(more)} more</p>` : null}${
+  sitesLine(exchange)}</article>`
+}
+
+function sitesLine ({ sites, siteCount }: ExchangeReport): Html | null {
+  if (sites.length === 0) return null
+  const heard = sites.map(site => `${site.site} ${site.silentMs < 0 ? 'before this start' : lastContactIn(site)}`)
+  const more = siteCount > sites.length ? `, and ${decimal(siteCount - sites.length)} more` : ''
+  return html`<p class="link soft">last heard: ${heard.join(', ')}${more}</p>`
 }
 
 function linkLine (link: OwnLink): Html {

@@ -31,6 +31,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/crowd',
   'sim/disk-use',
   'sim/failover',
+  'sim/folder',
   'sim/founding',
   'sim/mutants',
   'sim/owners',

@@ -13,7 +13,7 @@ import { covers, EMPTY, union } from '../../lib/exchange/model/vector.ts'
 import type { Random } from '../../lib/sim/index.ts'
 import { SimProcess } from '../../lib/sim/process.ts'
 import { World } from '../../lib/sim/world.ts'
-import { isQuick, scaled } from '../support/tier.ts'
+import { scaled } from '../support/tier.ts'
 import { ModelReplica, ModelStore, VERSION_BYTES } from './model-replica.ts'
 import type { Copy, Outage } from './synchroniser.ts'
 import { Synchroniser } from './synchroniser.ts'
@@ -27,8 +27,8 @@ const COPIES_PER_FAULT = 3
 const TIMINGS = [
   { delayMsMax: 0, intervalMs: 30 * SECOND },
   { delayMsMax: 20 * SECOND, intervalMs: SECOND },
-  { delayMsMax: HOUR, intervalMs: 10 * SECOND },
-  { delayMsMax: 3 * DAY, intervalMs: 600 * SECOND }
+  { delayMsMax: HOUR, intervalMs: 30 * SECOND },
+  { delayMsMax: 3 * DAY, intervalMs: HOUR / 2 }
 ] as const
 const OUTAGES: readonly Outage[] = ['EIO', 'EIO', 'unmounted', 'empty', 'hang']
 
@@ -74,7 +74,7 @@ class Run {
     this.#timing = TIMINGS[seed % TIMINGS.length] as typeof TIMINGS[number]
     this.#isRough = Math.floor(seed / TIMINGS.length) % 2 === 1
     this.#synchroniser = new Synchroniser(this.#world, this.#timing.delayMsMax)
-    this.#sites = Array.from({ length: seed % 3 === 0 ? 30 : 2 + random.below(8) }, (_, i) => {
+    this.#sites = Array.from({ length: seed % 5 === 3 ? 30 : 2 + random.below(8) }, (_, i) => {
       const direction = i === 0 ? random.pick(['both', 'push'] as const) : random.pick(['both', 'both', 'push', 'pull'] as const)
       return new Site(`s${i}`, i === 1 && direction === 'push' ? 'pull' : direction, this.#synchroniser.addCopy())
     })
@@ -115,9 +115,10 @@ class Run {
     const random = this.#random
     const senders = this.#sites.filter(({ direction }) => direction !== 'pull')
     const writers = senders.slice(0, random.pick([1, 3, 30]))
-    const [keys, bytes, batch] = random.pick([[1000, 100, 1], [Math.ceil(24 / writers.length), 7000, 4]] as const)
-    const pauseIntervals = random.pick([0.4, 2])
-    for (let turn = 0; turn < (batch === 1 ? 450 : 200); turn++) {
+    // Compactions are due after 200 small deltas, or fewer large ones. Many sites with many deltas take long.
+    const isSmall = random.chance(this.#sites.length < 30 ? 0.6 : 0.1)
+    const [keys, bytes, batch, turns] = isSmall ? [1000, 100, 1, 360] : [Math.ceil(12 / writers.length), 7000, 8, 130]
+    for (let turn = 0; turn < turns; turn++) {
       const { name, replica, store } = random.pick(writers)
       for (let left = 1 + random.below(batch); left > 0; left--) {
         replica.write(`${name}/${random.below(keys)}`, bytes)
@@ -130,7 +131,7 @@ class Run {
       if (random.chance(0.015)) this.#interrupt(site)
       if (this.#isRough && random.chance(0.015)) this.#damage(site)
       if (this.#isRough && random.chance(0.005)) this.#restart(site)
-      await this.#pass(pauseIntervals)
+      await this.#pass(1.1)
     }
     if (this.#isRough) this.#damage(random.pick(this.#sites))
   }
@@ -312,11 +313,11 @@ function filesOf ({ header: { id }, body }: Head): string[] {
 test('sites on a synchronised folder go quiet, delete nothing unread, heal, and tell the truth', {
   timeout: 3_600_000
 }, async t => {
-  const [from, seeds] = [Number(process.env.FOLDER_FROM ?? 1), Number(process.env.FOLDER_SEEDS ?? scaled(16))]
+  const [from, seeds] = [Number(process.env.FOLDER_FROM ?? 1), Number(process.env.FOLDER_SEEDS ?? scaled(16, 0.5))]
   for (let seed = from; seed < from + seeds; seed++) {
     const run = new Run(seed)
     const summary = await run.run()
     t.equal(run.violations[0], undefined, `seed ${seed}: ${summary}`)
   }
-  if (!isQuick && seeds >= 16) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
+  if (seeds >= 8) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
 })

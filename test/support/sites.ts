@@ -8,6 +8,7 @@ import type { Vector } from '../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../lib/exchange/options.ts'
 import { readScope } from '../../lib/exchange/options.ts'
 import type { Scope } from '../../lib/exchange/scope.ts'
+import { OtherSites } from '../../lib/exchange/other-sites.ts'
 import { ExchangeRun } from '../../lib/exchange/run.ts'
 import type { Site } from '../../lib/exchange/site.ts'
 import { conflictsOf } from '../../lib/exchange/conflicts.ts'
@@ -35,7 +36,7 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const run = new ExchangeRun({ kernel, scope, options, direction, events: {}, errors: new ErrorReporter(kernel.env, onError), onError, onHead })
+  const run = new ExchangeRun({ kernel, scope, options, direction, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
   const done = kernelParts.get(replicator)!.runner.opened().then(() => run.run(stopping.signal)).catch(onError)
   return {

@@ -2,70 +2,136 @@
 import type { Replica } from '../courier.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
-import type { Stored } from './entry.ts'
-import { blamesDelta, Entry, faultOf } from './entry.ts'
+import { covers, EMPTY, union } from '../model/vector.ts'
+import type { EncryptedFolder } from './encrypted-folder.ts'
+import { blamesDelta, Entry, faultOf, StoredDelta } from './entry.ts'
 import type { Head, Part } from './files.ts'
-import { decodeHead, encodeHead, nameOf, parseName } from './files.ts'
+import { decodeHead, encodeHead, isIdOf, nameOf, parseName, TornFileError } from './files.ts'
+import type { Patience } from './patience.ts'
 import { reachOf } from './plan.ts'
-import type { Shelf } from './shelf.ts'
 
 /** Pieces that came with their headers are kept for the import of the same round, up to this many bytes. */
 const KEPT_BYTES_MAX = 16 * 2 ** 20
 /** A file that has failed is read again after 1, 2, 4 and at most this many intervals. */
-const RETRY_INTERVALS_MAX = 64
+const RETRY_INTERVALS_MAX = 16
+/** A round stops retrying after this many files that are still unreadable: the connection is probably down. */
+const UNREADABLE_RETRIES_MAX = 3
+/** The sites that were heard longest ago are forgotten beyond this number. */
+const SITES_MAX = 1000
+
+/** What follows from the entries. It is the same object until one of them changes. */
+export interface View {
+  readonly entries: readonly Entry[]
+  /** The entries that are anything but a sound delta that nothing replaces. A round has work only with these. */
+  readonly irregular: readonly Entry[]
+  /** The listed deltas that this site does not refuse. */
+  readonly deltas: readonly StoredDelta[]
+  /** The folder's vector: what an empty site would reach with the usable deltas. */
+  readonly reach: Vector
+  /** The deltas of this site that are unusable or gone, and whose data the folder lacks. */
+  readonly lost: readonly StoredDelta[]
+}
 
 export class Catalog {
+  /** How many listings there have been, and when the last was. */
+  listings = 0
   listedAt = 0
-  readonly #shelf: Shelf
+  /** The union of the vectors of all deltas that this node has seen in the folder, and not refused. */
+  published: Vector = EMPTY
+  /** When each other site last brought news, by the wall clock; null if that was before the first listing. */
+  readonly heard = new Map<string, number | null>()
+  readonly #folder: EncryptedFolder
   readonly #replica: Replica
-  readonly #intervalMs: number
+  readonly #patience: Patience
   readonly #entries = new Map<string, Entry>()
+  /** Deltas of this site that have vanished, until the folder has their data again. */
+  readonly #vanished = new Set<StoredDelta>()
+  /** Deltas that are not yet part of `published`, because they are new or refused. */
+  readonly #unpublished = new Set<StoredDelta>()
+  readonly #failed = new Set<Entry>()
   readonly #kept = new Map<Entry, Uint8Array>()
   #keptBytes = 0
-  #names = new Set<string>()
-  #view: { readonly deltas: readonly Stored[], readonly reach: Vector } | null = null
+  readonly #names = new Set<string>()
+  #view: View | null = null
+  #measured: View | null = null
 
-  constructor (shelf: Shelf, replica: Replica, intervalMs: number) {
-    this.#shelf = shelf
+  constructor (folder: EncryptedFolder, replica: Replica, patience: Patience) {
+    this.#folder = folder
     this.#replica = replica
-    this.#intervalMs = intervalMs
+    this.#patience = patience
   }
 
-  get entries (): Entry[] { return [...this.#entries.values()] }
-
-  /** The deltas that this site may use or delete. It is the same array until something changes. */
-  get deltas (): readonly Stored[] { return this.#viewNow().deltas }
-
-  /** The folder's vector. */
-  get reach (): Vector { return this.#viewNow().reach }
+  get view (): View {
+    if (this.#view !== null) return this.#view
+    const entries = [...this.#entries.values()]
+    const irregular = entries.filter(({ delta, failure }) =>
+      delta === null || failure !== null || delta.replacements.size > 0 || !delta.isSound)
+    const deltas = entries.filter(entry => entry.delta !== null && !entry.isRefused).map(({ delta }) => delta as StoredDelta)
+    const reach = reachOf(deltas.filter(({ isUsable }) => isUsable))
+    const isLost = (delta: StoredDelta): boolean => !delta.isReplaced && !covers(reach, delta.vector)
+    for (const delta of this.#vanished) if (delta.entry.delta !== null || !isLost(delta)) this.#vanished.delete(delta)
+    const lost = [...this.#vanished, ...deltas.filter(delta => delta.entry.isOwn && !delta.isUsable && isLost(delta))]
+    return (this.#view = { entries, irregular, deltas, reach, lost })
+  }
 
   async list (): Promise<void> {
-    const names = await this.#shelf.list()
+    const names = await this.#folder.list()
     this.listedAt = this.#replica.env.now()
-    for (const name of this.#names) if (!names.has(name)) this.#note(name, false)
     for (const name of names) if (!this.#names.has(name)) this.#note(name, true)
+    if (this.#names.size > names.size) for (const name of this.#names) if (!names.has(name)) this.#note(name, false)
+  }
+
+  /** Lists the folder, reads new headers, and tries again the files that have failed: all of them if `isUrgent`. */
+  async refresh (isUrgent: boolean): Promise<void> {
+    await this.list()
+    this.listings++
+    await this.#retry(isUrgent)
+    await this.readHeads()
+    if (this.view !== this.#measured) this.#measureDelays()
   }
 
   /** Reads the headers that are new, and asks the replica about all: its schema may have changed. */
   async readHeads (): Promise<void> {
     for (const entry of this.#entries.values()) {
-      if (entry.delta === null && entry.parts.has('head') && this.isDue(entry)) await this.#readHead(entry)
+      if (entry.isUnread && entry.failure === null) await this.read(entry, 'head')
       if (entry.delta !== null) this.#check(entry.delta)
     }
+    this.#publish()
   }
 
-  isDue (entry: Entry): boolean {
-    return !entry.isDoomed && (entry.fault === null || entry.retryAt <= this.#replica.env.now())
+  /** Whether it has not failed, or its pause after a failure is over. */
+  isDue ({ failure }: Entry): boolean {
+    if (failure === null) return true
+    const pauseMs = this.#patience.intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** (failure.count - 1))
+    return failure.kind !== 'refused' && this.#replica.env.now() >= failure.failedAt + pauseMs
   }
 
-  /** Null if it cannot be read: then the entry has a fault, or the file is gone. */
-  async readPiece ({ entry, pieces }: Stored, number: number): Promise<Uint8Array | null> {
-    if (pieces > 0) return await this.#read(entry, number, content => content)
-    return this.#kept.get(entry) ?? await this.#read(entry, 'head', content => {
-      const { body } = decodeHead(content)
-      if (!(body instanceof Uint8Array)) throw damagedError('its file was replaced')
-      return body
-    })
+  /** Null if it cannot be read: then the entry has a failure, or the file is gone. */
+  async readPiece ({ entry, pieces }: StoredDelta, number: number): Promise<Uint8Array | null> {
+    const piece = this.#kept.get(entry) ?? await this.read(entry, pieces === 0 ? 'head' : number)
+    return piece instanceof Uint8Array ? piece : null
+  }
+
+  /** Reads one file, and notes whether it is whole. Resolves with a piece, the body of a head file, or null. */
+  async read (entry: Entry, part: Part): Promise<Head['body'] | null> {
+    let body: Head['body']
+    try {
+      const content = await this.#folder.read(nameOf(entry.id, part))
+      body = part === 'head' ? this.#onHead(entry, content) : content
+    } catch (error) {
+      // Another site may have deleted it. If the whole folder is away, this ends the round.
+      if (!blamesDelta(error) && entry.failure === null) await this.list()
+      if (entry.parts.has(part)) this.onFailed(entry, part, error as Error)
+      return null
+    }
+    const { failure } = entry
+    if (failure?.part === part && failure.kind !== 'invalid') {
+      if (failure.kind === 'torn') this.#patience.onLateFile(this.#replica.env.now() - failure.since)
+      this.onRecovered(entry)
+    }
+    entry.verified.add(part)
+    if (entry.isMarked) this.#view = null
+    return body
   }
 
   dropPieces (): void {
@@ -74,18 +140,35 @@ export class Catalog {
   }
 
   onFailed (entry: Entry, part: Part, error: Error): void {
-    const fault = faultOf(String(this.#shelf), nameOf(entry.id, part), error)
-    const pauseMs = this.#intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** entry.failures++)
-    // A damaged file may be one that is still being copied. A refused one stays as it is.
-    entry.retryAt = fault.kind === 'refused' ? Infinity : this.#replica.env.now() + pauseMs
-    entry.fault = fault
+    const fault = faultOf(String(this.#folder), nameOf(entry.id, part), error)
+    const now = this.#replica.env.now()
+    const fingerprint = error instanceof TornFileError ? error.fingerprint : fault.kind
+    const earlier = entry.failure?.part === part ? entry.failure : null
+    const same = earlier?.fingerprint === fingerprint ? earlier : null
+    entry.failure = {
+      ...fault,
+      part,
+      fingerprint,
+      since: earlier?.kind === fault.kind ? earlier.since : now,
+      changedAt: same?.changedAt ?? now,
+      count: (same?.count ?? 0) + 1,
+      failedAt: now,
+      isDamage: same?.isDamage ?? fault.kind === 'invalid'
+    }
+    this.#failed.add(entry)
+    entry.verified.delete(part)
+    if (same === null) this.#view = null
+  }
+
+  onDamaged ({ failure }: Entry): void {
+    if (failure !== null) failure.isDamage = true
     this.#view = null
   }
 
-  onRead (entry: Entry): void {
-    if (entry.fault !== null) this.#view = null
-    entry.fault = null
-    entry.failures = 0
+  onRecovered (entry: Entry): void {
+    if (entry.failure !== null) this.#view = null
+    entry.failure = null
+    this.#failed.delete(entry)
   }
 
   /** `attempt` may call its argument several times. */
@@ -93,101 +176,150 @@ export class Catalog {
     id: string, number: number, piece: Uint8Array, attempt: (create: () => Promise<void>) => Promise<void>
   ): Promise<void> {
     const name = nameOf(id, number)
-    const sealed = await this.#shelf.seal(name, piece)
-    await attempt(async () => { await this.#shelf.create(name, sealed) })
-    this.#note(name, true)
+    const sealed = await this.#folder.seal(name, piece)
+    await attempt(async () => { await this.#folder.create(name, sealed) })
+    this.#note(name, true)?.verified.add(number)
   }
 
-  async createHead (head: Head): Promise<void> {
+  async createHead (head: Head): Promise<StoredDelta> {
     const [name, content] = [nameOf(head.header.id, 'head'), encodeHead(head)]
-    await this.#shelf.create(name, await this.#shelf.seal(name, content))
-    this.#note(name, true)
-    this.#setHead(this.#entries.get(head.header.id) as Entry, head, content.length)
+    await this.#folder.create(name, await this.#folder.seal(name, content))
+    const entry = this.#note(name, true) as Entry
+    entry.verified.add('head')
+    const delta = this.#add(entry, head, content.length, true)
+    this.#publish()
+    return delta
   }
 
   async createMarker ({ id }: Entry): Promise<void> {
-    await this.#shelf.createMarker(nameOf(id, 'damaged'))
+    await this.#folder.createMarker(nameOf(id, 'damaged'))
     this.#note(nameOf(id, 'damaged'), true)
   }
 
-  /** From now on it counts as gone, even if deleting it fails or listings lag. */
-  doom (id: string): void {
-    const entry = this.#entries.get(id)
-    if (entry !== undefined) entry.isDoomed = true
-    this.#view = null
+  async delete ({ id }: Entry, part: Part): Promise<void> {
+    await this.#folder.delete(nameOf(id, part))
+    this.#note(nameOf(id, part), false)
   }
 
-  /** The head first and the marker last, so that what a crash leaves never counts. */
-  async delete ({ id, parts }: Entry): Promise<void> {
-    const numbers = [...parts].filter(part => typeof part === 'number')
-    for (const part of ['head', ...numbers, 'damaged'] as const) {
-      if (parts.has(part)) await this.#shelf.delete(nameOf(id, part))
+  /** Reads failed files again, those that have waited longest first. The importer retries content that is invalid. */
+  async #retry (isUrgent: boolean): Promise<void> {
+    const due = [...this.#failed].flatMap(entry => {
+      const { failure, isRefused, delta } = entry
+      if (failure === null || isRefused || (failure.kind === 'invalid' && delta !== null)) return []
+      return isUrgent || this.isDue(entry) ? { entry, failure } : []
+    })
+    let unreadable = 0
+    for (const { entry, failure } of due.sort((a, b) => a.failure.failedAt - b.failure.failedAt)) {
+      if (entry.failure !== failure) continue
+      await this.read(entry, failure.part)
+      if (entry.failure?.kind === 'unreadable' && ++unreadable === UNREADABLE_RETRIES_MAX) return
     }
   }
 
-  #viewNow (): { readonly deltas: readonly Stored[], readonly reach: Vector } {
-    if (this.#view !== null) return this.#view
-    const deltas = this.entries.flatMap(({ delta, isRefused, isDoomed }) => isRefused || isDoomed ? [] : delta ?? [])
-    const reach = reachOf(deltas.filter(({ entry }) => entry.isComplete && !entry.isDamaged))
-    return (this.#view = { deltas, reach })
-  }
-
-  #note (name: string, isListed: boolean): void {
+  /** Notes that a file has appeared or gone. Returns null for a file that is not of an exchange. */
+  #note (name: string, isListed: boolean): Entry | null {
     if (isListed) this.#names.add(name)
     else this.#names.delete(name)
     const file = parseName(name)
-    if (file === null) return
-    const entry = this.#entries.get(file.id) ?? new Entry(file.id)
-    if (isListed) entry.parts.add(file.part)
-    else entry.parts.delete(file.part)
-    if (!isListed && file.part === 'head') {
-      entry.delta = entry.objection = null
-      this.onRead(entry)
+    if (file === null) return null
+    const { id, part } = file
+    const entry = this.#entries.get(id) ?? new Entry(id, isIdOf(id, this.#replica.cluster))
+    if (isListed) entry.parts.add(part)
+    else entry.parts.delete(part)
+    if (isListed && part === 'damaged') entry.verified.clear()
+    if (!isListed) {
+      entry.verified.delete(part)
+      if (part === 'head' || entry.failure?.part === part) this.onRecovered(entry)
+      if (part === 'head') this.#remove(entry)
     }
     entry.changedAt = this.#replica.env.now()
-    if (entry.parts.size > 0) this.#entries.set(file.id, entry)
-    else this.#entries.delete(file.id)
+    if (entry.parts.size > 0) this.#entries.set(id, entry)
+    else this.#entries.delete(id)
     this.#view = null
+    return entry
   }
 
-  async #readHead (entry: Entry): Promise<void> {
-    await this.#read(entry, 'head', content => {
-      const head = decodeHead(content)
-      if (head.header.id !== entry.id) throw damagedError('its id is not that of its file')
-      this.#setHead(entry, head, content.length)
-      if (!(head.body instanceof Uint8Array) || this.#keptBytes + content.length > KEPT_BYTES_MAX) return
-      this.#kept.set(entry, head.body)
+  #onHead (entry: Entry, content: Uint8Array): Head['body'] {
+    const head = decodeHead(content)
+    const { header, body } = head
+    if (header.id !== entry.id) throw damagedError('its id is not that of its file')
+    if (entry.delta !== null) {
+      if (body instanceof Uint8Array !== (entry.delta.pieces === 0)) throw damagedError('its file was replaced')
+      return body
+    }
+    entry.isOwn &&= header.site === this.#replica.site
+    this.#add(entry, head, content.length, false)
+    if (entry.failure?.kind === 'invalid') this.onRecovered(entry)
+    if (body instanceof Uint8Array && this.#keptBytes + content.length <= KEPT_BYTES_MAX) {
+      this.#kept.set(entry, body)
       this.#keptBytes += content.length
-    })
+    }
+    return body
   }
 
-  #setHead (entry: Entry, { header, body }: Head, headBytes: number): void {
+  /** `isWrittenHere`: this node has just written it, so it is later than all listed deltas. */
+  #add (entry: Entry, { header, body }: Head, headBytes: number, isWrittenHere: boolean): StoredDelta {
     const { pieces, bytes } = body instanceof Uint8Array ? { pieces: 0, bytes: 0 } : body
-    entry.delta = { entry, header, pieces, since: header.since, vector: header.vector, bytes: headBytes + bytes }
-    this.onRead(entry)
+    const [listing, seenAt] = [this.listings, this.#replica.env.now()]
+    const delta = new StoredDelta(entry, { header, pieces, bytes: headBytes + bytes, listing, seenAt })
+    for (const { delta: other } of this.#entries.values()) {
+      if (other === null) continue
+      if (delta.replaces(other, isWrittenHere)) other.replacements.add(delta)
+      else if (other.replaces(delta, false)) delta.replacements.add(other)
+    }
+    for (const other of this.#vanished) if (delta.replaces(other, true)) other.replacements.add(delta)
+    this.#unpublished.add(delta)
     this.#view = null
+    return (entry.delta = delta)
   }
 
-  #check ({ entry, header }: Stored): void {
+  #remove (entry: Entry): void {
+    const { delta } = entry
+    entry.delta = entry.objection = entry.blockedSince = null
+    if (delta === null) return
+    this.#unpublished.delete(delta)
+    for (const other of this.#entries.values()) other.delta?.replacements.delete(delta)
+    if (entry.isOwn && !delta.isReplaced) this.#vanished.add(delta)
+  }
+
+  #check ({ entry, header }: StoredDelta): void {
     const wasRefused = entry.isRefused
     try {
       this.#replica.check(header)
       entry.objection = null
     } catch (error) {
       if (!blamesDelta(error)) throw error
-      entry.objection = faultOf(String(this.#shelf), nameOf(entry.id, 'head'), error as Error)
+      entry.objection = faultOf(String(this.#folder), nameOf(entry.id, 'head'), error as Error)
     }
     if (entry.isRefused !== wasRefused) this.#view = null
   }
 
-  async #read<Result> (entry: Entry, part: Part, decode: (content: Uint8Array) => Result): Promise<Result | null> {
-    try {
-      return decode(await this.#shelf.read(nameOf(entry.id, part)))
-    } catch (error) {
-      // Another site may have compacted it away. If the whole folder is away, this ends the round.
-      if (!blamesDelta(error)) await this.list()
-      if (entry.parts.has(part)) this.onFailed(entry, part, error as Error)
-      return null
+  #publish (): void {
+    const { published: before, heard } = this
+    for (const delta of this.#unpublished) {
+      if (delta.entry.isRefused) continue
+      this.#unpublished.delete(delta)
+      this.published = union(this.published, delta.vector)
+      const { site } = delta.header
+      // Files that come back after an outage are no news.
+      const isNews = delta.listing > 1 && !covers(before, delta.vector)
+      if (delta.entry.isOwn || site === this.#replica.site || (heard.has(site) && !isNews)) continue
+      heard.delete(site)
+      heard.set(site, isNews ? this.#replica.env.wall() : null)
+      if (heard.size > SITES_MAX) heard.delete(heard.keys().next().value as string)
+    }
+  }
+
+  /** A delta that was blocked, and has become reachable without being replaced, shows that other files were late. */
+  #measureDelays (): void {
+    const { deltas, reach } = this.#measured = this.view
+    for (const delta of deltas) {
+      const { entry, isComplete, since } = delta
+      if (!isComplete || !covers(reach, since)) entry.blockedSince ??= this.listedAt
+      else if (entry.blockedSince !== null) {
+        if (delta.replacements.size === 0) this.#patience.onLateFile(this.listedAt - entry.blockedSince)
+        entry.blockedSince = null
+      }
     }
   }
 }

@@ -1,80 +1,85 @@
-/** Writes what a folder lacks, and deletes what it needs no more. */
+/** Writes a site's new data to a folder, and the repairs and compactions that are its turn. */
 import { backoff, retry } from '../../base/wait.ts'
 import type { Outgoing, Replica, Standing } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
+import { covers } from '../model/vector.ts'
 import type { Catalog } from './catalog.ts'
-import type { Entry, Stored } from './entry.ts'
+import type { Entry, StoredDelta } from './entry.ts'
+import { newId } from './files.ts'
 import { memo } from './memo.ts'
-import { nextExport, replaces } from './plan.ts'
+import type { Patience } from './patience.ts'
+import { allowanceFor, nextCompaction } from './plan.ts'
+import { Repairs } from './repairs.ts'
 
-/** Files that belong to no readable header are deleted when they have not changed for this long. */
-export const LEFTOVER_MS = 3_600_000
 /** A delta is arriving if it has got a file within this many intervals. */
 const ARRIVING_INTERVALS = 10
 const YIELD_MS_MAX = 600_000
 const PIECE_ATTEMPTS = 4
 
 export class Exporter {
+  /** The ids of the deltas that this node has failed to write. */
+  readonly abandoned = new Set<string>()
+  readonly repairs: Repairs
   readonly #catalog: Catalog
   readonly #replica: Replica
-  readonly #intervalMs: number
+  readonly #patience: Patience
   readonly #stop: AbortSignal
   /** The deltas that were arriving when this node first had a large one to write. */
   #awaited: { readonly entries: readonly Entry[], readonly until: number } | null = null
-  readonly #since = memo(({ vector, bytes }: Standing, deltas: readonly Stored[], reach: Vector) => {
-    return nextExport({ vector, bytes, reach, deltas, damaged: deltas.filter(({ entry }) => entry.isDamaged) })
-  })
+  readonly #covers = memo(covers)
 
-  constructor (catalog: Catalog, replica: Replica, intervalMs: number, stop: AbortSignal) {
+  constructor (catalog: Catalog, replica: Replica, patience: Patience, stop: AbortSignal) {
+    this.repairs = new Repairs(catalog, patience)
     this.#catalog = catalog
     this.#replica = replica
-    this.#intervalMs = intervalMs
+    this.#patience = patience
     this.#stop = stop
   }
 
-  /** Writes at most one delta. */
-  async run (standing: Standing, isUrgent: boolean): Promise<void> {
-    const { deltas: listed, reach } = this.#catalog
-    const since = this.#since(standing, listed, reach)
-    if (since === null) this.#awaited = null
-    if (since === null || (!isUrgent && this.#isWaiting())) return
-    const outgoing = await this.#replica.export(since)
-    if (outgoing === null) return
+  async run ({ vector, bytes }: Standing, isUrgent: boolean): Promise<void> {
+    const catalog = this.#catalog
+    const repair = this.repairs.next(vector, isUrgent)
+    if (repair !== null) {
+      const wasLost = catalog.view.lost.length > 0
+      if (await this.#write(repair, isUrgent) !== null) this.repairs.onRepaired(wasLost)
+    }
+    if (this.#covers(catalog.published, vector)) {
+      if (repair === null) this.#awaited = null
+      return
+    }
+    const news = await this.#write(catalog.published, isUrgent)
+    if (news === null) return
+    // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
+    const allowance = allowanceFor(news.bytes, this.#patience.chance())
+    const deltas = catalog.view.deltas.filter(({ isUsable, isReplaced }) => isUsable && !isReplaced)
+    const since = nextCompaction({ vector: news.vector, bytes, deltas }, allowance)
+    if (since !== null) await this.#write(since, false)
+  }
+
+  /** Null if the site has nothing beyond `since`, or waits for a delta that is arriving. */
+  async #write (since: Vector, isUrgent: boolean): Promise<StoredDelta | null> {
+    if (!isUrgent && this.#isWaiting()) return null
+    const id = newId(this.#replica.cluster, this.#replica.env)
+    const outgoing = await this.#replica.export(since, id)
+    if (outgoing === null) return null
     try {
       const first = await outgoing.piece(0)
-      if (!first.isLast && !isUrgent && this.#yields()) return
+      if (!first.isLast && !isUrgent && this.#yields()) return null
       this.#awaited = null
       const body = first.isLast ? first.bytes : await this.#writePieces(outgoing, first.bytes)
-      await this.#catalog.createHead({ header: outgoing.header, body })
+      return await this.#catalog.createHead({ header: outgoing.header, body })
+    } catch (error) {
+      this.abandoned.add(id)
+      throw error
     } finally {
       await outgoing.close()
     }
-    for (const delta of listed) if (replaces(outgoing.header, delta)) this.#catalog.doom(delta.entry.id)
-  }
-
-  /** Marks what is damaged, and deletes what is replaced or left over. One failure does not stop the rest. */
-  async tidy (): Promise<void> {
-    const { listedAt } = this.#catalog
-    let failure: Error | null = null
-    for (const entry of this.#catalog.entries) {
-      const isUseless = entry.delta === null && (!entry.parts.has('head') || entry.fault?.kind === 'damaged')
-      if (isUseless && listedAt - entry.changedAt > LEFTOVER_MS) this.#catalog.doom(entry.id)
-      try {
-        if (entry.isDoomed) await this.#catalog.delete(entry)
-        else if (entry.isDamaged && !entry.parts.has('damaged')) await this.#catalog.createMarker(entry)
-      } catch (error) {
-        // Twice is no matter of one file.
-        if (failure !== null) break
-        failure = error as Error
-      }
-    }
-    if (failure !== null) throw failure
   }
 
   /** A large delta that is arriving may be the same data, from another node of this site or from a compaction. */
   #yields (): boolean {
     this.#awaited ??= {
-      entries: this.#catalog.entries.filter(entry => this.#isArriving(entry)),
+      entries: this.#catalog.view.irregular.filter(entry => this.#isArriving(entry)),
       until: this.#replica.env.now() + YIELD_MS_MAX
     }
     return this.#isWaiting()
@@ -85,30 +90,24 @@ export class Exporter {
     return this.#awaited.entries.some(entry => this.#isArriving(entry))
   }
 
-  #isArriving (entry: Entry): boolean {
-    if (entry.parts.size === 0 || entry.isComplete || entry.isDoomed || entry.isDamaged || entry.isRefused) return false
-    return this.#catalog.listedAt - entry.changedAt < ARRIVING_INTERVALS * this.#intervalMs
+  #isArriving ({ id, parts, delta, isMarked, isRefused, changedAt }: Entry): boolean {
+    if (parts.size === 0 || delta?.isComplete === true || delta?.isReplaced === true) return false
+    if (isMarked || isRefused || this.abandoned.has(id)) return false
+    return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#patience.intervalMs
   }
 
   async #writePieces (outgoing: Outgoing, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {
-    const { id } = outgoing.header
-    const pause = backoff(this.#replica.env, this.#intervalMs, Infinity)
+    const pause = backoff(this.#replica.env, this.#patience.intervalMs, Infinity)
     // One failure on a bad line must not cost all earlier pieces.
     const attempt = async (create: () => Promise<void>): Promise<void> => {
       let attempts = 0
       await retry(create, { when: () => ++attempts < PIECE_ATTEMPTS, pause, signal: this.#stop })
     }
-    try {
-      let [piece, bytes] = [{ bytes: first, isLast: false }, 0]
-      for (let number = 0; ; piece = await outgoing.piece(++number)) {
-        await this.#catalog.createPiece(id, number, piece.bytes, attempt)
-        bytes += piece.bytes.length
-        if (piece.isLast) return { pieces: number + 1, bytes }
-      }
-    } catch (error) {
-      // The disk may be full.
-      this.#catalog.doom(id)
-      throw error
+    let [piece, bytes] = [{ bytes: first, isLast: false }, 0]
+    for (let number = 0; ; piece = await outgoing.piece(++number)) {
+      await this.#catalog.createPiece(outgoing.header.id, number, piece.bytes, attempt)
+      bytes += piece.bytes.length
+      if (piece.isLast) return { pieces: number + 1, bytes }
     }
   }
 }

@@ -1,8 +1,12 @@
 /** The names and the bytes of the files of an exchange. See `spec/exchange-folder.md`. */
+import { createHash } from 'node:crypto'
 import type { Flaw } from '../../archive/seal.ts'
 import { isEncrypted, unseal } from '../../archive/seal.ts'
+import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
+import { crc32c } from '../../wire/crc32c.ts'
+import { toHex } from '../../wire/hex.ts'
 import type { Header } from '../model/delta.ts'
 import { damagedError, decodeHeader, encodeHeader, HEADER_BYTES_MAX, PIECE_BYTES_MAX } from '../model/delta.ts'
 
@@ -10,6 +14,7 @@ const FORMAT = 1
 const CONTENT_BYTES_MAX = HEADER_BYTES_MAX + PIECE_BYTES_MAX + 32
 /** Sealing adds a little to what cannot be compressed. */
 export const FILE_BYTES_MAX = 36 * 2 ** 20
+const RANDOM_DIGITS = 12
 const NAME = /^([0-9a-f]{16})(?:-(0|[1-9]\d{0,8}|damaged))?\.qlx$/
 
 /** Which file of a delta: that with its header, that of a piece, or the marker that says that one is damaged. */
@@ -24,6 +29,20 @@ export function parseName (name: string): { id: string, part: Part } | null {
   const [, id, part] = NAME.exec(name) ?? []
   if (id === undefined) return null
   return { id, part: part === undefined ? 'head' : part === 'damaged' ? part : Number(part) }
+}
+
+/** A random id for a delta. Its last digits let the cluster recognise its own files without reading them. */
+export function newId (cluster: string, env: Environment): string {
+  return signed(toHex(env.randomBytes(RANDOM_DIGITS / 2)), cluster)
+}
+
+/** Whether `newId()` has made this id for the cluster. One in 65,536 other ids passes, too. */
+export function isIdOf (id: string, cluster: string): boolean {
+  return id === signed(id.slice(0, RANDOM_DIGITS), cluster)
+}
+
+function signed (random: string, cluster: string): string {
+  return random + createHash('sha256').update(random + cluster).digest('hex').slice(0, 16 - RANDOM_DIGITS)
 }
 
 /** The content of a head file: the only piece of a small delta, or the count and the bytes of the piece files. */
@@ -72,17 +91,27 @@ export class WrongKeyError extends ReplicatorError {
   }
 }
 
+/** The file does not have the bytes that were written. It may still be being copied. */
+export class TornFileError extends ReplicatorError {
+  /** Changes while a copy makes progress. */
+  readonly fingerprint: string
+
+  constructor (why: string, bytes: Uint8Array, cause?: unknown) {
+    super(codes.exchangeDamaged, why, { cause })
+    this.fingerprint = `${bytes.length} ${crc32c(bytes)}`
+  }
+}
+
 /** The content of a file. Rejects with LEVEL_EXCHANGE_DAMAGED, LEVEL_UPGRADE_NEEDED or LEVEL_TOO_LARGE. */
 export async function contentOf (name: string, bytes: Uint8Array, key: Uint8Array | null): Promise<Uint8Array> {
+  const errorOf = (flaw: Flaw, why: string, cause?: unknown): Error => {
+    if (flaw === 'key') return new WrongKeyError(why, cause)
+    if (flaw === 'damaged') return new TornFileError(why, bytes, cause)
+    return new ReplicatorError(flaw === 'newer' ? codes.upgrade : codes.tooLarge, why, { cause })
+  }
   if (bytes.length > FILE_BYTES_MAX) throw errorOf('large', `it has more than ${FILE_BYTES_MAX} bytes`)
   const content = await unseal(name, bytes, key, { contentBytesMax: CONTENT_BYTES_MAX, formatMax: 1, errorOf })
   // Anyone who can write to the folder could have made it.
   if (key !== null && !isEncrypted(bytes)) throw new WrongKeyError('it is not encrypted')
   return content
-}
-
-function errorOf (flaw: Flaw, why: string, cause?: unknown): Error {
-  if (flaw === 'key') return new WrongKeyError(why, cause)
-  const code = { damaged: codes.exchangeDamaged, newer: codes.upgrade, large: codes.tooLarge }[flaw]
-  return new ReplicatorError(code, why, { cause })
 }

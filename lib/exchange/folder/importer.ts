@@ -4,7 +4,7 @@ import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
 import { union } from '../model/vector.ts'
 import type { Catalog } from './catalog.ts'
-import type { Stored } from './entry.ts'
+import type { StoredDelta } from './entry.ts'
 import { blamesDelta } from './entry.ts'
 import { memo } from './memo.ts'
 import { importsFor } from './plan.ts'
@@ -14,8 +14,8 @@ export class Importer {
   readonly #replica: Replica
   readonly #stop: AbortSignal
   /** Also those with a marker: the copy at this site may be whole, and their writer gone. */
-  readonly #candidates = memo((vector: Vector, deltas: readonly Stored[]) => {
-    return importsFor(vector, deltas.filter(({ entry }) => entry.isComplete))
+  readonly #candidates = memo((vector: Vector, deltas: readonly StoredDelta[]) => {
+    return importsFor(vector, deltas.filter(({ isComplete }) => isComplete))
   })
 
   constructor (catalog: Catalog, replica: Replica, stop: AbortSignal) {
@@ -26,10 +26,10 @@ export class Importer {
 
   /** Tries each delta that is of use once. Returns what the site has then, at least. */
   async run (vector: Vector): Promise<Vector> {
-    const tried = new Set<Stored>()
+    const tried = new Set<StoredDelta>()
     for (;;) {
-      const due = this.#candidates(vector, this.#catalog.deltas)
-        .filter(delta => !tried.has(delta) && this.#catalog.isDue(delta.entry))
+      const due = this.#candidates(vector, this.#catalog.view.deltas)
+        .filter(delta => !tried.has(delta) && this.#isWorthTrying(delta))
       if (due[0] === undefined) return vector
       const { inbox } = due[0].pieces > 0 ? await this.#replica.standing() : { inbox: null }
       const begun = due.find(({ entry }) => entry.id === inbox?.id)
@@ -42,8 +42,13 @@ export class Importer {
     }
   }
 
+  /** A file that could not be read is retried by the catalog. */
+  #isWorthTrying ({ entry }: StoredDelta): boolean {
+    return entry.failure === null || (entry.failure.kind === 'invalid' && this.#catalog.isDue(entry))
+  }
+
   /** Whether the site has all of it now. */
-  async #import (delta: Stored, first: number): Promise<boolean> {
+  async #import (delta: StoredDelta, first: number): Promise<boolean> {
     const { entry, header, pieces } = delta
     for (let number = first; ; number++) {
       this.#stop.throwIfAborted()
@@ -51,7 +56,7 @@ export class Importer {
       if (piece === null) return false
       try {
         const receipt = await this.#replica.receive(header, piece)
-        if (receipt === 'applied') this.#catalog.onRead(entry)
+        if (receipt === 'applied') this.#catalog.onRecovered(entry)
         if (receipt !== 'stored') return receipt === 'applied' || receipt === 'known'
         if (number + 1 >= pieces) throw damagedError('it has more pieces than its head file says')
       } catch (error) {

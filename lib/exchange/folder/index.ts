@@ -26,7 +26,7 @@ const interval = optional(
 
 /** Throws if an option is invalid, before anything has started. */
 export function folderCourier (host: CourierHost, options: FolderOptions): Courier {
-  const [folder, key] = [folderOf(options.folder), readKey(options.key)]
+  const [folder, key] = [folderOf(options.folder, process.env, true), readKey(options.key)]
   const intervalMs = interval(options.intervalMs, 'intervalMs') ?? (folder instanceof DirectoryFolder ? 1000 : 5000)
   return new FolderCourier(host, folder, key, intervalMs)
 }

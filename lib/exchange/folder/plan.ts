@@ -13,14 +13,15 @@ export interface Delta extends Span {
   readonly bytes: number
 }
 
-/** A site compacts when its vector covers this many deltas. */
+/** A compaction is due when a site's vector covers this many deltas. */
 export const DELTAS_MAX = 200
 /** Fewer if vectors are long, because every node keeps all headers in memory. */
 const CACHED_WRITERS_MAX = 500_000
 const DELTAS_MIN = 20
-/** It starts from nothing when they have this many times the bytes of its state, and some more. */
+/** A compaction from nothing is due when the deltas have this many times the bytes of the state, and some more. */
 const WASTE_FACTOR = 4
 const WASTE_BYTES = 2 ** 20
+const ALLOWANCE_FACTOR = 3
 /** In the three vectors of a header. */
 const BYTES_PER_WRITER = 36
 
@@ -28,7 +29,7 @@ const BYTES_PER_WRITER = 36
 export function reachOf (deltas: readonly Span[]): Vector {
   const reach = new Map<string, number>()
   // In this order, one pass nearly always does it.
-  let left = sortedBy(deltas, ({ since }) => countBeyond(since, EMPTY))
+  let left = sortedBy(deltas, ({ since }) => dotsOf(since))
   for (let count = Infinity; left.length < count;) {
     count = left.length
     left = left.filter(({ since, vector }) => {
@@ -55,36 +56,49 @@ export function replaces (next: Span, old: Span): boolean {
 }
 
 export interface Situation {
-  /** Of the site. */
+  /** The site's vector. */
   readonly vector: Vector
   /** About the size of a delta from nothing. */
   readonly bytes: number
-  /** The folder's vector. */
-  readonly reach: Vector
-  /** All that the site may delete. */
+  /** The usable deltas that no other replaces. */
   readonly deltas: readonly Delta[]
-  /** Those of them that some site has found damaged. */
-  readonly damaged: readonly Delta[]
 }
 
-/** The `since` of the delta that a site should write now; null if none. */
-export function nextExport ({ vector, bytes, reach, deltas, damaged }: Situation): Vector | null {
+/**
+ * The most that a site may spend on a compaction after it has written `bytes` of new data. `chance` is uniform in
+ * (0, 1], so a compaction of size C is affordable with a probability of 3 × bytes / C. On average it costs three times
+ * the new data, however many sites see that it is due, and however late they see each other's compactions.
+ */
+export function allowanceFor (bytes: number, chance: number): number {
+  return ALLOWANCE_FACTOR * bytes / chance
+}
+
+/** The `since` of the widest compaction that is due and costs at most `allowance` bytes; null if there is none. */
+export function nextCompaction ({ vector, bytes, deltas }: Situation, allowance: number): Vector | null {
   const known = deltas.filter(delta => covers(vector, delta.vector))
-  const wasteful = WASTE_FACTOR * (bytes + BYTES_PER_WRITER * vector.size) + WASTE_BYTES
-  if (bytesOf(known) > wasteful) return EMPTY
+  const stateBytes = bytes + BYTES_PER_WRITER * vector.size
+  if (bytesOf(known) > WASTE_FACTOR * stateBytes + WASTE_BYTES && stateBytes <= allowance) return EMPTY
   const limit = Math.max(DELTAS_MIN, Math.min(DELTAS_MAX, Math.floor(CACHED_WRITERS_MAX / vector.size)))
-  const merged = known.length >= limit ? newestTier(known, limit) : []
-  if (merged.length === 0 && covers(reach, vector)) return null
-  const resent = damaged.filter(delta => covers(vector, delta.vector) && !covers(reach, delta.vector))
-  return [...merged, ...resent].reduce((since, delta) => intersection(since, delta.since), reach)
+  if (known.length < limit) return null
+  const sorted = sortedBy(known, ({ vector }) => dotsOf(vector))
+  // The second choice keeps small files from piling up while small writes cannot afford to merge large deltas.
+  for (const merged of [newestTier(sorted, limit), sorted.slice(-Math.ceil(limit / 2))]) {
+    const since = commonSince(vector, merged)
+    if (Math.min(stateBytes, bytesOf(known.filter(delta => !covers(since, delta.vector)))) <= allowance) return since
+  }
+  return null
+}
+
+/** The highest `since`, up to `vector`, with which a new delta replaces all of these. */
+export function commonSince (vector: Vector, deltas: readonly Span[]): Vector {
+  return deltas.reduce((since, delta) => intersection(since, delta.since), vector)
 }
 
 /**
  * All but a prefix that ends with a delta larger than all later ones together. So a byte is written again only when
  * the size of its delta doubles. A few small deltas before a much larger one stay too: they are not worth its bytes.
  */
-function newestTier (deltas: readonly Delta[], limit: number): Delta[] {
-  const sorted = sortedBy(deltas, ({ vector }) => countBeyond(vector, EMPTY))
+function newestTier (sorted: readonly Delta[], limit: number): Delta[] {
   let [kept, passed, later] = [0, 0, bytesOf(sorted)]
   for (const [i, { bytes }] of sorted.slice(0, limit / 2).entries()) {
     later -= bytes
@@ -92,6 +106,14 @@ function newestTier (deltas: readonly Delta[], limit: number): Delta[] {
     else passed += bytes
   }
   return sorted.slice(kept)
+}
+
+const dotCounts = new WeakMap<Vector, number>()
+
+/** How many dots a vector has. */
+export function dotsOf (vector: Vector): number {
+  if (!dotCounts.has(vector)) dotCounts.set(vector, countBeyond(vector, EMPTY))
+  return dotCounts.get(vector) as number
 }
 
 function bytesOf (deltas: readonly Delta[]): number {

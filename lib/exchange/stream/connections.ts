@@ -19,6 +19,9 @@ export interface StreamEvents {
   readonly onDisconnect?: ((address: Address) => void) | undefined
   readonly onReconnect?: ((address: Address) => void) | undefined
   readonly onFail?: ((address: Address) => void) | undefined
+  /** A session has begun, or has ended with this knowledge of the other side. */
+  readonly onSession?: (() => void) | undefined
+  readonly onSessionEnd?: ((link: Conversation['link']) => void) | undefined
   /** A setting that is no error, but has no effect. */
   readonly onWarning?: ((warning: string) => void) | undefined
 }
@@ -82,6 +85,7 @@ export class Connections implements NetworkHandler {
     this.conversations.set(id, conversation)
     this.#parts.site.refresh()
     this.#onLocated(conversation)
+    this.#events.onSession?.()
   }
 
   onFrame (session: Session, body: Uint8Array): void {
@@ -112,6 +116,7 @@ export class Connections implements NetworkHandler {
     for (const peer of this.#peers.all) {
       if (peer.id === session.peer.id) Object.assign(peer, { problem, last: conversation.link })
     }
+    this.#events.onSessionEnd?.(conversation.link)
     this.#onChange()
     if (address !== null) this.#events.onDisconnect?.(address)
   }

@@ -17,6 +17,7 @@ import { acquire, runOnOne, tryAcquire } from '../../../lib/lock/index.ts'
 import { monitor } from '../../../lib/monitor/index.ts'
 import { runBlock } from '../../support/eventual-manual.ts'
 import { MemoryFolder } from '../archive/memory-folder.ts'
+import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 30_000
 const host = '127.0.0.1'
@@ -120,6 +121,29 @@ test('a node is ready without its peers, and emits the events of connections', {
   t.equal(await peer.db.get('a'), '1')
   const [disconnect] = await Promise.all([next(node, 'disconnect'), peer.close()])
   t.deepEqual([connect, disconnect], [[host, port], [host, port]])
+})
+
+test('flush() waits until another node has the writes, and no longer', { timeout }, async (t) => {
+  const office = start(t, { name: 'office' })
+  const { address } = await office.listen({ host, port: 0 })
+  await office.exchange.flush()
+  const laptop = start(t, { name: 'laptop', peers: [address] })
+  await Promise.all([laptop.db.put('monday', 'dentist'), office.db.put('sunday', 'rest')])
+  await laptop.exchange.flush()
+  await office.exchange.flush()
+  await laptop.db.close()
+  await eventually(() => office.exchange.stats().links.length === 0)
+  await office.exchange.flush()
+  t.deepEqual([office.exchange.stats().lagMs, office.exchange.stats().sites[0]?.site], [0, 'laptop'])
+
+  await office.db.put('tuesday', 'audit')
+  const flushed = office.exchange.flush()
+  await office.exchange.conflicts().next()
+  t.match(String(await failure(office.exchange.flush({ timeoutMs: 200 }))), /no other node is connected/)
+  t.ok(office.exchange.stats().lagMs > 0)
+  await laptop.db.open()
+  await flushed
+  t.equal(await laptop.db.get('tuesday'), 'audit')
 })
 
 test('transactions and idempotency keys hold per node; merge and conflicts() settle the rest', { timeout }, async (t) => {

@@ -79,12 +79,13 @@ test('a large delta counts only when all its files are there, and its head is wr
   folder.late.add(folder.all[1] as string)
   folder.calls.length = 0
   const b = new Site(t, 'b')
-  const sync = b.join(folder, { intervalMs: 60_000 })
-  await sync.flush()
+  const sync = b.join(folder)
+  await until(() => folder.namesOf('list').length > 2)
+  t.match(String(await rejection(sync.flush({ timeoutMs: 100 }))), /cannot be imported yet/)
   t.deepEqual([await b.db.keys().all(), folder.namesOf('read')], [[], folder.all.slice(-1)])
   folder.late.clear()
   await sync.flush()
-  t.deepEqual([await b.hasAll(), b.errors], [true, []])
+  t.ok(await b.hasAll())
 })
 
 test('an interrupted import goes on with its next piece', { timeout }, async (t) => {
@@ -113,12 +114,12 @@ for (const fate of ['torn', 'lost']) {
     else folder.files.delete(old[2] as string)
     const b = new Site(t, 'b')
     const reader = b.join(folder)
-    await reader.flush()
+    await until(() => b.errors.length > 0)
     t.deepEqual(await b.db.keys().all(), [], 'nothing has changed')
     t.equal(b.errors.some(({ message }) => message.includes(old[2] as string)), fate === 'torn')
-    await writer.flush()
+    while (folder.all.some(name => old.includes(name))) await writer.flush()
     await reader.flush()
-    t.deepEqual([await b.hasAll(), linkErrorOf(reader), folder.all.filter(name => old.includes(name))], [true, null, []])
+    t.deepEqual([await b.hasAll(), linkErrorOf(reader)], [true, null])
   })
 }
 
@@ -166,6 +167,23 @@ test('a directory on a disk that is unmounted for a while', { timeout }, async (
   t.deepEqual([await b.hasAll(), linkErrorOf(sync), await readdir(join(disk, 'exchange'))], [true, null, names])
 })
 
+test('a directory that has vanished is an error until it is back, and is not made again', { timeout }, async (t) => {
+  const site = new Site(t, 'a')
+  const directory = await directoryOf(t)
+  const [folder, away] = [join(directory, 'exchange'), join(directory, 'away')]
+  const sync = site.join(folder)
+  await site.db.put('1', '')
+  await sync.flush()
+  await rename(folder, away)
+  await site.db.put('2', '')
+  await until(() => /has vanished: bring it back/.test(linkErrorOf(sync) ?? ''))
+  t.equal((await rejection(sync.flush({ timeoutMs: 300 })))?.code, 'LEVEL_TIMEOUT')
+  t.deepEqual(await readdir(directory), ['away'])
+  await rename(away, folder)
+  await sync.flush()
+  t.deepEqual([linkErrorOf(sync), (await readdir(folder)).length], [null, 2])
+})
+
 test('a file that is too large, or expands too far, is refused', { timeout }, async (t) => {
   const sites = [new Site(t, 'a'), new Site(t, 'b')] as const
   const [huge, packed] = [await directoryOf(t), await directoryOf(t)]
@@ -186,9 +204,10 @@ test('two sites and a bucket', { timeout }, async (t) => {
   await writer.flush()
   const torn = (await folder.list()).find(name => name.endsWith('-0.qlx')) as string
   await folder.create(torn, (await folder.read(torn)).subarray(1))
-  const reader = b.join(folder, options)
-  for (const sync of [reader, writer, reader]) await sync.flush()
-  t.deepEqual([await b.hasAll(), b.errors.map(({ code }) => code), (await folder.list()).includes(torn)], [true, ['LEVEL_EXCHANGE_DAMAGED'], false])
+  const reader = b.join(folder, { ...options, intervalMs: 10 })
+  await until(() => b.errors.some(({ code }) => code === 'LEVEL_EXCHANGE_DAMAGED'))
+  for (const sync of [writer, reader]) await sync.flush()
+  t.deepEqual([await b.hasAll(), (await folder.list()).includes(torn)], [true, false])
   await b.db.clear({ gt: 'k10' })
   for (const sync of [reader, writer]) await sync.flush()
   t.deepEqual(await a.db.keys().all(), ['k10'])

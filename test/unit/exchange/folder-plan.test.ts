@@ -1,7 +1,7 @@
 /** The decisions about a folder, on deltas that are only vectors and sizes. */
 import test from 'tape'
 import type { Delta } from '../../../lib/exchange/folder/plan.ts'
-import { DELTAS_MAX, importsFor, nextExport, reachOf, replaces } from '../../../lib/exchange/folder/plan.ts'
+import { allowanceFor, DELTAS_MAX, importsFor, nextCompaction, reachOf, replaces } from '../../../lib/exchange/folder/plan.ts'
 import type { Vector } from '../../../lib/exchange/model/vector.ts'
 import { countBeyond, covers, EMPTY, intersection, union } from '../../../lib/exchange/model/vector.ts'
 import { Random } from '../../../lib/sim/random.ts'
@@ -18,12 +18,14 @@ class Site {
   readonly #folder: Set<Delta>
   readonly #bytesOf: (dots: number) => number
   readonly #imports: boolean
+  readonly #random: Random
 
   constructor (name: string, folder: Set<Delta>, bytesOf: (dots: number) => number, imports = true) {
     this.#name = name
     this.#folder = folder
     this.#bytesOf = bytesOf
     this.#imports = imports
+    this.#random = new Random(name.charCodeAt(0))
   }
 
   write (dots: number): void {
@@ -37,12 +39,16 @@ class Site {
       this.vector = union(this.vector, next.vector)
     }
     const { vector } = this
-    const since = nextExport({ vector, bytes: this.#bytesOf(countBeyond(vector, EMPTY)), reach: reachOf(listed), deltas: listed, damaged: [] })
+    const reach = reachOf(listed)
+    if (covers(reach, vector)) return
+    yield
+    const news = this.#add(reach)
+    listed = [...listed, news]
+    const situation = { vector: news.vector, bytes: this.#bytesOf(countBeyond(vector, EMPTY)), deltas: listed }
+    const since = nextCompaction(situation, allowanceFor(news.bytes, 1 - this.#random.next()))
     if (since === null) return
     yield
-    const delta = { since: intersection(since, vector), vector, bytes: this.#bytesOf(countBeyond(vector, since)) }
-    this.#folder.add(delta)
-    this.written += delta.bytes
+    const delta = this.#add(since)
     const replaced = listed.filter(old => replaces(delta, old))
     if (replaced.length > 1) this.compactions++
     for (const old of replaced) {
@@ -52,6 +58,14 @@ class Site {
   }
 
   wholeRound (): void { Array.from(this.round()) }
+
+  #add (since: Vector): Delta {
+    const { vector } = this
+    const delta = { since: intersection(since, vector), vector, bytes: this.#bytesOf(countBeyond(vector, since)) }
+    this.#folder.add(delta)
+    this.written += delta.bytes
+    return delta
+  }
 }
 
 function vectorOf (counters: Record<string, number>): Vector {
@@ -117,7 +131,7 @@ test('sites that compact at once, crash, and see old listings lose nothing', { t
     for (const site of sites) site.wholeRound()
     t.ok(covers(slowReach(folder), all) && sites.slice(0, 3).every(site => covers(site.vector, all)), `seed ${seed}: all have all`)
     t.deepEqual(sites.map(site => site.written), written, 'and write no more')
-    t.ok(folder.size <= DELTAS_MAX, `${folder.size} files`)
+    t.ok(folder.size <= 3 * DELTAS_MAX, `${folder.size} files`)
     compactions += sites.reduce((sum, site) => sum + site.compactions, 0)
   }
   t.ok(compactions > scaled(10) && overlaps > scaled(10), `${compactions} compactions, ${overlaps} deletions beside another round`)
@@ -143,8 +157,20 @@ test('compaction writes each byte a few times, and leaves a large delta alone', 
     most = Math.max(most, folder.size)
   }
   const times = (site.written - 100 * 1e9) / (100 * count)
-  t.ok(times > 1.5 && times < 2 + Math.log2(count / DELTAS_MAX), `${times.toFixed(1)} times`)
-  t.equal(most, DELTAS_MAX)
+  t.ok(times > 1.2 && times < 4, `${times.toFixed(1)} times`)
+  t.ok(most >= DELTAS_MAX && most < 4 * DELTAS_MAX, `at most ${most} files`)
+})
+
+test('compactions cost a few times the new data, even if no site ever sees those of another', { timeout }, async (t) => {
+  const random = new Random(1)
+  const deltas = Array.from({ length: DELTAS_MAX }, (_, i) => ({ since: vectorOf({ a: i }), vector: vectorOf({ a: i + 1 }), bytes: 100 }))
+  const situation = { vector: vectorOf({ a: DELTAS_MAX }), bytes: 100 * DELTAS_MAX, deltas }
+  let cost = 0
+  for (let site = 0; site < 1000; site++) {
+    const since = nextCompaction(situation, allowanceFor(100, 1 - random.next()))
+    if (since !== null) cost += 100 * countBeyond(situation.vector, since)
+  }
+  t.ok(cost > 2 * 100 * 1000 && cost < 7 * 100 * 1000, `${cost / (100 * 1000)} times`)
 })
 
 test('deltas that outweigh the state are replaced by one', { timeout }, async (t) => {
@@ -155,14 +181,14 @@ test('deltas that outweigh the state are replaced by one', { timeout }, async (t
     site.wholeRound()
     return folder.size
   })
-  t.deepEqual(sizes, [1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6, 1, 2])
+  t.deepEqual(sizes, [1, 2, 3, 4, 5, 1, 2, 3, 4, 5, 1, 2, 3, 4])
 })
 
 test('with 10,000 writers, fewer headers are kept', { timeout }, async (t) => {
   const vector = new Map(Array.from({ length: 10_000 }, (_, i) => [String(i), 1]))
   const since = (count: number): Vector | null => {
     const deltas = Array.from({ length: count }, () => ({ since: EMPTY, vector, bytes: 1 }))
-    return nextExport({ vector, bytes: 1e9, reach: vector, deltas, damaged: [] })
+    return nextCompaction({ vector, bytes: 1e9, deltas }, Infinity)
   }
   t.deepEqual([since(49), since(50)?.size], [null, 0])
 })

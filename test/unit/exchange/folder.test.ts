@@ -1,10 +1,13 @@
 /** Real sites and a folder that has bad days, in virtual time. */
 import test from 'tape'
 import { seal } from '../../../lib/archive/seal.ts'
-import { sleep } from '../../../lib/base/wait.ts'
-import { LEFTOVER_MS } from '../../../lib/exchange/folder/exporter.ts'
+import { LEFTOVER_MS } from '../../../lib/exchange/folder/cleaner.ts'
+import { newId } from '../../../lib/exchange/folder/files.ts'
+import { DELIVERY_MS_MAX } from '../../../lib/exchange/folder/patience.ts'
 import { DELTAS_MAX } from '../../../lib/exchange/folder/plan.ts'
 import type { ExchangeOptions } from '../../../lib/exchange/index.ts'
+import { exchange } from '../../../lib/exchange/index.ts'
+import { SimCluster } from '../../../lib/sim/index.ts'
 import { rejection } from '../replicator/trio.ts'
 import type { SimSite } from './folder-sites.ts'
 import { INTERVAL_MS, SimSites, systemError, WatchedFolder } from './folder-sites.ts'
@@ -20,6 +23,11 @@ async function send (site: SimSite, ...keys: string[]): Promise<void> {
     await site.put(key)
     await site.flush()
   }
+}
+
+/** The message with which `flush()` times out after some intervals; undefined if it resolves. */
+async function timeoutOf (sites: SimSites, { sync }: SimSite, intervals = 5): Promise<string | undefined> {
+  return (await rejection(sites.cluster.until(sync.flush({ timeoutMs: intervals * INTERVAL_MS }))))?.message
 }
 
 function numbered (prefix: string, count: number): string[] {
@@ -69,12 +77,14 @@ test('a lost file is reported, and sent again by any site that has its data', { 
   b.machine.kill()
   sites.folder.files.delete(sites.folder.all[1] as string)
   const c = await sites.start('c')
-  await send(c, 'c')
+  await c.put('c')
+  t.match(await timeoutOf(sites, c) ?? '', /1 delta in memory cannot be imported yet/)
   t.deepEqual([await c.keys(), c.error()], [['1', 'c'], null], 'it may still come')
-  await sites.pass(65)
+  await sites.jump(300 * INTERVAL_MS)
   t.match(c.error() ?? '', /\.qlx in memory cannot be used: files that it depends on are missing/)
   await sites.start('b')
   await sites.pass(4)
+  await sites.jump(300 * INTERVAL_MS)
   t.deepEqual([await c.keys(), c.error()], [['1', '2', '3', 'c'], null])
   t.deepEqual(c.errors.map(({ code }) => code), ['LEVEL_EXCHANGE_DAMAGED'])
 })
@@ -91,12 +101,13 @@ for (const damage of ['torn', 'on a bad sector']) {
     else folder.before = (call, name) => { if (call === 'read' && name === bad) throw systemError('EIO') }
     a.machine.pause()
     const b = await sites.start('b')
-    await sites.pass(10)
-    t.deepEqual(await b.keys(), ['1'])
+    await sites.pass(50)
+    t.deepEqual([await b.keys(), folder.all.length], [['1'], 3], 'it may still be copied, or the connection be down')
+    await sites.pass(35)
     t.ok(b.error()?.includes(bad), b.error() ?? '')
     t.ok(folder.files.has(bad.replace('.qlx', '-damaged.qlx')))
     a.machine.resume()
-    await sites.pass(5)
+    await sites.pass(70)
     t.deepEqual([await b.keys(), b.error(), folder.all.length], [['1', '2', '3'], null, 2])
     t.deepEqual(b.errors.map(({ code }) => code), [damage === 'torn' ? 'LEVEL_EXCHANGE_DAMAGED' : 'EIO'])
   })
@@ -113,7 +124,7 @@ test('a file that was read in the middle of its copy is imported when it is whol
   await sites.pass(2)
   sites.folder.files.set(name, bytes)
   await sites.pass(8)
-  t.deepEqual([await b.keys(), b.error(), b.errors.length], [['1'], null, 1])
+  t.deepEqual([await b.keys(), b.error(), b.errors.length], [['1'], null, 0])
   const c = await sites.start('c')
   await c.flush()
   t.deepEqual(await c.keys(), ['1'])
@@ -226,7 +237,7 @@ test('a site with an older schema waits, and still sends', { timeout }, async (t
   t.deepEqual(await upgraded.keys(), ['new', 'old'])
 })
 
-test('a push-only site imports nothing, and a pull-only site writes nothing', { timeout }, async (t) => {
+test('a push-only site imports nothing, and a pull-only site writes only markers', { timeout }, async (t) => {
   const sites = new SimSites()
   const [push, both] = [await sites.start('push', { direction: 'push' }), await sites.start('both')]
   await send(both, 'both')
@@ -237,54 +248,165 @@ test('a push-only site imports nothing, and a pull-only site writes nothing', { 
   for (const [name, bytes] of sites.folder.files) folder.files.set(name, bytes)
   folder.tear(folder.all[2] as string)
   const pull = await sites.start('pull', { folder, direction: 'pull' })
-  await send(pull, 'pull')
+  await pull.put('pull')
+  t.ok(await timeoutOf(sites, pull), 'flush() waits for the torn file')
   t.deepEqual(await pull.keys(), ['both', 'pull', 'push1'])
-  t.deepEqual([folder.namesOf('create'), folder.namesOf('delete'), pull.errors.length], [[], [], 1])
+  t.deepEqual([folder.namesOf('create'), folder.namesOf('delete'), pull.errors.length], [[], [], 0])
+  await sites.pass(80)
+  t.deepEqual([folder.namesOf('create').map(name => name.slice(16)), pull.errors.length], [['-damaged.qlx'], 1])
 })
 
-test('compaction: the disk is full, then two sites do it at once, and at first cannot delete', { timeout }, async (t) => {
+test('flush() writes again what another site has lost, without the long wait', { timeout }, async (t) => {
+  const sites = new SimSites()
+  const [a, b] = [await sites.start('a'), await sites.start('b')]
+  await send(a, '1')
+  await b.flush()
+  a.machine.kill()
+  sites.folder.files.clear()
+  await sites.pass(3)
+  t.deepEqual([b.error(), sites.folder.all], ['All files of the exchange have vanished from memory', []])
+  t.equal(await timeoutOf(sites, b, 12), undefined)
+  const c = await sites.start('c')
+  await c.flush()
+  t.deepEqual([await c.keys(), b.error()], [['1'], null])
+})
+
+test('the writer finds damage that a reader without the right to write cannot report', { timeout }, async (t) => {
+  const sites = new SimSites()
+  const { folder } = sites
+  await send(await sites.start('a', { direction: 'push' }), '1')
+  await sites.pass(2)
+  folder.tear(folder.all[0] as string)
+  const refuse = async (): Promise<void> => { throw systemError('EROFS') }
+  const readOnly = { list: () => folder.list(), read: (name: string) => folder.read(name), create: refuse, delete: refuse }
+  const b = await sites.start('b', { folder: readOnly, direction: 'pull' })
+  await sites.pass(120)
+  t.deepEqual([await b.keys(), b.error(), folder.all.length], [['1'], null, 1])
+  t.deepEqual(b.errors.filter(({ code }) => code === 'EROFS'), [])
+})
+
+test('a mount that lists from its cache and answers EIO loses no file', { timeout }, async (t) => {
   const sites = new SimSites()
   const { folder } = sites
   const a = await sites.start('a')
-  const keys = numbered('k', DELTAS_MAX)
+  await send(a, '1', '2')
+  a.machine.kill()
+  const names = folder.all
+  folder.before = call => { if (call === 'read') throw systemError('EIO') }
+  const b = await sites.start('b')
+  t.match(await timeoutOf(sites, b) ?? '', /EIO/)
+  for (let i = 0; i < 3; i++) await sites.jump(2 * DELIVERY_MS_MAX)
+  folder.before = () => {}
+  await b.flush()
+  t.deepEqual([await b.keys(), folder.all, b.error()], [['1', '2'], names, null])
+})
+
+test('compaction: nothing is deleted while the disk is full, and each site deletes its own', { timeout }, async (t) => {
+  const sites = new SimSites()
+  const { folder } = sites
+  const [a, b, gone] = [await sites.start('a'), await sites.start('b'), await sites.start('gone')]
+  await send(gone, 'gone')
+  gone.machine.kill()
+  await send(b, 'b')
+  const [ofGone, ofB] = folder.all as [string, string]
+  b.machine.pause()
+  const keys = numbered('k', DELTAS_MAX - 3)
   await send(a, ...keys)
   folder.before = call => { if (call === 'create') throw systemError('ENOSPC') }
-  const b = await sites.start('b')
-  await b.put('b')
   await a.put('a')
-  await sites.cluster.run(() => b.errors.length > 0 && a.errors.length > 0)
-  t.deepEqual([folder.all.length, folder.namesOf('delete')], [DELTAS_MAX, []], 'nothing goes before its replacement is stored')
-  folder.before = async call => {
-    // Both have listed before either has written.
-    if (call === 'create') await sleep(a.machine.process, 10 * INTERVAL_MS)
-    if (call === 'delete') throw systemError('EPERM')
+  await sites.pass(40)
+  t.deepEqual([folder.all.length, folder.namesOf('delete')], [DELTAS_MAX - 1, []])
+  folder.before = call => { if (call === 'delete') throw systemError('EPERM') }
+  await a.flush()
+  // Each write may be the one that pays for the compaction.
+  while (folder.namesOf('delete').length === 0) {
+    keys.push(`later ${keys.length + 1000}`)
+    await send(a, keys.at(-1) as string)
   }
-  await sites.cluster.until(Promise.all([a.sync.flush(), b.sync.flush()]))
+  const files = folder.all.length
   await sites.pass(30)
-  t.equal(folder.all.length, DELTAS_MAX + 2, 'it is not repeated')
+  t.equal(folder.all.length, files, 'it is not repeated')
   folder.before = () => {}
-  await sites.pass(3)
-  t.deepEqual([folder.all.length, a.error(), a.errors.map(({ code }) => code)], [2, null, ['ENOSPC', 'EPERM']])
+  await sites.pass(10)
+  t.deepEqual([folder.all.slice(0, 2), a.errors.map(({ code }) => code)], [[ofGone, ofB], ['ENOSPC', 'EPERM']])
+  t.ok(folder.all.length < 40, `${folder.all.length} files`)
+  b.machine.resume()
+  await sites.pass(45)
+  t.deepEqual([folder.files.has(ofGone), folder.files.has(ofB)], [true, false])
+  await sites.jump(300 * INTERVAL_MS)
+  t.deepEqual([folder.files.has(ofGone), a.error()], [false, null], 'the writer of the replacement deletes the rest')
   a.machine.kill()
   b.machine.kill()
   const c = await sites.start('c')
   await c.flush()
-  t.deepEqual([await c.keys(), c.errors], [['a', 'b', ...keys], []])
+  t.deepEqual([await c.keys(), c.errors], [['a', 'b', 'gone', ...keys], []])
 })
 
-test('leftovers go after an hour without change', { timeout }, async (t) => {
+test('a site deletes its own leftovers, also after a restart, and never those of others', { timeout }, async (t) => {
   const sites = new SimSites()
   const { folder } = sites
-  const growing = 'f'.repeat(16)
-  for (const name of [`${ID}-0.qlx`, `${'1'.repeat(16)}-damaged.qlx`, `${'2'.repeat(16)}.qlx`, `${growing}-0.qlx`]) folder.files.set(name, Uint8Array.of(1))
+  const { machine } = await sites.start('a')
+  const own = (suffix: string): string => newId(machine.replicator.stats().cluster, machine.process) + suffix
+  const foreign = [`${ID}-0.qlx`, `${'1'.repeat(16)}-damaged.qlx`, `${'2'.repeat(16)}-1.qlx`]
+  const [piece, growing] = [own('-0.qlx'), own('-0.qlx')]
+  for (const name of [...foreign, piece, growing, own('.qlx'), own('-damaged.qlx')]) folder.files.set(name, Uint8Array.of(1))
+  machine.kill()
   const a = await sites.start('a')
   await sites.pass(2)
   await sites.jump(0.8 * LEFTOVER_MS)
-  t.deepEqual(folder.namesOf('delete'), [])
-  folder.files.set(`${growing}-1.qlx`, Uint8Array.of(1))
+  t.deepEqual(folder.all, [...foreign, piece, growing], 'its damaged head file and its marker are gone')
+  const next = growing.replace('-0', '-1')
+  folder.files.set(next, Uint8Array.of(1))
   await sites.pass(2)
   await sites.jump(0.5 * LEFTOVER_MS)
-  t.deepEqual([folder.all, a.error()], [[`${growing}-0.qlx`, `${growing}-1.qlx`], null])
+  t.deepEqual(folder.all, [...foreign, growing, next])
+  await sites.jump(10 * DELIVERY_MS_MAX)
+  t.deepEqual([folder.all, a.error()], [foreign, null])
+})
+
+test('a folder that hangs is an error until it answers, even if the call never returns', { timeout }, async (t) => {
+  const sites = new SimSites()
+  const a = await sites.start('a')
+  await send(a, '1')
+  sites.folder.before = async () => { await new Promise(() => {}) }
+  await sites.pass(12)
+  t.match(a.error() ?? '', /memory has not answered for 10 s/)
+  await a.put('2')
+  await sites.pass(60)
+  t.deepEqual([a.sync.stats().error?.code, a.sync.stats().links[0]?.connected], ['ETIMEDOUT', false])
+  sites.folder.before = () => {}
+  await a.flush()
+  t.deepEqual([a.error(), a.errors.length, sites.folder.all.length], [null, 1, 2])
+})
+
+test('stats() tell when each other site was last heard', { timeout }, async (t) => {
+  const sites = new SimSites()
+  await send(await sites.start('earlier'), '1')
+  const [a, b] = [await sites.start('a'), await sites.start('b')]
+  const mistyped = await sites.start('mistyped', { folder: new WatchedFolder() })
+  await send(mistyped, 'alone')
+  await sites.pass(2)
+  await send(b, '2')
+  await a.flush()
+  const heardAt = a.machine.process.wall()
+  await sites.pass(20)
+  const heard = a.sync.stats().sites
+  t.deepEqual(heard.map(({ site, lastHeard }) => [site, lastHeard !== null]), [['b', true], ['earlier', false]])
+  t.ok(Math.abs((heard[0]?.lastHeard ?? 0) - heardAt) < INTERVAL_MS)
+  t.deepEqual(mistyped.sync.stats().sites, [])
+})
+
+test('an idle site of three nodes lists less often than one node, and is quick again at once', { timeout }, async (t) => {
+  const [cluster, folder] = [new SimCluster({ seed: 1 }).start(), new WatchedFolder()]
+  await cluster.run(() => cluster.ready)
+  const syncs = cluster.machines.map(({ replicator }) => exchange(replicator, { folder, intervalMs: INTERVAL_MS }))
+  await cluster.until(Promise.all(syncs.map(sync => sync.flush())))
+  await cluster.run(() => false, 10 * INTERVAL_MS)
+  folder.calls.length = 0
+  await cluster.run(() => false, 60 * INTERVAL_MS)
+  t.ok(folder.calls.length > 30 && folder.calls.length < 48, `${folder.calls.length} calls; one node makes 48 to 60`)
+  await cluster.until(cluster.machine('b').db.put('key', 'value'))
+  t.ok(await cluster.run(() => folder.all.length > 0, 1.5 * INTERVAL_MS))
 })
 
 test('close() ends flush() and the rounds, although the folder hangs', { timeout }, async (t) => {
@@ -338,6 +460,8 @@ test('a synchronised directory delivers in any order, loses and tears files, whi
       running[i] = await start(i)
     }
     isRough = false
+    // A site that was killed does not know that a missing file was its own.
+    for (let i = 0; i < 3; i++) await sites.pass(40).then(() => sites.jump(2 * DELIVERY_MS_MAX))
     await sites.pass(40)
     for (const site of running) t.deepEqual(await site.keys(), keys, `seed ${seed}`)
     for (const copy of copies) copy.calls.length = 0

@@ -18,6 +18,8 @@ import { toHex } from '../../../lib/wire/hex.ts'
 type Call = 'standing' | 'export' | 'piece' | 'receive'
 
 export class VectorReplica implements Replica {
+  readonly cluster = ''
+  readonly members = 1
   readonly name: string
   readonly site: string
   readonly env: SimProcess

@@ -17,7 +17,7 @@ const timeout = 60_000
 
 const link: LinkStats = { kind: 'stream', to: 'oslo:4000', site: 'oslo', connected: true, lastContact: 1000, unsent: 0, lagMs: 0, error: null }
 const well: ExchangeStats = {
-  name: 'calendar', site: 'lisbon', direction: 'both', status: 'running', keys: 9, conflicts: 2, tombstones: 0, pending: 0, writers: 2, lagMs: 0, errors: 0, error: null, secrets: [], links: [link]
+  name: 'calendar', site: 'lisbon', direction: 'both', status: 'running', keys: 9, conflicts: 2, tombstones: 0, pending: 0, writers: 2, lagMs: 0, errors: 0, error: null, secrets: [], links: [link], sites: [{ site: 'oslo', lastHeard: 1000 }]
 }
 
 async function serve (t: Test, listener: RequestListener): Promise<string> {
@@ -70,9 +70,12 @@ test('two sites with a conflict are shown, and so is the loss of one', { timeout
   t.match(await textOf(`${url}/metrics`), /^quorum_level_exchange_conflicts{exchange="default"} 1$/m)
   t.match((await runCommand(['status', url])).stdout, /^default +db1 +lisbon +1 of 1 +0 ms +.* ago +1 +0 +running$/m)
 
+  t.match(await textOf(url), /last heard: oslo .* ago/)
+
   await there.close()
   while (here.stats().links[0]?.connected === true) await new Promise(resolve => setTimeout(resolve, 5))
   t.equal((await statusOf(url)).health, 'fair')
+  t.deepEqual(here.stats().sites.map(({ site }) => site), ['oslo'])
   t.match(await textOf(`${url}/metrics`), /^quorum_level_exchange_links{exchange="default",state="disconnected"} 1$/m)
 })
 
@@ -88,6 +91,7 @@ test('an exchange in trouble is not healthy, and the node stays ready', { timeou
     [{ error: { code: '', message: '' } }, 'fair', /^failing: /],
     [{ links: [link, away, away] }, 'fair', /^not connected with oslo \(oslo:4000\) and 1 more$/],
     [{ lagMs: 600_000 }, 'fair', /^10 min behind$/],
+    [{ links: [{ ...link, kind: 'folder', site: null }], sites: [] }, 'fair', /^alone: its folder has no file of another/],
     [{ links: [] }, 'fair', /^not connected with any site$/]
   ]
   for (const [trouble, health, state] of cases) {
@@ -103,7 +107,7 @@ test('names and errors stay text, and a thousand links add no series', { timeout
   const text = '<img src=x>"\n\x1b[2J'
   const error = { code: text, message: text }
   let links: LinkStats[] = [{ ...link, kind: 'folder', to: text, site: text, error }]
-  const url = await reporting(t, () => [{ ...well, name: text, site: text, error, links }])
+  const url = await reporting(t, () => [{ ...well, name: text, site: text, error, links, sites: [{ site: text, lastHeard: null }] }])
   const series = async (): Promise<string[]> => (await textOf(`${url}/metrics`)).match(/^quorum_level_exchange.*}/gm) ?? []
   const few = await series()
   t.ok(few.includes('quorum_level_exchange_failing{exchange="<img src=x>\\"\\n\x1b[2J"}'))

@@ -1,0 +1,115 @@
+/** Writes and withdraws markers, and deletes deltas that are replaced and the leftovers of this site. */
+import type { Vector } from '../model/vector.ts'
+import { covers } from '../model/vector.ts'
+import type { Catalog } from './catalog.ts'
+import type { Entry, StoredDelta } from './entry.ts'
+import type { Part } from './files.ts'
+import type { Patience } from './patience.ts'
+import { DELIVERY_MS_MAX } from './patience.ts'
+
+/** Pieces that another process of this site has left without a head file are deleted after at least this time. */
+export const LEFTOVER_MS = 3_600_000
+/** A replaced delta stays for this many listings, so that sites which keep up need not read its replacement. */
+const GRACE_LISTINGS = 30
+/** Other sites get this many intervals to delete their own replaced deltas, if the folder is not synchronised. */
+const FOREIGN_INTERVALS = 300
+/** A round stops deleting after this many files. Some synchronisers ask their user about more at once. */
+const DELETIONS_MAX = 100
+
+export class Cleaner {
+  readonly #catalog: Catalog
+  readonly #patience: Patience
+  /** The entries whose marker this node has written. */
+  readonly #marked = new WeakSet<Entry>()
+
+  constructor (catalog: Catalog, patience: Patience) {
+    this.#catalog = catalog
+    this.#patience = patience
+  }
+
+  /** The replacements that must be read whole before this site deletes anything for them. */
+  get unverified (): Set<StoredDelta> {
+    const replacements = this.#catalog.view.irregular.map(({ delta }) => delta && this.#replacementOf(delta))
+    return new Set(replacements.filter((delta): delta is StoredDelta => delta?.isVerified === false))
+  }
+
+  /** Asks for the data of damaged files, and withdraws the request when a file has turned out whole or is gone. */
+  async mark (): Promise<void> {
+    const catalog = this.#catalog
+    const entries = catalog.view.irregular.filter(({ failure, isMarked }) => isMarked || failure !== null)
+    await forEach(entries, async entry => {
+      const { delta, failure, isMarked } = entry
+      if (isMarked && failure === null && this.#marked.has(entry)) await catalog.delete(entry, 'damaged')
+      if (isMarked || failure?.isDamage !== true) return
+      if (delta !== null && (entry.isOwn || delta.isReplaced || covers(catalog.view.reach, delta.vector))) return
+      await catalog.createMarker(entry)
+      this.#marked.add(entry)
+    })
+  }
+
+  /** `vector`: of the site. `abandoned`: the ids that this node has failed to write. */
+  async sweep (vector: Vector, abandoned: Set<string>): Promise<void> {
+    const catalog = this.#catalog
+    const entries = catalog.view.irregular
+    let deletions = 0
+    const isGarbage = (entry: Entry): boolean => entry.delta === null
+      ? this.#isLeftover(entry, vector, abandoned)
+      : !entry.isRefused && this.#replacementOf(entry.delta)?.isVerified === true
+    await forEach(entries.filter(isGarbage), async entry => {
+      if (deletions >= DELETIONS_MAX) return
+      // The head file goes after the pieces, so that what a crash leaves is still known to be replaced.
+      const parts: Part[] = [...[...entry.parts].filter(part => typeof part === 'number'), 'head', 'damaged']
+      for (const part of parts.filter(part => entry.parts.has(part))) {
+        await catalog.delete(entry, part)
+        deletions++
+      }
+    })
+    // A file whose creation has failed may be in the next listing.
+    for (const id of [...abandoned].slice(0, -1)) if (!entries.some(entry => entry.id === id)) abandoned.delete(id)
+  }
+
+  /** The delta for which it is this site's turn to delete `old`, once that delta is verified; null if there is none. */
+  #replacementOf (old: StoredDelta): StoredDelta | null {
+    const { listings, listedAt } = this.#catalog
+    const { isSynchronised, intervalMs } = this.#patience
+    const isBad = old.entry.isMarked || old.entry.failure?.isDamage === true
+    let best: StoredDelta | null = null
+    for (const next of old.replacements) {
+      if (!next.isSound || !(old.entry.isOwn || next.entry.isOwn)) continue
+      // A site that sees its file vanish before the replacement arrives takes it for lost. So it deletes that itself.
+      const isTurn = old.entry.isOwn
+        ? listings - next.listing >= GRACE_LISTINGS || next.listing === 1
+        : listedAt - Math.max(old.seenAt, next.seenAt) >= (isSynchronised ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs)
+      if (!isTurn && !isBad) continue
+      if (next.isVerified) return next
+      if (best === null || next.bytes < best.bytes) best = next
+    }
+    return best
+  }
+
+  /** Whether these files without a header are this site's own, and of no use to anybody. */
+  #isLeftover (entry: Entry, vector: Vector, abandoned: ReadonlySet<string>): boolean {
+    const { id, parts, failure, isOwn, isMarked, changedAt } = entry
+    if (!isOwn) return false
+    if (abandoned.has(id)) return !parts.has('head') || failure?.kind === 'torn'
+    if (isMarked && parts.size === 1) return true
+    const isUseless = parts.has('head')
+      ? failure?.isDamage === true
+      : this.#catalog.listedAt - changedAt > this.#patience.waitMs(LEFTOVER_MS)
+    return isUseless && covers(this.#catalog.view.reach, vector)
+  }
+}
+
+/** One failure does not stop the rest. Two are no matter of one file. */
+async function forEach (entries: readonly Entry[], work: (entry: Entry) => Promise<void>): Promise<void> {
+  let failure: Error | null = null
+  for (const entry of entries) {
+    try {
+      await work(entry)
+    } catch (error) {
+      if (failure !== null) break
+      failure = error as Error
+    }
+  }
+  if (failure !== null) throw failure
+}

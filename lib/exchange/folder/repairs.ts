@@ -1,0 +1,102 @@
+/**
+ * Decides when a site writes again what the folder has had. A missing file may only be late, and every site sees the
+ * same gap, so the site that wrote the file goes first, and the others wait much longer.
+ */
+import type { Vector } from '../model/vector.ts'
+import { covers, intersection } from '../model/vector.ts'
+import type { Catalog, View } from './catalog.ts'
+import type { StoredDelta } from './entry.ts'
+import { memo } from './memo.ts'
+import type { Patience } from './patience.ts'
+import { DELIVERY_MS_MAX } from './patience.ts'
+import { commonSince, reachOf } from './plan.ts'
+
+/** The writer of a lost or damaged file waits for one to five times this many intervals. */
+const WRITER_INTERVALS = 5
+/** So do the other sites, in a folder that is not synchronised. */
+const TAKEOVER_INTERVALS = 60
+/** `flush()` waits this long for late files, at most. */
+const [FLUSH_INTERVALS, FLUSH_MS_MAX] = [10, 10_000]
+/** A repair that may have been needless makes the wait for the next one this many times longer. */
+const BACKOFF = 8
+
+/** What is wrong with the folder, of the data that a site has. */
+interface Damage {
+  /** The site's writes that the folder has had. */
+  readonly published: Vector
+  /** The deltas that another site has marked, and that are whole here. */
+  readonly marked: readonly StoredDelta[]
+  /** The `since` of a delta that repairs everything. */
+  readonly since: Vector
+}
+
+export class Repairs {
+  readonly #catalog: Catalog
+  readonly #patience: Patience
+  /** When each problem was first seen: a delta that is lost or marked, or the vector that the folder falls short of. */
+  #noticed = new Map<StoredDelta, number>()
+  #gap: { readonly vector: Vector, readonly since: number } | null = null
+  /** Spreads the waits of different sites. It is drawn again after each repair. */
+  #chance: number
+  #backoff = { factor: 1, until: 0 }
+  readonly #damage = memo((vector: Vector, { deltas, reach }: View, published: Vector): Damage => {
+    const isMarked = deltas.some(({ entry }) => entry.isMarked)
+    const soundReach = isMarked ? reachOf(deltas.filter(({ isSound }) => isSound)) : reach
+    const unsound = deltas.filter(delta =>
+      !delta.isSound && !delta.isReplaced && covers(vector, delta.vector) && !covers(soundReach, delta.vector))
+    return {
+      published: intersection(vector, published),
+      marked: unsound.filter(({ isUsable }) => isUsable),
+      since: commonSince(soundReach, unsound)
+    }
+  })
+
+  readonly #covers = memo(covers)
+
+  constructor (catalog: Catalog, patience: Patience) {
+    this.#catalog = catalog
+    this.#patience = patience
+    this.#chance = patience.chance()
+  }
+
+  /** Since when the folder has lacked data that it once had, and that this site has; null if it does not. */
+  get missingSince (): number | null { return this.#gap?.since ?? null }
+
+  /** The `since` of the delta that a site with this vector should write now to repair the folder; null if none. */
+  next (vector: Vector, isUrgent: boolean): Vector | null {
+    const { view, listedAt: now } = this.#catalog
+    const { published, marked, since } = this.#damage(vector, view, this.#catalog.published)
+    const lost = view.lost.filter(delta => covers(vector, delta.vector))
+    this.#noticed = new Map([...lost, ...marked].map(delta => [delta, this.#noticed.get(delta) ?? now]))
+    // A gap that closes while another opens is not one long gap.
+    if (this.#covers(view.reach, published)) this.#gap = null
+    else if (this.#gap === null || covers(view.reach, this.#gap.vector)) this.#gap = { vector: published, since: now }
+    if (this.#gap === null && this.#noticed.size === 0) return null
+
+    const patience = this.#patience
+    const { intervalMs } = patience
+    const spread = 1 + 4 * this.#chance
+    const backoff = now < this.#backoff.until ? this.#backoff.factor : 1
+    const longestMs = DELIVERY_MS_MAX * (1 + this.#chance)
+    const waitOf = (baseMs: number): number => Math.min(longestMs, baseMs * spread * backoff)
+    const ageOf = (delta: StoredDelta): number => now - (this.#noticed.get(delta) as number)
+
+    if (lost.some(delta => isUrgent || ageOf(delta) >= WRITER_INTERVALS * intervalMs * spread)) return since
+    const markerMs = waitOf(patience.waitMs(WRITER_INTERVALS * intervalMs))
+    const takeoverMs = patience.isSynchronised ? longestMs : waitOf(TAKEOVER_INTERVALS * intervalMs)
+    const flushMs = isUrgent ? patience.waitMs(Math.min(FLUSH_MS_MAX, FLUSH_INTERVALS * intervalMs)) : Infinity
+    const isDue = (this.#gap !== null && now - this.#gap.since >= Math.min(takeoverMs, flushMs)) ||
+      marked.some(delta => ageOf(delta) >= (delta.entry.isOwn ? markerMs : longestMs))
+    return isDue ? since : null
+  }
+
+  /** Call it when the delta that `next()` has asked for is written. `wasLost`: a file of this site was lost. */
+  onRepaired (wasLost: boolean): void {
+    const { listedAt: now } = this.#catalog
+    this.#gap = null
+    this.#chance = this.#patience.chance()
+    if (wasLost) return
+    const factor = BACKOFF * (now < this.#backoff.until ? this.#backoff.factor : 1)
+    this.#backoff = { factor, until: now + DELIVERY_MS_MAX }
+  }
+}

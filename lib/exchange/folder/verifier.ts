@@ -1,0 +1,103 @@
+/** Reads files that this site need not import, to learn whether they are whole, and decides when one is damaged. */
+import type { Vector } from '../model/vector.ts'
+import { covers } from '../model/vector.ts'
+import type { Catalog } from './catalog.ts'
+import type { Entry, StoredDelta } from './entry.ts'
+import type { Part } from './files.ts'
+import type { Patience } from './patience.ts'
+
+/** A file is damaged if it has failed in the same way for at least this many intervals. */
+const DAMAGE_INTERVALS = 60
+/** Markers and deletions make a round read at most this many files, unless somebody waits for it. */
+const READS_MAX = 16
+/** The scrub reads one file in this many intervals. */
+const SCRUB_PAUSE_INTERVALS = 10
+/** It reads a delta at the age of 60 intervals, again whenever that age has grown eightfold, and at least daily. */
+const [SCRUB_INTERVALS_MIN, SCRUB_GROWTH, SCRUB_INTERVALS_MAX] = [60, 8, 86_400]
+
+export class Verifier {
+  readonly #catalog: Catalog
+  readonly #patience: Patience
+  readonly #scrubbedAt = new WeakMap<StoredDelta, number>()
+  /** The delta that is being scrubbed, and its files that are left. */
+  #scrubbing: { readonly delta: StoredDelta, readonly parts: Part[] } | null = null
+  #nextScrubAt = 0
+
+  constructor (catalog: Catalog, patience: Patience) {
+    this.#catalog = catalog
+    this.#patience = patience
+  }
+
+  /** Decides which failures are permanent. */
+  async findDamage (): Promise<void> {
+    const waitMs = this.#patience.waitMs(DAMAGE_INTERVALS * this.#patience.intervalMs)
+    let isFolderReadable: boolean | undefined
+    for (const entry of this.#catalog.view.irregular) {
+      const { failure } = entry
+      if (failure === null || failure.isDamage || failure.failedAt - failure.changedAt < waitMs) continue
+      if (failure.kind === 'torn') this.#catalog.onDamaged(entry)
+      // EIO is a bad sector only if other files can be read: a mount whose connection is down answers the same.
+      else if (failure.kind === 'unreadable' && failure.failedAt >= this.#catalog.listedAt) {
+        if ((isFolderReadable ??= await this.#probe()) && await this.#failsAgain(entry)) this.#catalog.onDamaged(entry)
+      }
+    }
+  }
+
+  /** Reads the files of these deltas that are not known to be whole. */
+  async verify (deltas: Iterable<StoredDelta>, isUrgent: boolean): Promise<void> {
+    let reads = 0
+    for (const delta of deltas) {
+      if (delta.isVerified) continue
+      const { entry } = delta
+      for (const part of delta.isComplete ? delta.parts : []) {
+        if (entry.failure !== null || entry.verified.has(part) || !entry.parts.has(part)) continue
+        if (++reads > READS_MAX && !isUrgent) return
+        await this.#catalog.read(entry, part)
+      }
+    }
+  }
+
+  /** Slowly reads all deltas that a site with this vector could write again. Some readers cannot report damage. */
+  async scrub (vector: Vector): Promise<void> {
+    const { listedAt: now } = this.#catalog
+    if (now < this.#nextScrubAt) return
+    this.#nextScrubAt = now + SCRUB_PAUSE_INTERVALS * this.#patience.intervalMs
+    if (this.#scrubbing === null || this.#scrubbing.parts.length === 0 || !isWorthScrubbing(this.#scrubbing.delta)) {
+      const delta = this.#nextToScrub(vector, now)
+      this.#scrubbing = delta && { delta, parts: delta.parts }
+    }
+    if (this.#scrubbing === null) return
+    const { delta, parts } = this.#scrubbing
+    this.#scrubbedAt.set(delta, now)
+    // In random order, so that processes that do not live long read all files between them.
+    const [part] = parts.splice(Math.ceil(this.#patience.chance() * parts.length) - 1, 1)
+    await this.#catalog.read(delta.entry, part as Part)
+  }
+
+  #nextToScrub (vector: Vector, now: number): StoredDelta | null {
+    const { intervalMs } = this.#patience
+    const due = this.#catalog.view.deltas.filter(delta => {
+      const lastAt = this.#scrubbedAt.get(delta) ?? delta.seenAt
+      const pauseMs = Math.max(SCRUB_INTERVALS_MIN * intervalMs, (SCRUB_GROWTH - 1) * (lastAt - delta.seenAt))
+      return now - lastAt >= Math.min(pauseMs, SCRUB_INTERVALS_MAX * intervalMs) && isWorthScrubbing(delta) &&
+        covers(vector, delta.vector)
+    })
+    return due[Math.ceil(this.#patience.chance() * due.length) - 1] ?? null
+  }
+
+  /** Whether the head file of some other delta can be read now. */
+  async #probe (): Promise<boolean> {
+    const other = this.#catalog.view.deltas.filter(({ entry }) => entry.failure === null).at(-1)
+    return other !== undefined && await this.#catalog.read(other.entry, 'head') !== null
+  }
+
+  /** The connection may have come back just before the probe. */
+  async #failsAgain (entry: Entry): Promise<boolean> {
+    if (entry.failure !== null) await this.#catalog.read(entry, entry.failure.part)
+    return entry.failure?.kind === 'unreadable'
+  }
+}
+
+function isWorthScrubbing (delta: StoredDelta): boolean {
+  return delta.isComplete && delta.entry.failure === null && !delta.isReplaced
+}
