@@ -9,6 +9,7 @@ export const fullTierOnly: readonly string[] = [
   'level',
   'released',
   'interop/prometheus',
+  'interop/rclone',
   'interop/runtimes',
   'unit/adapters/keyv-suite',
   'unit/archive/s3',

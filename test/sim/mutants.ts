@@ -3,6 +3,7 @@ import { autopilotMutants } from './autopilot-mutants.ts'
 import { deferralMutants } from './deferral-mutants.ts'
 import { doubtMutants } from './doubt-mutants.ts'
 import { exchangeMutants } from './exchange-mutants.ts'
+import { folderMutants } from './folder-mutants.ts'
 import { feedMutants } from './feed-mutants.ts'
 import { foundingMutants } from './founding-mutants.ts'
 import { healthMutants } from './health-mutants.ts'
@@ -65,7 +66,7 @@ export const mutants: readonly Mutant[] = [
   ...archiveMutants,
   ...lineMutants,
   ...autopilotMutants,
-  ...lockMutants, ...exchangeMutants,
+  ...lockMutants, ...exchangeMutants, ...folderMutants,
   ...logMutants,
   ...observerMutants,
   ...transactionMutants,

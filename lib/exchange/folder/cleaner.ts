@@ -1,4 +1,5 @@
 /** Writes and withdraws markers, and deletes deltas that are replaced and the leftovers of this site. */
+import type { Replica } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
 import type { Catalog } from './catalog.ts'
@@ -18,11 +19,13 @@ const DELETIONS_MAX = 100
 
 export class Cleaner {
   readonly #catalog: Catalog
+  readonly #replica: Replica
   readonly #patience: Patience
   /** The entries whose marker this node has written. */
   readonly #marked = new WeakSet<Entry>()
 
-  constructor (catalog: Catalog, patience: Patience) {
+  constructor (catalog: Catalog, replica: Replica, patience: Patience) {
+    this.#replica = replica
     this.#catalog = catalog
     this.#patience = patience
   }
@@ -72,14 +75,17 @@ export class Cleaner {
   #replacementOf (old: StoredDelta): StoredDelta | null {
     const { listings, listedAt } = this.#catalog
     const { isSynchronised, intervalMs } = this.#patience
+    // By its label, so that it includes the deltas of earlier releases and installations.
+    const isOurs = old.header.site === this.#replica.site
+    const foreignMs = isSynchronised ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs
     const isBad = old.entry.isMarked || old.entry.failure?.isDamage === true
     let best: StoredDelta | null = null
     for (const next of old.replacements) {
-      if (!next.isSound || !(old.entry.isOwn || next.entry.isOwn)) continue
+      if (!next.isSound || !(isOurs || next.entry.isOwn)) continue
       // A site that sees its file vanish before the replacement arrives takes it for lost. So it deletes that itself.
-      const isTurn = old.entry.isOwn
+      const isTurn = isOurs
         ? listings - next.listing >= GRACE_LISTINGS || next.listing === 1
-        : listedAt - Math.max(old.seenAt, next.seenAt) >= (isSynchronised ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs)
+        : listedAt - Math.max(old.seenAt, next.seenAt) >= foreignMs
       if (!isTurn && !isBad) continue
       if (next.isVerified) return next
       if (best === null || next.bytes < best.bytes) best = next

@@ -9,7 +9,7 @@ import { contentOf, FILE_BYTES_MAX } from './files.ts'
 
 /** A call is reported as hanging after this many intervals, within these bounds, plus the time for its bytes. */
 const HANG_INTERVALS = 10
-const [HANG_MS_MIN, HANG_MS_MAX] = [2000, 30_000]
+const [HANG_MS_MIN, HANG_MS_MAX] = [5000, 30_000]
 const SLOWEST_BYTES_PER_MS = 64
 /** A call is given up after three times that. The factor doubles each time, so that a very slow folder still works. */
 const [TIMEOUT_FACTOR_MIN, TIMEOUT_FACTOR_MAX] = [3, 300]

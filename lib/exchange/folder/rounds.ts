@@ -56,7 +56,7 @@ export class Rounds {
     this.#importer = new Importer(this.#catalog, replica, stop)
     this.#verifier = new Verifier(this.#catalog, this.#patience)
     this.#exporter = new Exporter(this.#catalog, replica, this.#patience, stop)
-    this.#cleaner = new Cleaner(this.#catalog, this.#patience)
+    this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
   }
 
   get heard (): Catalog['heard'] { return this.#catalog.heard }
