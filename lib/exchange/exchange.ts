@@ -114,7 +114,8 @@ export class Exchange<K = any, V = any> {
     assertSignal(signal)
     const run = this.#running
     const timeout = { env: this.#host.scope.env, ms: timeoutMs, error: () => this.#lateError(timeoutMs) }
-    await withSignal([run.signal, signal], signal => run.flush(signal, this.#needsCopy), timeout).catch((error: unknown) => {
+    const flush = (signal: AbortSignal): Promise<void> => run.flush(signal, this.#needsCopy)
+    await withSignal([run.signal, signal], flush, timeout).catch((error: unknown) => {
       if (signal?.aborted === true) throw abortError('The flush was aborted by its signal', signal.reason)
       throw run.signal.aborted ? closedError() : error
     })

@@ -14,6 +14,7 @@ import { covers } from './model/vector.ts'
 import type { ExchangeOptions } from './options.ts'
 import { streamOptions } from './options.ts'
 import type { OtherSites } from './other-sites.ts'
+import { hasOwnWritesBeyond } from './own-writes.ts'
 import type { Scope } from './scope.ts'
 import { Site } from './site.ts'
 import type { StreamEvents } from './stream/index.ts'
@@ -107,7 +108,7 @@ export class ExchangeRun {
     const { vector } = await abortable(this.site.settle(), signal)
     for (;;) {
       await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
-      if (!needsCopy || this.#isCopied(vector)) break
+      if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
       const isReached = ({ links }: Courier): boolean => links.some(({ connected, sends }) => connected && sends)
       await this.#sessions.until(() => couriers.some(isReached), { signal })
     }
@@ -123,8 +124,11 @@ export class ExchangeRun {
     await this.site.steps.alone(async () => {})
   }
 
-  #isCopied (vector: Vector): boolean {
-    return covers(this.#host.others.copied(this.couriers), vector)
+  /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */
+  async #isCopied (vector: Vector): Promise<boolean> {
+    const { others, scope } = this.#host
+    const copied = others.copied(this.couriers)
+    return covers(copied, vector) || !await hasOwnWritesBeyond(this.site, scope, copied)
   }
 
   async #watch (range: KeyRange): Promise<void> {

@@ -66,7 +66,7 @@ export class Catalog {
     const entries = [...this.#entries.values()]
     const irregular = entries.filter(({ delta, failure }) =>
       delta === null || failure !== null || delta.replacements.size > 0 || !delta.isSound)
-    const deltas = entries.filter(entry => entry.delta !== null && !entry.isRefused).map(({ delta }) => delta as StoredDelta)
+    const deltas = entries.map(({ delta, isRefused }) => isRefused ? null : delta).filter(delta => delta !== null)
     const reach = reachOf(deltas.filter(({ isUsable }) => isUsable))
     const isLost = (delta: StoredDelta): boolean => !delta.isReplaced && !covers(reach, delta.vector)
     for (const delta of this.#vanished) if (delta.entry.delta !== null || !isLost(delta)) this.#vanished.delete(delta)

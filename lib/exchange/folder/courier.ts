@@ -120,7 +120,7 @@ export class FolderCourier implements Courier {
       const intervalMs = Math.min(flushMs, this.#intervalMs)
       const jitter = 1 + JITTER * (replica.env.randomBytes(1)[0] as number) / 256
       const timeoutMs = intervalMs * Math.min(PAUSE_INTERVALS_MAX, 2 ** Math.max(0, failures - 1)) * jitter
-      // What one node imports, its whole site has. So the nodes of an idle site list less often together than one would.
+      // What one node imports, its whole site has. So idle nodes together list less often than one would.
       const isSharing = replica.members > 1 && idleRounds >= IDLE_ROUNDS && failures === 0 && !isAwaited
       for (let left = isSharing ? replica.members + 1 : 1; left > 0; left--) {
         const isWanted = await this.#pauses.until(() => isStopped() || this.#wanted > number, { timeoutMs })

@@ -143,8 +143,8 @@ export class Rounds {
     // What this site does not need is not its problem.
     if (delta !== null && (this.#host.direction === 'push' || covers(vector, delta.vector))) return null
     // A torn file may be one that is being copied, and a first failure to read a listing that lags behind a deletion.
-    const isPassing = failure?.kind === 'torn' ? !failure.isDamage : failure?.kind === 'unreadable' && failure.count === 1
-    return objection ?? (isPassing ? null : failure)
+    const isCopying = failure?.kind === 'torn' && !failure.isDamage
+    return objection ?? (isCopying || (failure?.kind === 'unreadable' && failure.count === 1) ? null : failure)
   }
 
   /** Data that this site lacks and cannot import, and data that it has and the folder has lost. */

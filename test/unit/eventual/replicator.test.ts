@@ -144,6 +144,13 @@ test('flush() waits until another node has the writes, and no longer', { timeout
   await laptop.db.open()
   await flushed
   t.equal(await laptop.db.get('tuesday'), 'audit')
+
+  await laptop.db.close()
+  await office.db.put('friday', 'unsent')
+  await office.release()
+  const restarted = start(t, { name: 'office' }, office.db)
+  await restarted.ready()
+  t.equal((await failure(restarted.exchange.flush({ timeoutMs: 500 })))?.code, 'LEVEL_TIMEOUT', 'also after a restart')
 })
 
 test('transactions and idempotency keys hold per node; merge and conflicts() settle the rest', { timeout }, async (t) => {
