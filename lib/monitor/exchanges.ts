@@ -117,7 +117,7 @@ function inWords (error: ExchangeStats['error']): string {
 
 /** From the answer of another monitor. Those of earlier versions have no such list. */
 export function readExchanges (json: unknown): OwnExchange[] {
-  const listOf = (given: unknown): Array<{ links?: unknown, sites?: unknown } | null> => Array.isArray(given) ? given : []
+  const listOf = (given: unknown): Array<Record<string, unknown> | null> => Array.isArray(given) ? given : []
   return listOf(json).map(given => ({
     ...like(noExchange, given),
     links: listOf(given?.links).slice(0, LINKS_MAX).map(link => like(noLink, link)),

@@ -38,7 +38,10 @@ test('sites converge, compact, heal and go quiet through rclone', { timeout: 900
     await exited
   })
   let url: string | undefined
-  for await (const line of createInterface(server.stderr)) if ((url = /http:\/\/127\.0\.0\.1:\d+/.exec(line)?.[0])) break
+  for await (const line of createInterface(server.stderr)) {
+    url = /http:\/\/127\.0\.0\.1:\d+/.exec(line)?.[0]
+    if (url !== undefined) break
+  }
   server.stderr.resume()
 
   const start = async (site: string, direction: Direction): Promise<Site> => {

@@ -75,7 +75,7 @@ class Run {
     this.#isRough = Math.floor(seed / TIMINGS.length) % 2 === 1
     this.#synchroniser = new Synchroniser(this.#world, this.#timing.delayMsMax)
     this.#sites = Array.from({ length: seed % 5 === 3 ? 30 : 2 + random.below(8) }, (_, i) => {
-      const direction = i === 0 ? random.pick(['both', 'push'] as const) : random.pick(['both', 'both', 'push', 'pull'] as const)
+      const direction = random.pick<Direction>(i === 0 ? ['both', 'push'] : ['both', 'both', 'push', 'pull'])
       return new Site(`s${i}`, i === 1 && direction === 'push' ? 'pull' : direction, this.#synchroniser.addCopy())
     })
   }
@@ -226,7 +226,8 @@ class Run {
 
   /** Runs until the synchroniser has nothing to do, and no site has written for longer than it waits to repair. */
   async #settle (): Promise<void> {
-    for (let turn = 0, files = -1; turn < 40 && (files < this.#counts.files || this.#synchroniser.inTransit > 0); turn++) {
+    for (let turn = 0, files = -1; turn < 40; turn++) {
+      if (files === this.#counts.files && this.#synchroniser.inTransit === 0) break
       files = this.#counts.files
       await this.#pass(this.#isHealed() ? 100 : 400)
     }
@@ -270,7 +271,7 @@ class Run {
 
   #describe (): string {
     return this.#sites.map(({ name, direction, store, link }) =>
-      `${name} (${direction}) has ${store.versions.size} keys${link.error === null ? '' : `: ${link.error.message}`}`).join('; ')
+      `${name} (${direction}) has ${store.versions.size} keys: ${link.error?.message ?? 'no error'}`).join('; ')
   }
 
   #headsIn ({ files }: Copy): Head[] {

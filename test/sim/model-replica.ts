@@ -96,8 +96,8 @@ export class ModelReplica implements Replica {
   async receive ({ id, since, vector }: Header, bytes: Uint8Array): Promise<Receipt> {
     const store = this.#store
     if (covers(store.vector, vector)) return 'known'
-    const { number, isLast, items } =
-      JSON.parse(Buffer.from(bytes).toString('latin1').trimEnd()) as { number: number, isLast: boolean, items: Version[] }
+    const text = Buffer.from(bytes).toString('latin1').trimEnd()
+    const { number, isLast, items } = JSON.parse(text) as { number: number, isLast: boolean, items: Version[] }
     const pieces = store.inbox?.id === id ? store.inbox.pieces : []
     if (!covers(store.vector, since) || number > pieces.length) return 'stale'
     pieces[number] = items
