@@ -1,6 +1,7 @@
 FROM node:24-slim
 WORKDIR /shop
-COPY package*.json ./
+# The tarball comes from `npm pack` in a clone of quorum-level: see docs/service.md.
+COPY package*.json quorum-level-*.tgz ./
 RUN npm install --omit=dev
 COPY . .
 # The program belongs to root, and the data to the user `node`.

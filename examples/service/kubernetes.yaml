@@ -41,7 +41,7 @@ spec:
   # Otherwise, the first one would have to be ready before the second one starts.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may stop one pod while another is down, and it ignores the disruption budget.
-  # Roll out by evicting the pods: see docs/operations.md.
+  # Roll out by evicting the pods: see docs/deploying.md.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: shop }
@@ -67,6 +67,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: HOST, value: $(NAME).shop-nodes }
             - { name: NODES, value: "shop-0.shop-nodes:3000,shop-1.shop-nodes:3000,shop-2.shop-nodes:3000" }
+            # For autopilot: as many as `replicas`. To scale down, first roll out a lower value.
+            - { name: MEMBERS, value: "3" }
+            # Add this key after the first start: then pods with empty volumes never found a second cluster.
+            - name: CLUSTER
+              valueFrom: { secretKeyRef: { name: shop, key: cluster, optional: true } }
             - { name: MONITOR_PORT, value: "9000" }
             - { name: DATA, value: /data/db }
             # kubectl create secret generic shop --from-literal=nodes="$(openssl rand -base64 32)"
@@ -86,6 +91,11 @@ spec:
           lifecycle:
             preStop:
               exec: { command: [sleep, "5"] }
+          # Up to ten minutes for a start, before the liveness probe counts.
+          startupProbe:
+            httpGet: { path: /monitor/livez, port: 9000 }
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             httpGet: { path: /monitor/livez, port: 9000 }
             periodSeconds: 10

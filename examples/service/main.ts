@@ -1,7 +1,6 @@
 /**
  * One of three processes of a small service: `docs/service.md` says how to run it. Each takes requests, and any one of them may die.
  */
-import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { hostname } from 'node:os'
 import { ClassicLevel } from 'classic-level'
@@ -17,6 +16,10 @@ const {
   NAME = hostname(),
   /** All nodes, this one included: `db1:3000,db2:3000,db3:3000`. */
   NODES = 'localhost:3000',
+  /** How many nodes run between deployments: one, or at least three. */
+  MEMBERS = String(NODES.split(',').length),
+  /** The id of the cluster, once there is one. With it, this node never founds another. */
+  CLUSTER = '',
   /** Where the others reach this one. */
   HOST = 'localhost',
   /** The interface to listen on; by default, all. */
@@ -41,21 +44,20 @@ const {
   REPORT_EVERY_MS = String(24 * 60 * 60_000)
 } = process.env
 
-const peers = NODES.split(',')
 const secrets: [string, ...string[]] = SECOND_SECRET === '' ? [SECRET] : [SECRET, SECOND_SECRET]
 const db = new ClassicLevel(DATA)
 const replicator = Replicator(db, {
   name: NAME,
   host: HOST,
   port: PORT,
-  peers,
-  // One other node has every write that a user was told of.
-  ...peers.length > 1 ? { minConsensus: 1 } : {},
+  peers: NODES.split(','),
+  // New nodes join, lost ones are replaced, and a majority has every write that a user was told of.
+  ...MEMBERS === '1' ? {} : { autopilot: { members: Number(MEMBERS) } },
+  ...CLUSTER === '' ? {} : { cluster: CLUSTER },
   ...SECRET === '' ? {} : { secret: secrets },
   logger: { ...console, debug () {} }
 })
 const bind = BIND === '' ? {} : { host: BIND }
-await replicator.listen({ ...bind, port: PORT })
 
 const backup = BACKUP === '' ? undefined : archive(replicator, BACKUP)
 const show = monitor(replicator, {
@@ -70,7 +72,6 @@ const app = express().set('env', 'production')
 if (MONITOR_PORT === HTTP_PORT) app.use(show)
 const server = createServer(app.use(routes(shop, secrets, Number(LOGINS_PER_MINUTE))))
 server.listen({ ...bind, port: Number(HTTP_PORT) })
-await once(server, 'listening')
 const internal = MONITOR_PORT === HTTP_PORT ? null : createServer(show).listen({ ...bind, port: Number(MONITOR_PORT) })
 
 // A shutdown aborts their signals, and waits for them.
@@ -87,5 +88,8 @@ async function shutDown (): Promise<void> {
   await backup?.close().catch(() => { process.exitCode = 1 })
 }
 
+// Before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
 let closing: Promise<void> | undefined
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { closing ??= shutDown() })
+
+await replicator.listen({ ...bind, port: PORT }).catch((error: unknown) => { if (closing === undefined) throw error })

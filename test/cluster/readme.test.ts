@@ -33,7 +33,7 @@ async function run (name: string, machine: Machine, { options = {}, given = {}, 
   unused.delete(name)
   const { host, db } = machine
   const Replicator = (db: Machine['db'], own: ReplicatorOptions): Machine['replicator'] => machine.Replicator(db, { ...own, ...options })
-  const scope: Record<string, unknown> = { ...given, host, db, Replicator, name: host.split('.')[0] }
+  const scope: Record<string, unknown> = { ...given, host, db, Replicator }
   if (!code.includes('const r = ')) scope.r = machine.replicator
   const body = code.replace(/^import (.*) from 'quorum-level\/schema'$/gm, `const $1 = await import('${schemaEntry}')`)
   const module = `export default async ({ ${Object.keys(scope).join(', ')} }) => {\n${body}\nreturn ${result}\n}`
@@ -209,15 +209,6 @@ test('docs/operations.md: when a disk fails', { timeout }, async (t) => {
   await run('reopen', all[0])
   t.equal(replicator.listenerCount('error'), before + 1)
   await assertAllWrite(t, all, 'watched')
-})
-
-test('docs/operations.md: peers that are found by name', { timeout }, async (t) => {
-  const hosts = ['db-0.db', 'db-1.db', 'db-2.db']
-  const machines = await Machines.create(t, hosts)
-  const all = hosts.map((host) => machines.machine(host))
-  await Promise.all(all.map((machine) => run('dns', machine)))
-  await assertAllWrite(t, all, 'found')
-  t.deepEqual(all.map(({ replicator }) => replicator.stats().name), ['db-0', 'db-1', 'db-2'])
 })
 
 test('docs/operations.md: all code was run', { timeout }, async (t) => {

@@ -16,7 +16,7 @@ test('with MONITOR_PORT, users do not reach the monitor, and the probes do', { t
   const manifest = readFileSync('examples/service/kubernetes.yaml', 'utf8')
   const [, own] = /name: MONITOR_PORT, value: "(\d+)"/.exec(manifest) ?? []
   const probes = [...manifest.matchAll(/httpGet: \{ path: (\S+), port: (\d+) \}/g)]
-  t.deepEqual(probes.map(([,, port]) => port), [own, own], 'the probes use it')
+  t.deepEqual(probes.map(([,, port]) => port), [own, own, own], 'the probes use it')
   t.deepEqual([...manifest.matchAll(/targetPort: (\d+)/g)].map(([, port]) => port === own), [false], 'the service for users does not')
 
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-service-'))

@@ -1,5 +1,7 @@
 /** The service of the manual while its nodes are killed, one after the other. `SERVICE_SECONDS`: for how long. */
 import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -51,6 +53,8 @@ test('a service goes on while its nodes are killed, and nothing that it has told
     // The first one is that which the live list comes from.
     const victim = kills === 0 ? live.node : Math.floor(Math.random() * 3)
     await service.kill(victim, kills % 4 === 3 ? 'SIGTERM' : 'SIGKILL')
+    // The first one loses its disk, too.
+    if (kills === 0) await rm(join(service.directory, `db${victim + 1}`), { recursive: true })
     await delay(3000 * Math.random())
     service.run(victim)
     await service.ready(victim)

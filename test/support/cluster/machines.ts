@@ -150,7 +150,8 @@ class Wireless extends StreamNetwork {
     this.#onListen = onListen
   }
 
-  override async listen (port: Parameters<StreamNetwork['listen']>[0]): ReturnType<StreamNetwork['listen']> {
+  override async listen (target: Parameters<StreamNetwork['listen']>[0]): ReturnType<StreamNetwork['listen']> {
+    const port = typeof target === 'object' ? target.port : target
     if (typeof port !== 'number') throw new TypeError('Only ports are listened to')
     this.#onListen(port)
     return { address: { host: '::', port }, close: async () => { this.#onListen(0) } }

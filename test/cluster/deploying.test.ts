@@ -1,0 +1,124 @@
+/** The recipes of docs/deploying.md, as they are printed, on machines in this process. */
+import { EventEmitter } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import type { Test } from 'tape'
+import type { ReplicatorOptions } from '../../index.ts'
+import type { Machine } from '../support/cluster/machines.ts'
+import { Machines } from '../support/cluster/machines.ts'
+import { eventually, manual } from '../support/toolkit.ts'
+
+const timeout = 240_000
+const path = 'docs/deploying.md'
+const page = manual(path)
+const unused = new Set(readFileSync(path, 'utf8').match(/(?<=<!-- runs: )\w+/g))
+const trio = ['db1', 'db2', 'db3']
+
+interface Setup {
+  /** Variables of the recipe. */
+  scope?: object
+  /** In place of those that the recipe gives. */
+  options?: ReplicatorOptions
+  env?: object
+}
+
+/** Resolves with the recipe's `process`, which takes signals. */
+async function run (name: string, machine: Machine, { scope, options, env }: Setup = {}): Promise<EventEmitter> {
+  unused.delete(name)
+  const process = Object.assign(new EventEmitter(), { env, send () {} })
+  await page.run(name, {
+    host: machine.host,
+    name: machine.host.split('.')[0],
+    secret: 'what only the nodes know of',
+    process,
+    MemoryLevel,
+    ClassicLevel: function () { return machine.db },
+    Replicator: (db: Machine['db'], own: ReplicatorOptions) => machine.Replicator(db, { ...own, ...options }),
+    ...scope
+  })
+  return process
+}
+
+async function startAll (
+  t: Test, recipe: string, hosts: string[], setup?: Setup
+): Promise<{ machines: Machines, all: [Machine, Machine, Machine], processes: EventEmitter[] }> {
+  const machines = await Machines.create(t, hosts)
+  const all = hosts.map(host => machines.machine(host)) as [Machine, Machine, Machine]
+  const processes = await Promise.all(all.map(machine => run(recipe, machine, setup)))
+  await all[0].db.put('first', 'write')
+  return { machines, all, processes }
+}
+
+/** Exactly these are the members, one of them may fail, and each has the first write. */
+async function assertCluster (t: Test, members: readonly Machine[], message: string): Promise<void> {
+  await eventually(() => members.every(({ replicator }) => {
+    const stats = replicator.stats()
+    return stats.members.length === members.length && stats.failureTolerance === Math.floor((members.length - 1) / 2)
+  }))
+  t.deepEqual(await Promise.all(members.map(({ db }) => db.get('first'))), members.map(() => 'write'), message)
+}
+
+test('fixed machines: start, replace a disk, grow, shrink, and run a script', { timeout }, async (t) => {
+  const { machines, all: [db1, db2, lost] } = await startAll(t, 'fixed', trio)
+  lost.cut()
+  const db3 = machines.add('db3')
+  await run('fixed', db3)
+  await assertCluster(t, [db1, db2, db3], 'an empty node has taken its place')
+
+  const more = ['db4', 'db5'].map(host => machines.add(host))
+  await Promise.all(more.map(machine => run('fixed', machine, { options: { autopilot: { members: 5 } } })))
+  await eventually(() => db1.replicator.stats().live.length === 5)
+  const processes: EventEmitter[] = []
+  for (const machine of more) {
+    await machine.db.close()
+    processes.push(await run('fixed', machine))
+  }
+  for (const process of processes) process.emit('SIGTERM')
+  await assertCluster(t, [db1, db2, db3], 'two have left')
+
+  await db1.db.sublevel('users').put('17', ' Ann ')
+  await run('script', machines.add('laptop'))
+  t.equal(await db2.db.sublevel('users').get('17'), 'Ann', 'the script has run')
+})
+
+test('blue/green', { timeout }, async (t) => {
+  const blue = ['blue1', 'blue2', 'blue3']
+  const options = { peers: blue.map(host => `${host}:3000`) }
+  const { machines, all, processes } = await startAll(t, 'fixed', blue, { options })
+  const { cluster } = all[0].replicator.stats()
+  const green = ['green1', 'green2', 'green3'].map(host => machines.add(host))
+  await Promise.all(green.map(machine => run('green', machine, { scope: { cluster } })))
+  for (const process of processes) process.emit('SIGTERM')
+  await assertCluster(t, green, 'only green is left')
+})
+
+test('peers that are found by name', { timeout }, async (t) => {
+  const { all } = await startAll(t, 'dns', ['db-0.db', 'db-1.db', 'db-2.db'])
+  await assertCluster(t, all, 'they have founded a cluster')
+  t.deepEqual(all.map(({ replicator }) => replicator.stats().name), ['db-0', 'db-1', 'db-2'])
+})
+
+test('one node has restored data, and the others are empty', { timeout }, async (t) => {
+  const machines = await Machines.create(t, trio)
+  const all = trio.map(host => machines.machine(host))
+  const { db } = machines.machine('db2')
+  await db.put('first', 'write')
+  await db.close()
+  await Promise.all(all.map(machine => run('fixed', machine)))
+  await assertCluster(t, all, 'the cluster begins with them')
+})
+
+test('workers', { timeout }, async (t) => {
+  const { machines, all } = await startAll(t, 'workers', trio, { env: { NODE_APP_INSTANCE: '0' } })
+  const worker = machines.add('second-worker')
+  await run('workers', worker, { env: { NODE_APP_INSTANCE: '1' } })
+  await worker.db.put('second', 'write')
+  t.equal(await all[1].db.get('second'), 'write')
+  await assertCluster(t, all, 'the other workers are no members')
+})
+
+test('all code of the page was run', { timeout }, async (t) => {
+  t.deepEqual([...unused], [])
+  t.doesNotMatch(readFileSync(path, 'utf8'), /(?<!-->)\n```js\n/, 'all of it is marked')
+})
