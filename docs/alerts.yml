@@ -106,7 +106,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "One of a hundred writes on {{ $labels.instance }} takes longer than a second"
-          description: Each waits for the slowest live member. Compare their quorum_level_append_duration_seconds.
+          description: Each waits for the slowest live member. See quorum_level_member_slow, and compare their quorum_level_append_duration_seconds.
 
       - alert: QuorumLevelDiskStalls
         expr: quorum_level_disk_busy_seconds > 5

@@ -23,6 +23,8 @@ const levels: Partial<Record<TraceName, 'info' | 'warn'>> = {
   ready: 'info',
   sync: 'info',
   synced: 'info',
+  lag: 'info',
+  demote: 'warn',
   notready: 'warn',
   slow: 'warn',
   pause: 'warn',

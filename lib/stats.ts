@@ -6,6 +6,8 @@ import type { ExchangeStats } from './exchange-stats.ts'
 import { failureToleranceOf } from './node/failure-tolerance.ts'
 import type { Node } from './node/node.ts'
 import type { WritePause } from './node/readiness.ts'
+import type { SlowMember } from './node/slow-members.ts'
+import { slowMembersOf } from './node/slow-members.ts'
 import type { Settings } from './options/options.ts'
 import type { ScrubStats } from './scrub/report.ts'
 import type { DiskPace } from './node/tracer.ts'
@@ -103,6 +105,8 @@ export interface ReplicatorStats {
   witnesses: string[]
   /** The ids of the members that hold every write, by the newest view known here, which need not be installed. */
   live: string[]
+  /** The members that are slow now, or were demoted since this node started; also this node itself. */
+  slowMembers: SlowMember[]
   /** How many live peers must hold a write that is called here. */
   minConsensus: number
   /** False if that is the default, all other members with data. */
@@ -255,10 +259,11 @@ export function statsOf (
     members: [...(knownView?.members ?? [])],
     witnesses: [...(knownView?.witnesses ?? [])],
     live,
+    slowMembers: core === null ? [] : slowMembersOf(core),
     minConsensus: core?.minConsensus ?? settings.minConsensus ?? settings.peers.length,
     hasMinConsensus: settings.minConsensus !== null,
     failureTolerance: failureToleranceOf(core, status === 'ready'),
-    readable: standing.readable,
+    readable: standing.answersReads,
     lease: standing.lease,
     sync: core?.progress == null ? null : { ...core.progress },
     logStart: core === null ? 0 : core.base.position + 1,

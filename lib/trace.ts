@@ -1,6 +1,7 @@
 import createDebug from 'debug'
 import type { MemberId } from './core/model/entry.ts'
 import type { LeaseState } from './core/members/heartbeats.ts'
+import type { SlowCause } from './core/members/slowness.ts'
 import type { Environment } from './base/env.ts'
 import type { ErrorCode, Outcome, ReplicatorError } from './base/errors.ts'
 import type { Address } from './net/network.ts'
@@ -77,6 +78,10 @@ export interface TraceShapes {
     joined: readonly MemberId[]
     left: readonly MemberId[]
   }
+  /** Another member has become slow, as in `stats().slowMembers`. */
+  lag: { member: MemberId, cause: SlowCause } & Repeated
+  /** A member was demoted for being slow, for the `demotions`th time since this node started. */
+  demote: { member: MemberId, demotions: number }
   /** A view is installed here, which means that this node is live in it; `leads`: as its coordinator. */
   install: { epoch: number, leads: boolean }
   /** This node is not a member any more, and the members know it. */

@@ -9,12 +9,14 @@ import { Health } from './members/health.ts'
 import { Heartbeats } from './members/heartbeats.ts'
 import type { Host } from './model/host.ts'
 import { extend } from './model/lineage.ts'
+import { Learner } from './catch-up/learner.ts'
 import { LogClock } from './members/log-clock.ts'
 import { Log } from './log/log.ts'
 import { Observer } from './catch-up/observer.ts'
 import { Ownership } from './client/ownership.ts'
 import { OwnViews } from './members/own-views.ts'
 import { Pace } from './members/pace.ts'
+import { PaceReports } from './members/pace-reports.ts'
 import { Peers } from './members/peers.ts'
 import { Preference } from './members/preference.ts'
 import { ReadIndexes } from './catch-up/read-index.ts'
@@ -32,6 +34,7 @@ export interface Parts {
   readonly health: Health
   readonly preference: Preference
   readonly ownViews: OwnViews
+  readonly paceReports: PaceReports
   readonly ownership: Ownership
   readonly submissions: Submissions
   readonly clock: LogClock
@@ -45,6 +48,7 @@ export interface Parts {
   readonly source: Source
   readonly readIndexes: ReadIndexes
   readonly relay: Relay
+  readonly learner: Learner
   readonly role: Role
   readonly agreement: Agreement
   /** Null unless this node is an observer. */
@@ -57,10 +61,11 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
   const pace = new Pace(failureTimeoutMs)
   const durability = new Durability(effect => { host.emit(effect) })
   const peers = new Peers()
-  const health = new Health(pace, failureTimeoutMs)
+  const health = new Health(pace, failureTimeoutMs, host.self)
   const preference = new Preference(config.handsOver)
   const isEmpty = (): boolean => copying.complete && application.applied === 0 && log.base.position === 0
   const ownViews = new OwnViews(host, config, recovered, unresolved, isEmpty)
+  const paceReports = new PaceReports(host, { ownViews, peers, health, pace }, config.isDemotable)
   const ownership = new Ownership(host)
   const submissions = new Submissions(host, { ownership, ownViews }, config)
   const clock = new LogClock(host, ownViews, extend(recovered.lineage, recovered.groups).stamp, config.observer)
@@ -69,7 +74,7 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
   const log = new Log(host, { clock, submissions, pace }, recovered, config.logBytesMax, isDecided)
   const application = new Application(config, { ...recovered, position: recovered.applied })
   const basis = {
-    pace, durability, peers, health, preference, ownViews, ownership, submissions, clock, log, application
+    pace, durability, peers, health, preference, ownViews, paceReports, ownership, submissions, clock, log, application
   }
 
   const copying = new Copying(host, basis, config, recovered.copy)
@@ -88,6 +93,7 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
     source: new Source(host, data),
     readIndexes: new ReadIndexes(host, data),
     relay: new Relay(host, data),
+    learner: new Learner(host, data),
     role,
     agreement,
     observer: config.observer ? new Observer(host, data) : null

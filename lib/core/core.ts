@@ -17,9 +17,10 @@ import type { LogTail } from './log/log-tail.ts'
 import type { Founding, Joining, Message, PromiseMessage } from './model/messages.ts'
 import type { OriginTable } from './model/origins.ts'
 import { owns } from './model/origins.ts'
-import { observe } from './views/observation.ts'
+import { observe, quorumOf } from './views/observation.ts'
 import type { Ownership } from './client/ownership.ts'
 import type { PendingKeys } from './log/pending.ts'
+import type { Slowness } from './members/slowness.ts'
 import type { Submissions } from './client/submissions.ts'
 import type { View, Vow } from './model/view.ts'
 import { holders } from './model/view.ts'
@@ -139,7 +140,17 @@ export class Core implements Host {
     return this.complete && !this.mustCopy ? (this.#parts.observer?.synced ?? 0) : 0
   }
 
-  get progress (): Progress | null { return this.#parts.catchUp.progress }
+  /** It is a demoted member, and serves its callers through the live ones. */
+  get isLearner (): boolean { return this.#parts.learner.isActive }
+  /** Of a learner: the number of the last read that may be answered. */
+  get confirmedRead (): number { return this.#isDamaged ? 0 : this.#parts.learner.confirmed }
+  get slowness (): Pick<Slowness, 'causeOf' | 'isLearner' | 'demotionsOf'> { return this.#parts.health.slowness }
+
+  get progress (): Progress | null {
+    const { catchUp } = this.#parts
+    return this.isLearner && catchUp.caughtUp ? null : catchUp.progress
+  }
+
   get stable (): boolean { return this.#parts.role.stable }
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.standing.testimony }
   isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
@@ -256,6 +267,9 @@ export class Core implements Host {
       case 'sync':
         observer?.onSync(input.number)
         break
+      case 'read':
+        this.#parts.learner.onRead(input.number)
+        break
       case 'question':
         submissions.ask(input.origin, input.number)
         break
@@ -289,7 +303,7 @@ export class Core implements Host {
         break
       case 'tick':
         this.#parts.deferral.onTick()
-        this.#onTick(input.receiving)
+        this.#onTick(input.receiving, input.lateMs)
         break
       case 'flush':
         role.coordinator?.flush(input.last)
@@ -338,15 +352,20 @@ export class Core implements Host {
     agreement.onDown(peer, byPeer)
   }
 
-  #onTick (receiving: readonly MemberId[] = []): void {
+  #onTick (receiving: readonly MemberId[] = [], lateMs = 0): void {
     const { agreement, observer, heartbeats, submissions, ownership, role, preference, ownViews } = this.#parts
-    const { peers, health, catchUp, copying, log, standing } = this.#parts
+    const { peers, health, catchUp, copying, log, standing, pace, durability, paceReports } = this.#parts
+    pace.onTick(lateMs, durability.since)
     for (const peer of receiving) health.onReceiving(peer)
     if (observer === null) heartbeats.onTick()
     submissions.onTick(this.#now)
     if (ownership.some) ownership.onTick()
     role.coordinator?.onTick()
-    if (ownViews.knownView !== null && observer === null) health.onTick(observe(this, this.#parts, ownViews.knownView))
+    if (ownViews.knownView !== null && observer === null) {
+      paceReports.onTick(!role.none)
+      health.onTick(observe(this, this.#parts, ownViews.knownView))
+      health.slowness.onTick(quorumOf(this, this.#parts, ownViews.knownView), lateMs)
+    }
     preference.onTick(this.#now)
     agreement.autopilot?.onTick(this.#ready)
     agreement.evaluate()
@@ -365,6 +384,7 @@ export class Core implements Host {
   }
 
   #onPersisted (id: number, applied: number): void {
+    this.#parts.pace.onPersisted(this.#parts.durability.since ?? this.awake)
     this.#parts.durability.onPersisted(id, applied)
     this.#parts.role.participant?.acknowledge()
   }
@@ -420,6 +440,7 @@ export class Core implements Host {
     readIndexes.answer()
     this.#applyNext()
     observer?.refresh()
+    this.#parts.learner.refresh()
     submissions.tellAssured(application.visible)
     log.intact ||= role.coordinator?.allFollow ?? role.participant?.caughtUp ?? false
 
@@ -441,7 +462,7 @@ export class Core implements Host {
     if (this.#config.witness) {
       return knownView?.members.includes(this.self) === true && peers.isUp(knownView.coordinator)
     }
-    return role.isInView && standing.isCurrent
+    return (role.isInView && standing.isCurrent) || this.#parts.learner.ready
   }
 
   #applyNext (): void {
@@ -463,7 +484,7 @@ export class Core implements Host {
   /** Only in the steady state of a cluster. The directory of a single node has all its writes, even after a kill. */
   #mayDefer (): boolean {
     const { deferral, ownViews, ownership, source } = this.#parts
-    const live = ownViews.installedView?.live.length ?? 0
+    const live = this.isLearner ? 0 : ownViews.installedView?.live.length ?? 0
     return deferral.isOpen && this.#ready && live > 1 && !this.observes && !ownership.some && !source.isAsked
   }
 }

@@ -105,6 +105,7 @@ export class Delivery {
         }
         break
       case 'submit':
+        if (coordinator !== null) health.slowness.meter.onWrites(from)
         if (coordinator !== null && !isObserver) preference.onWrites(from, message.writes.length)
         if (coordinator === null && message.epoch < (role.coordinator?.view.epoch ?? 0)) {
           role.coordinator?.onLateSubmit(from, message)
@@ -135,6 +136,9 @@ export class Delivery {
       case 'grant':
         heartbeats.onGrant(from, message)
         break
+      case 'pace':
+        health.slowness.onReport(from, message)
+        break
       case 'fetch':
         source.onFetch(from, message)
         break
@@ -164,8 +168,10 @@ export class Delivery {
         break
       case 'index':
         observer?.onIndex(message)
+        this.#parts.learner.onIndex(message)
         break
       case 'relay':
+        if (message.message.type === 'submit') health.slowness.meter.onWrites(message.node)
         coordinator?.intake.onRelay(from, message)
         break
       case 'unrelayed':

@@ -5,8 +5,9 @@ import type { ReplicatorOptions } from '../options/options.ts'
 import { readOptions } from '../options/read-options.ts'
 
 /** Only a cluster has a use for them. */
-const clusterOptions =
-  ['sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'autopilot', 'coordinator', 'observersMax'] as const
+const clusterOptions = [
+  'sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'autopilot', 'coordinator', 'demotion', 'observersMax'
+] as const
 
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**

@@ -35,6 +35,7 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'addresses',
   'heartbeat',
   'grant',
+  'pace',
   'silent',
   'noted',
   'fetched',
@@ -117,7 +118,9 @@ export class Outbox {
       if (sendsData && window?.probe(this.#now()) === true) this.#send(frameOf({ type: 'mark' }))
       const writer = new ByteWriter(sendsData ? 512 : 64, scratchSlab)
       this.#fill(writer, this.#urgent)
-      if (sendsData && window !== null) this.#sendData(writer, window)
+      // Data never overtake other messages: a learner relies on the STATUS that goes before FETCHED.
+      if (this.#urgent.length > 0) this.#send(writer.finish())
+      else if (sendsData && window !== null) this.#sendData(writer, window)
       else {
         if (sendsData) this.#fill(writer, this.#bulk)
         this.#send(writer.finish())

@@ -5,6 +5,7 @@ import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
 import type { Archive, ArchiveStats, Watched } from './self.ts'
 import { statsOf } from './self.ts'
+import { slowCauses } from './slow-members.ts'
 
 export type Labels = Readonly<Record<string, string | number>>
 
@@ -39,6 +40,7 @@ export interface Metric {
   readonly read: (reading: Reading) => Sample[]
 }
 
+type SlowMember = ReplicatorStats['slowMembers'][number]
 type Value = readonly [labels: Labels, value: number]
 type Values = number | readonly Value[]
 
@@ -246,6 +248,16 @@ counter(
   'What went to this member over the present connection.',
   members(({ bytesOut }) => bytesOut)
 )
+
+/** For each member, this node included. `slow` is missing for one that was never slow. */
+const slowness = (read: (slow?: SlowMember) => Values) => (stats: ReplicatorStats): Value[] =>
+  [stats, ...stats.peers].filter(({ id }) => stats.members.includes(id)).flatMap(({ id, name }) =>
+    listOf(read(stats.slowMembers.find(slow => slow.id === id)))
+      .map(([labels, value]): Value => [{ member: id, name, ...labels }, value]))
+gauge('member_slow', 'Whether this member is slow: 1 for the cause.', slowness(slow =>
+  Object.keys(slowCauses).map(cause => [{ cause }, Number(cause === slow?.cause)])))
+gauge('member_learner', 'Whether this member is demoted.', slowness(slow => Number(slow?.learner === true)))
+counter('member_demotions_total', 'How often this member was demoted.', slowness(slow => slow?.demotions ?? 0))
 
 // No label names a link: other sites choose their names, and there may be thousands.
 const exchanges = (read: (exchange: ExchangeStats) => Values) => (stats: ReplicatorStats) =>

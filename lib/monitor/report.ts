@@ -11,6 +11,7 @@ import type { History, Moment } from './history.ts'
 import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
+import { remarkOnSlowMember } from './slow-members.ts'
 import type { Told } from './words.ts'
 import { tell } from './words.ts'
 
@@ -124,6 +125,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...remarksOnTime(stats),
     // An observer need not be connected with it.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
+    ...stats.slowMembers.map(slow => remarkOnSlowMember(nameOf(slow.id), slow)),
     ...nodes.flatMap(remarksOn),
     ...remarksOnScrubs(nodes),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
@@ -180,6 +182,8 @@ function stateOf (
   }
   if (live) return { health: 'good', state: 'live' }
   if (role === 'witness') return { health: 'good', state: 'votes' }
+  const isLearner = own.slowMembers.some(({ id, learner }) => learner && id === (peer?.id ?? own.id))
+  if (isLearner && (self === null || self.sync === '')) return { health: 'fair', state: 'learner' }
   if (self !== null && self.sync !== '') {
     return { health: 'fair', state: `catching up, ${Math.floor(100 * self.syncDone)} %` }
   }

@@ -18,13 +18,14 @@ export interface Watched {
 
 /** Fields that a program's own wrapper of a replicator may lack. */
 type Newer =
-  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'scrub'
+  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'scrub' |
+  'slowMembers'
 type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
-  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, scrub: noScrub }
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, scrub: noScrub, slowMembers: [] }
   return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers }
 }
 

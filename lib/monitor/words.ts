@@ -1,5 +1,6 @@
 import type { TraceEvent } from '../../index.ts'
 import { duration, timeOf } from './format.ts'
+import { slowCauses } from './slow-members.ts'
 
 /** Something that has happened, for people. */
 export interface Told {
@@ -15,6 +16,8 @@ export interface Told {
 const REPEAT_MS = 60_000
 /** An event that comes so soon after a pause has begun tells of its beginning. */
 const NOTICE_MS = 500
+/** A shorter wait is not listed: any write may take as long. */
+const WAIT_MIN_MS = 10
 
 type Names = (ids: readonly string[]) => string
 
@@ -51,6 +54,7 @@ function sentences (events: readonly TraceEvent[], names: Names): Array<Required
   for (const [i, event] of events.entries()) {
     if (event.event === 'start') readsWait = writesWait = null
     if (event.event === 'ready' && writesWait !== null && isResumeNext(events, i)) continue
+    if (event.event === 'resume' && event.ms < WAIT_MIN_MS && writesWait === null) continue
     if (event.event === 'resume') {
       // A silent member holds up writes for a while before the trace has any event of it.
       const beganAt = event.at - event.ms
@@ -62,6 +66,7 @@ function sentences (events: readonly TraceEvent[], names: Names): Array<Required
       readsWait ??= add('Lease expired: consistent reads wait', event.at)
     } else if (event.event === 'lease' && event.state !== 'none' && readsWait !== null) {
       readsWait.text = `Lease expired: consistent reads waited ${duration(Math.max(0, event.at - readsWait.at))}`
+      if (event.at - readsWait.at < WAIT_MIN_MS) all.splice(all.lastIndexOf(readsWait as Required<Told>), 1)
       readsWait = null
     }
     const text = inWords(event, names)
@@ -112,7 +117,11 @@ function inWords (event: TraceEvent, names: Names): string {
     case 'ready':
       return 'Writes commit'
     case 'resume':
-      return `Writes commit again, after a pause of ${duration(event.ms)}`
+      return `Writes commit again${event.ms < WAIT_MIN_MS ? '' : `, after a pause of ${duration(event.ms)}`}`
+    case 'lag':
+      return `${names([event.member])} is slow: ${slowCauses[event.cause]}`
+    case 'demote':
+      return `${names([event.member])} is demoted, so that writes do not wait for it`
     case 'notready':
       return `Writes wait${event.waitingFor === '' ? '' : ` (${event.waitingFor})`}`
     case 'waiting':

@@ -37,6 +37,7 @@ export function coreConfig (
     overwrite: settings.overwrite,
     replaces: settings.replaces,
     autopilot: settings.autopilot,
+    isDemotable: settings.demotion === 'auto',
     handsOver: settings.coordinator === 'auto',
     failureTimeoutMs: settings.failureTimeoutMs,
     logBytesMax: settings.logBytesMax,

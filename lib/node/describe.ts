@@ -47,8 +47,12 @@ export function describeWaiting (core: Core | null, minConsensus: number | null,
 
 /** What a delayed write waits for, for people. */
 export function describeDelay (core: Core | null, waitingFor: string, others: Others): string {
-  const view = core?.installedView ?? null
+  const view = (core?.isLearner === true ? core.knownView : core?.installedView) ?? null
   if (waitingFor !== '' || core === null || view === null) return waitingFor
+  const silent = view.live.filter(({ id }) => core.slowness.causeOf(id) === 'silent').map(({ id }) => id)
+  if (!core.leads && silent.length > 0 && !silent.includes(view.coordinator)) {
+    return `no answer from ${silent.map(id => others.labelOf(id)).join(', ')}`
+  }
   if (!core.leads) return `no decision from the coordinator, ${others.labelOf(view.coordinator)}`
   const late = view.live
     .filter(({ id }) => id !== core.self && core.heldBy(id) < core.end)

@@ -14,6 +14,7 @@ export function failureToleranceOf (core: Core | null, isReady: boolean): number
   const viaCoordinator = connected.includes(view.coordinator) ? core.agreement.statusOf(view.coordinator) : null
   const reached = new Set([self, ...connected, ...viaCoordinator?.connected ?? []])
   const voters = view.members.filter(id => reached.has(id))
-  const livePeers = voters.filter(id => id !== self && isLive(view, id))
+  // A learner is admitted as soon as it is needed.
+  const livePeers = voters.filter(id => id !== self && (isLive(view, id) || core.slowness.isLearner(id)))
   return Math.max(0, Math.min(voters.length - majority(view.members), livePeers.length - core.minConsensus))
 }

@@ -495,8 +495,9 @@ export class Node {
     this.#tracer.onTick(this.standing.lease, now, lateMs)
     this.requests.reads.onTick()
     this.#readiness.onTick()
-    if (this.core !== null) this.input({ type: 'tick', receiving: this.#links.receiving() })
+    if (this.core !== null) this.input({ type: 'tick', receiving: this.#links.receiving(), lateMs })
     if (this.core !== null && !this.stopped) this.standing.disk?.onTick(this.core)
+    if (this.core !== null && !this.stopped) this.#tracer.watchSlowMembers(this.core)
     this.#armTimer()
   }
 

@@ -114,14 +114,14 @@ export class Readiness {
     }
   }
 
-  #watchLog ({ awake, committed, end, observes, submissions }: Core): void {
+  #watchLog ({ awake, committed, end, observes, isLearner, submissions }: Core): void {
     if (committed !== this.#committed) {
       this.#committed = committed
       this.#committedAt = awake
       this.#pendingSince = null
     }
-    // An observer gets only what is committed.
-    const isPending = observes ? submissions.undecided + submissions.queued > 0 : end > committed
+    // An observer or learner gets only what is committed.
+    const isPending = observes || isLearner ? submissions.undecided + submissions.queued > 0 : end > committed
     this.#pendingSince = isPending ? this.#pendingSince ?? awake : null
   }
 
@@ -160,9 +160,10 @@ function holdsData ({ self, knownView, observes }: Standing): boolean {
   return !observes && knownView?.witnesses.includes(self) !== true
 }
 
-/** This member is live, and can commit with the members that answer, without waiting for one to catch up. */
-function canGoOn ({ self, knownView: view, connected, minConsensus }: Standing, silent: readonly MemberId[]): boolean {
-  if (view === null || !isLive(view, self)) return false
+/** This member is live or a learner, and can commit with the members that answer: none has to catch up first. */
+function canGoOn (core: Core, silent: readonly MemberId[]): boolean {
+  const { self, knownView: view, connected, minConsensus, isLearner } = core
+  if (view === null || !(isLive(view, self) || isLearner)) return false
   const answering = connected.filter(id => id !== self && !silent.includes(id))
   return isQuorum([self, ...answering], view, true) && answering.filter(id => isLive(view, id)).length >= minConsensus
 }

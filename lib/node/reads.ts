@@ -1,20 +1,25 @@
 import type { Core } from '../core/core.ts'
+import type { Input } from '../core/model/effects.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Positions } from '../base/wait.ts'
 import { fixedLimits } from '../limits.ts'
+import { LearnerReads } from './learner-reads.ts'
 
 interface Read {
   /** The log position that has to be applied before it. */
   readonly positionOf: (core: Core) => number
   /** That may be later than it has to be. */
   readonly isRough: boolean
+  /** See `LearnerReads`. */
+  readonly number: number
 }
 
 interface ReadsHost {
   readonly core: Core | null
   readonly waitingFor: string
   onWaiting (): void
+  input (input: Input): void
 }
 
 /** The position of a read is not known until the node is readable. */
@@ -24,6 +29,7 @@ const UNKNOWN = Infinity
 export class Reads {
   readonly queue: Positions<Read>
   readonly #host: ReadsHost
+  readonly #learner: LearnerReads<Read>
   readonly #env: Environment
   readonly #options: { readonly timeoutMs: number }
   /** How often the log had been cut when the positions were computed; null while some are not known. */
@@ -35,6 +41,7 @@ export class Reads {
     this.#env = env
     this.#options = { timeoutMs }
     this.queue = new Positions(env, () => { host.onWaiting() })
+    this.#learner = new LearnerReads(host, this.queue)
   }
 
   /** A transaction, a snapshot or `sync()` has lately needed all writes in the store. */
@@ -53,15 +60,22 @@ export class Reads {
     if (core !== null && position <= core.applied) return null
     if (core === null) this.#cuts = null
     else if (this.queue.size === 0) this.#cuts = core.cuts
-    return this.queue.reach(position, { positionOf, isRough }, this.#options).then(isDue => {
+    const number = this.#learner.nextNumber()
+    const waiting = this.queue.reach(position, { positionOf, isRough, number }, this.#options)
+    this.#learner.ask()
+    return waiting.then(isDue => {
       if (!isDue) throw this.lateError()
     })
   }
 
   /** Something may have been applied, or have become readable. */
   onChange (): void {
-    const core = this.queue.size === 0 ? null : this.#readableCore
-    if (core === null) return
+    if (this.queue.size === 0) return
+    const core = this.#readableCore
+    if (core === null) {
+      if (this.#learner.wake()) this.#cuts = null
+      return this.#learner.ask()
+    }
     // After a cut of the log, wait for what came in its place.
     if (this.#cuts !== core.cuts) this.queue.reposition(read => read.positionOf(core))
     this.#cuts = core.cuts

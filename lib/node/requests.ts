@@ -236,7 +236,7 @@ export class Requests {
     const { failure, standing, stopping } = this.#host
     if (failure !== null) return refuse(this.#env, failure)
     if (standing.isWitness) return Promise.reject(witnessError())
-    if (stopping && !standing.readable) return refuse(this.#env, this.#host.stopError)
+    if (stopping && !standing.answersReads) return refuse(this.#env, this.#host.stopError)
     const size = this.#waitingReads
     if (size < this.#settings.queueMax) return this.reads.wait(positionOf, isRough)
     const message = `${size} reads wait on this node: wait for some of them first, or raise queueMax`

@@ -58,6 +58,12 @@ export class Standing implements LinkOwner {
 
   get readable (): boolean { return this.core?.readable(this.#env.now(), this.#env.wall()) === true }
 
+  /** This node answers consistent reads: by itself, or as a learner. */
+  get answersReads (): boolean {
+    const { core } = this
+    return this.readable || (core?.isLearner === true && core.ready && !core.isDamaged)
+  }
+
   get lease (): LeaseState { return this.core?.lease(this.#env.now(), this.#env.wall()) ?? 'none' }
 
   /** False while the data are half of a copy. */

@@ -11,6 +11,7 @@ export class Ticker {
   readonly #delayMsMax: number
   readonly #onTick: (now: number, lateMs: number) => void
   #timer: Timer | null = null
+  #dueAt = 0
   #rests = false
   #keepsAlive = true
 
@@ -25,11 +26,13 @@ export class Ticker {
     // One that need not keep the process any more does until it has called: if each write set another one, none would
     // ever call.
     if (this.#timer !== null && (rests || !this.#rests) && (this.#keepsAlive || !keepsAlive)) return
+    // A timer that is overdue calls at once, and tells of the pause that has made it late.
+    if (this.#timer !== null && (this.#keepsAlive || !keepsAlive) && this.#env.now() >= this.#dueAt) return
     this.cancel()
     this.#rests = rests
     this.#keepsAlive = keepsAlive
     const delayMs = Math.min(rests ? REST_TICK_MS : TICK_MS, this.#delayMsMax)
-    const dueAt = this.#env.now() + delayMs
+    const dueAt = this.#dueAt = this.#env.now() + delayMs
     this.#timer = this.#env.setTimer(() => {
       this.#timer = null
       const now = this.#env.now()

@@ -8,6 +8,8 @@ import type { ReplicatorError } from '../base/errors.ts'
 import type { Latency } from '../base/latency.ts'
 import { LatencyCounter } from '../base/latency.ts'
 import type { Trace, TraceShapes } from '../trace.ts'
+import type { SlowMember } from './slow-members.ts'
+import { slowMembersOf } from './slow-members.ts'
 
 /** A step of the store that takes longer than this, in milliseconds, is worth an event. */
 export const SLOW_MS = 1000
@@ -88,6 +90,7 @@ export class Tracer {
   #reason = ''
   #lease: LeaseState = 'none'
   #phase = ''
+  #slow: readonly SlowMember[] = []
 
   constructor (trace: Trace) {
     this.#trace = trace
@@ -139,6 +142,20 @@ export class Tracer {
     this.#append.look(now)
     this.#apply.look(now)
     this.#setLease(lease)
+  }
+
+  /** Called with each tick, and for each new view. */
+  watchSlowMembers (core: Core): void {
+    const slow = slowMembersOf(core)
+    for (const { id: member, cause, demotions } of slow) {
+      const before = this.#slow.find(({ id }) => id === member)
+      // Its own pauses and slow steps have their events.
+      if (cause !== null && cause !== before?.cause && member !== this.#self) {
+        this.#trace.repeat(`lag ${member} ${cause}`, 'lag', { member, cause })
+      }
+      if (demotions > (before?.demotions ?? 0)) this.#trace.record('demote', { member, demotions })
+    }
+    this.#slow = slow
   }
 
   get latency (): { append: Latency, apply: Latency } {
@@ -201,7 +218,10 @@ export class Tracer {
   /** What follows from the core's state: called after each turn of inputs. */
   observe (core: Core, ready: boolean): void {
     const { knownView, installedView: view, progress } = core
-    if (knownView !== this.#knownView) this.#onKnown(knownView)
+    if (knownView !== this.#knownView) {
+      this.watchSlowMembers(core)
+      this.#onKnown(knownView)
+    }
     if (view !== this.#installedView) {
       this.#installedView = view
       if (view !== null) this.#trace.record('install', { epoch: view.epoch, leads: core.leads })

@@ -174,6 +174,11 @@ export interface ReplicatorOptions {
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**
+   * `'auto'` (default): when this member is slow and `minConsensus` lets it be away, writes stop waiting for it, and it
+   * serves its callers through the other members. `'off'`: it is waited for, up to `failureTimeoutMs`.
+   */
+  demotion?: 'auto' | 'off' | undefined
+  /**
    * The level of the protocol: the cluster rises to it once all members can, goes no further, and never goes back.
    * Default: a new cluster starts at the newest level; an existing one rises to 2, and to 3 when a feature needs that.
    */

@@ -50,6 +50,7 @@ const readEach = optionsOf<ReplicatorOptions>()({
   autopilot: unchecked,
   replaces: optional(checked('the name or id of a member', isName), ''),
   coordinator: optional(oneOf('auto', 'fixed'), 'auto'),
+  demotion: optional(oneOf('auto', 'off'), 'auto'),
   level: optional(integer({ min: 1, max: NEWEST_LEVEL })),
   schema: optional(readSchema, { newest: 1, oldest: 1 }),
   logger: optional(checked('an object with the methods debug, info, warn and error, like console', isLogger), null)

@@ -6,7 +6,7 @@ import { readGroup, readOutline, writeOutline } from './message-parts.ts'
 type Heartbeat = Extract<Message, { readonly type: 'heartbeat' }>
 
 /** Messages by which the members of a view hold one log, and leases. */
-export const following: Formats<'follow' | 'align' | 'prepare' | 'ack' | 'commit' | 'heartbeat' | 'grant'> = {
+export const following: Formats<'follow' | 'align' | 'prepare' | 'ack' | 'commit' | 'heartbeat' | 'grant' | 'pace'> = {
   follow: {
     code: 0x11,
     write (writer, { epoch, outline, intact }) {
@@ -87,6 +87,23 @@ export const following: Formats<'follow' | 'align' | 'prepare' | 'ack' | 'commit
       writer.varint(sent)
     },
     read: reader => ({ type: 'grant', epoch: reader.varint(), sent: reader.varint() })
+  },
+
+  pace: {
+    code: 0x90,
+    write (writer, { isDemotable, isLearner, pauseMs, hasSlowDisk }) {
+      writer.flag(isDemotable)
+      writer.flag(isLearner)
+      writer.varint(pauseMs)
+      writer.flag(hasSlowDisk)
+    },
+    read: reader => ({
+      type: 'pace',
+      isDemotable: reader.flag(),
+      isLearner: reader.flag(),
+      pauseMs: reader.varint(),
+      hasSlowDisk: reader.flag()
+    })
   }
 }
 

@@ -34,6 +34,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'sim/folder': 60,
   'sim/mutants': 60,
   'sim/seeds': 100,
+  'sim/slow-members': 35,
   transcript: 5,
   'transcript/admission': 35,
   'transcript/crash-matrix': 55,

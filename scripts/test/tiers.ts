@@ -41,6 +41,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/readme',
   'sim/scrub',
   'sim/slow-lines',
+  'sim/slow-members',
   'transcript/admission',
   'transcript/stalls',
   'transcript/survivors',

@@ -413,6 +413,13 @@ export class Generator {
         ...this.flag() ? { clock: { wall: this.integer(), age: this.integer() } } : {}
       }),
       grant: () => ({ type: 'grant', epoch: this.epoch(), sent: this.integer() }),
+      pace: () => ({
+        type: 'pace',
+        isDemotable: this.flag(),
+        isLearner: this.flag(),
+        pauseMs: this.integer(),
+        hasSlowDisk: this.flag()
+      }),
       fetch: () => ({ type: 'fetch', outline: this.outline() }),
       fetched: () => {
         const common = this.position()

@@ -30,6 +30,20 @@ export const afterRestarts: Focus = { ...withinALease, brief: true, failureTimeo
 /** Two of three go on, or one alone, while the others come and go. */
 export const leftBehind: Focus = { ...withinALease, minConsensus: [0, 0, 0], brief: true, clientsPerNode: 2, operations: 400, failureTimeoutMs: 170, delayMaxMs: 20, syncMs: 10, faults: { powerCut: 10, pause: 1, isolate: 1 } }
 
+/** One of three after the other is slow for some seconds, and serves its clients as a learner. */
+export const slowMembers: Focus = {
+  ...withinALease,
+  clientsPerNode: 3,
+  operations: 1200,
+  thinkMs: 200,
+  writeTimeoutMs: 10_000,
+  failureTimeoutMs: 5000,
+  delayMaxMs: 2,
+  syncMs: 1,
+  logBytesMax: 2 ** 28,
+  faults: { slowMember: 1 }
+}
+
 /** A store that is flushed again and again, and loses power. */
 export const flushing: Focus = { ...withinALease, logBytesMax: SMALL_LOG, valueBytesMax: 5000, operations: 400, keys: 30, writeTimeoutMs: 2000, syncMs: 10, faults: { powerCut: 4, powerCutAll: 1 } }
 

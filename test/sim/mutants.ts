@@ -7,6 +7,7 @@ import { folderMutants } from './folder-mutants.ts'
 import { feedMutants } from './feed-mutants.ts'
 import { foundingMutants } from './founding-mutants.ts'
 import { healthMutants } from './health-mutants.ts'
+import { learnerMutants } from './learner-mutants.ts'
 import { levelMutants } from './level-mutants.ts'
 import { archiveMutants } from './archive-mutants.ts'
 import { lineMutants } from './line-mutants.ts'
@@ -72,6 +73,7 @@ export const mutants: readonly Mutant[] = [
   ...transactionMutants,
   ...wearMutants,
   ...healthMutants,
+  ...learnerMutants,
   {
     name: 'vote before the sync',
     file: 'lib/store/log-writer.ts',

@@ -4,6 +4,8 @@ import { isObserver } from './observers.ts'
 import { minConsensusOn } from './option-moves.ts'
 import type { FaultKind, SimSettings } from './settings.ts'
 import { faultKinds } from './settings.ts'
+import type { Slowdown } from './slowdowns.ts'
+import { hasSlowDisk, hasSlowLinks } from './slowdowns.ts'
 import { TornTails } from './torn-tails.ts'
 import type { ChronicSettings } from './trials.ts'
 
@@ -44,9 +46,12 @@ export interface NemesisScope {
 /** What happens to observers only. */
 export type ObserverFault = 'wipeObserver' | 'wall' | 'putBackObserver'
 
+/** 'demotion' is no fault: it shows that slow members have had an effect. */
+type Counted = FaultKind | 'ambush' | 'strike' | 'demotion' | ObserverFault
+
 /** Does harm to a cluster, at random moments, until it is told to stop; then mends everything, or everything but some machines. */
 export class Nemesis {
-  readonly injected: Partial<Record<FaultKind | 'ambush' | 'strike' | ObserverFault, number>> = {}
+  readonly injected: Partial<Record<Counted, number>> = {}
   readonly #cluster: SimCluster
   readonly #settings: SimSettings
   readonly #random: Random
@@ -58,6 +63,8 @@ export class Nemesis {
   readonly #closing = new Set<string>()
   /** To whom a machine has no way, whatever else is healed. */
   readonly #walls = new Map<SimMachine, readonly SimMachine[]>()
+  /** Ends the slowdown of each machine that has one. */
+  readonly #slowed = new Map<SimMachine, () => void>()
   #leftOut: readonly SimMachine[] = []
   /** Nobody mends these. */
   readonly #mayBeDown = new Set<SimMachine>()
@@ -98,6 +105,7 @@ export class Nemesis {
   stop (leftOut: readonly SimMachine[] = []): void {
     this.#active = false
     this.#walls.clear()
+    for (const end of this.#slowed.values()) end()
     // What was sent last may be lost with its session, and nothing comes after it.
     if (this.#random.chance(0.5)) {
       for (const a of this.#cluster.names) for (const b of this.#cluster.names) if (a < b) this.#cluster.reset(a, b)
@@ -213,7 +221,7 @@ export class Nemesis {
     })
   }
 
-  count (kind: FaultKind | 'ambush' | 'strike' | ObserverFault): void {
+  count (kind: Counted): void {
     this.injected[kind] = (this.injected[kind] ?? 0) + 1
   }
 
@@ -322,8 +330,50 @@ export class Nemesis {
       case 'reopen':
         this.#reopen(machine, later)
         break
+      case 'slowMember':
+        this.#slowDown(machine)
+        break
       default:
         kind satisfies never
+    }
+  }
+
+  /** For some seconds, a machine stutters, or has a slow disk or slow links. No more than a minority is, at a time. */
+  #slowDown (machine: SimMachine): void {
+    const random = this.#random
+    const { world } = this.#cluster
+    if (this.#slowed.has(machine) || 2 * (this.#slowed.size + 1) >= this.#scope.targets.length) return
+    const { delayMaxMs, syncMs } = this.#settings
+    const slowdown = random.pick([
+      this.#stutters(random.pick([150, 300, 700, 2000]), random.pick([100, 800])),
+      hasSlowDisk(10 * syncMs + random.pick([200, 1000])),
+      hasSlowLinks(2 + random.pick([200, 600]) / delayMaxMs)
+    ])
+    world.say(`${machine.name} is slow`)
+    const endSlowdown = slowdown(machine, this.#cluster)
+    const end = (): void => {
+      if (!this.#slowed.delete(machine)) return
+      world.say(`${machine.name} is no longer slow`)
+      endSlowdown()
+    }
+    this.#slowed.set(machine, end)
+    world.schedule(1000 + 7000 * random.next(), 'end of slowMember', end)
+  }
+
+  #stutters (forMs: number, restMs: number): Slowdown {
+    return (machine, { world }) => {
+      let isOver = false
+      const turn = (pauses: boolean): void => {
+        if (isOver) return
+        if (pauses) machine.pause()
+        else this.#resume(machine)
+        world.schedule(pauses ? forMs : restMs, 'a stutter', () => { turn(!pauses) })
+      }
+      turn(true)
+      return () => {
+        isOver = true
+        this.#resume(machine)
+      }
     }
   }
 

@@ -36,7 +36,7 @@ export class OptionMoves {
       case 0: return { failureTimeoutMs: failureTimeoutMs * random.pick([1, 2, 4]) }
       case 1: return { writeTimeoutMs: writeTimeoutMs * random.pick([1, 2, 5]) }
       case 2: return { logBytesMax: random.pick([SMALL_LOG, 2 ** 19, 2 ** 28]) }
-      case 3: return { coordinator: random.pick(['auto', 'fixed']) }
+      case 3: return random.pick([{ coordinator: 'auto' }, { coordinator: 'fixed' }, { demotion: 'auto' }, { demotion: 'off' }] as const)
     }
     // The operator, where there is one, relies on it.
     const isFixed = changes !== null || isObserver(machine) || !mayExclude(this.#settings)

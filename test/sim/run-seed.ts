@@ -228,7 +228,11 @@ class Run {
       this.#order.onDown(machine)
       this.workload.onReplaced(machine)
     }
-    machine.onView = (view) => { this.#population.onView(machine, view) }
+    machine.onView = (view) => {
+      this.#population.onView(machine, view)
+      const { id, slowMembers } = machine.replicator.stats()
+      if (slowMembers.some(slow => slow.id === id && slow.learner)) this.nemesis.count('demotion')
+    }
     this.#errors.watch(machine, this.#settings.changes !== null || (this.#settings.observers?.images ?? 0) > 0)
   }
 

@@ -93,11 +93,11 @@ export interface ChangeSettings {
 
 export const faultKinds = [
   'kill', 'killAll', 'killCoordinator', 'powerCut', 'powerCutAll', 'tornTail', 'pause', 'suspend', 'clockJump', 'isolate', 'oneWay', 'cutLink', 'reset',
-  'slow', 'diskFull', 'hangDisk', 'failedWrite', 'failedRead', 'close', 'split', 'reopen'
+  'slow', 'diskFull', 'hangDisk', 'failedWrite', 'failedRead', 'close', 'split', 'reopen', 'slowMember'
 ] as const
 export type FaultKind = typeof faultKinds[number]
 /** These are drawn by themselves. */
-const apart: ReadonlySet<FaultKind> = new Set(['split', 'reopen'])
+const apart: ReadonlySet<FaultKind> = new Set(['split', 'reopen', 'slowMember'])
 
 export const changeKinds = [
   /** One machine joins, or several at once, each knowing one address. */
@@ -337,7 +337,7 @@ function drawViews (random: Random, settings: SimSettings): void {
 function drawChanges (random: Random, settings: SimSettings): void {
   const changes = Object.fromEntries(changeKinds.map(kind => [kind, random.chance(0.3) ? random.pick([0.3, 0.3, 1]) : 0])) as Record<ChangeKind, number>
   const calm = random.chance(0.3)
-  const faults = Object.fromEntries(faultKinds.map(kind => [kind, !calm && kind !== 'reopen' && random.chance(0.25) ? random.pick([0.3, 1]) : 0])) as Record<FaultKind, number>
+  const faults = Object.fromEntries(faultKinds.map(kind => [kind, !calm && kind !== 'reopen' && kind !== 'slowMember' && random.chance(0.25) ? random.pick([0.3, 1]) : 0])) as Record<FaultKind, number>
   // A disk that is put back is not torn; what of it is lost, nobody can tell.
   faults.tornTail = 0
   const witness = settings.nodes > 2 && random.chance(0.3)

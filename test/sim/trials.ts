@@ -111,6 +111,22 @@ export function drawTrials (settings: SimSettings): void {
   if (settings.locks > 0) settings.goingBytes = new Random(seed ^ 0xc0b1).pick([0, 0, 20_000])
   const archives = new Random(seed ^ 0xa4c41)
   if (settings.locks === 0 && archives.chance(0.03)) drawArchive(archives, settings)
+  const slow = new Random(seed ^ 0x5104)
+  if (settings.nodes > 2 && slow.chance(0.3)) drawSlowMembers(slow, settings)
+}
+
+/** A member is demoted long before it fails, and only a run that lasts sees it serve as a learner and be promoted. */
+function drawSlowMembers (random: Random, settings: SimSettings): void {
+  const isLong = settings.locks > 0 || settings.archive
+  settings.faults.slowMember = random.pick([0.3, 1]) / (isLong ? 10 : 1)
+  if (isLong) return
+  const calm = random.pick([1, 10])
+  for (const kind of Object.keys(settings.faults) as Array<keyof SimSettings['faults']>) {
+    if (kind !== 'slowMember') settings.faults[kind] /= calm
+  }
+  settings.failureTimeoutMs = Math.max(settings.failureTimeoutMs, random.pick([1000, 5000]))
+  settings.thinkMs = Math.max(settings.thinkMs, 100)
+  settings.operations = Math.max(settings.operations, 400)
 }
 
 /** What a node owns, it loses after ten seconds: so these runs are long, and faults last longer. */

@@ -20,6 +20,8 @@ export interface ClusterOptions {
   minConsensus?: number | null
   /** By name, where nodes differ. */
   minConsensusOf?: Record<string, number>
+  /** False: slow members are waited for. */
+  demotes?: boolean
   /** Groups are not synced. */
   memory?: boolean
   failureTimeoutMs?: number
@@ -86,7 +88,7 @@ export class CoreNode {
   joins: JoinOptions | null = null
   witness = false
   observer = false
-  /** Calls of `sync()` that are not done: how far it has to be then. */
+  /** Calls of `sync()`, or reads of a learner, that are not done: how far it has to be then. */
   syncs: Array<{ readonly number: number, readonly visible: number }> = []
   lastSync = 0
   /** Who of those that it lists was there since it has started. */
@@ -241,6 +243,7 @@ export class CoreCluster {
       overwrite: node.joins?.overwrite === true,
       replaces: node.joins?.replaces ?? '',
       handsOver: true,
+      isDemotable: this.#options.demotes ?? true,
       originsMax: this.#options.originsMax ?? 16,
       keysMax: this.#options.keysMax ?? 1000,
       recentKeys: this.#options.recentKeys ?? { max: 1000, ms: 0 },
@@ -405,6 +408,15 @@ export class CoreCluster {
     this.#input(node, { type: 'sync', number })
   }
 
+  /** Somebody reads on a learner. It is wrong if that is confirmed before all that was acknowledged is there. */
+  read (name: string): number {
+    const node = this.node(name)
+    const number = ++node.lastSync
+    node.syncs.push({ number, visible: this.#visible })
+    this.#input(node, { type: 'read', number })
+    return number
+  }
+
   /** Ends the data that a founder brings along. */
   seeded (name: string): void {
     const body = encodeOperations([])
@@ -418,6 +430,8 @@ export class CoreCluster {
       if (node.core === null || node.paused) continue
       const full = this.nodes.filter(({ name }) => this.filled.has(`${name}>${node.name}`))
       this.#input(node, { type: 'tick', receiving: full.map(({ id }) => id) })
+      // So every test that has a learner checks its reads.
+      if (node.core?.isLearner === true && node.syncs.length === 0) this.read(node.name)
     }
   }
 
@@ -707,9 +721,10 @@ export class CoreCluster {
   /** Whoever answers reads at this moment has everything that anybody may have seen before. */
   #look (): void {
     for (const node of this.nodes) {
-      while (node.core !== null && node.syncs[0] !== undefined && node.syncs[0].number <= node.core.synced) {
+      while (node.core !== null && node.syncs[0] !== undefined && node.syncs[0].number <= Math.max(node.core.synced, node.core.confirmedRead)) {
         const { visible } = node.syncs.shift() as { visible: number }
         if (node.core.applied < visible) throw new Error(`${node.name} is in sync at ${node.core.applied}, and ${visible} was seen before it asked`)
+        if (!node.observer) this.#visible = Math.max(this.#visible, node.core.applied)
       }
     }
     const readers = this.nodes.filter(node => !node.observer && node.core?.readable(this.#clock(node), this.#wall(node)) === true)

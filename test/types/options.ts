@@ -50,6 +50,7 @@ export const all: Required<ReplicatorOptions> = {
   founders: maybe.port,
   overwrite: undefined,
   replaces: maybe.name,
+  demotion: 'off',
   coordinator: 'fixed'
 }
 export const replicator = Replicator(db, all)

@@ -6,11 +6,15 @@ import type { MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
-import type { Message } from '../model/messages.ts'
+import type { Message, StatusMessage } from '../model/messages.ts'
+import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
+import type { PaceReports } from '../members/pace-reports.ts'
 import type { Part } from '../model/part.ts'
 import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
 import type { Peers } from '../members/peers.ts'
+import type { View } from '../model/view.ts'
+import { isLive } from '../model/view.ts'
 
 /** How far a member that catches up has come: positions of the log, or bytes of a copy (`total` 0: not known). */
 export interface Progress {
@@ -20,7 +24,14 @@ export interface Progress {
   readonly source: MemberId
 }
 
-type CatchUpParts = Readonly<{ ownViews: OwnViews, peers: Peers, log: Log, application: Application, copying: Copying }>
+type CatchUpParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  paceReports: PaceReports
+  log: Log
+  application: Application
+  copying: Copying
+}>
 
 /**
  * A digest reads all of the data. Another member gets this long for it, and at least this many times what ours takes.
@@ -52,6 +63,7 @@ export class CatchUp {
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
+  readonly #paceReports: PaceReports
   readonly #log: Log
   readonly #application: Application
   readonly #copying: Copying
@@ -87,7 +99,7 @@ export class CatchUp {
    */
   constructor (
     host: Host,
-    { ownViews, peers, log, application, copying }: CatchUpParts,
+    { ownViews, peers, paceReports, log, application, copying }: CatchUpParts,
     patienceMs: number,
     { tailBytesMax, observer, part, compares }: Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares'>,
     announce: () => void
@@ -95,6 +107,7 @@ export class CatchUp {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
+    this.#paceReports = paceReports
     this.#log = log
     this.#application = application
     this.#copying = copying
@@ -176,6 +189,10 @@ export class CatchUp {
       this.#verifying = null
       this.#giveUp()
     }
+    // A source that was excluded may be frozen. A learner has callers waiting.
+    const { knownView } = this.#ownViews
+    const isFollowing = this.#waiting === 'fetch' && this.#paceReports.isLearner && knownView !== null
+    if (isFollowing && !isLive(knownView, this.#source ?? '')) this.#giveUp()
     if (this.#waiting !== null) return
     if (this.#source === null || !sources.includes(this.#source)) {
       // Prefer another source to one that has just not answered.
@@ -236,14 +253,16 @@ export class CatchUp {
         this.go()
       })
     }
-    this.#log.commit(Math.min(committed, last === undefined ? common : lastPosition(last)), null)
+    const through = Math.min(committed, last === undefined ? common : lastPosition(last))
+    this.#log.commit(through, this.#viewThatCommitted(through, from))
     this.#setCaughtUp(tail.end.position >= committed && this.#copying.complete)
     this.#fetchNext = groups.length > 0 && tail.end.position < committed
     // While the data are compared, or the source has nothing new, there is nothing else to do, and the next tick is
     // soon enough.
     const { state: copy } = this.#copying
-    // An observer asks again at once: the source answers when there is more.
-    if (this.#follows && copy === null && groups.length === 0) this.go()
+    // An observer or learner asks again at once: the source answers when there is more.
+    const isHeld = this.#follows || (this.#paceReports.isLearner && this.#peers.level(from) >= LEARNER_VERSION)
+    if (isHeld && copy === null && groups.length === 0) this.go()
     if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) this.go()
   }
 
@@ -325,6 +344,14 @@ export class CatchUp {
       this.#host.emit({ type: 'digest', position: verifying.position })
     }
     if (this.#source !== null) this.go()
+  }
+
+  /** Null unless this node is a learner: other members settle their callers once they are admitted. */
+  #viewThatCommitted (position: number, source: MemberId): View | null {
+    const { tail } = this.#log
+    const status = this.#paceReports.isLearner ? this.#peers.status(source) : null
+    if (status === null || position <= tail.base) return null
+    return committingView(tail.nameAt(position).epoch, status)
   }
 
   /** Our own digest has no limit: it ends, or this node fails. The other member's gets twice as long each time. */
@@ -436,6 +463,14 @@ export class CatchUp {
   }
 
   get #sources (): MemberId[] { return this.#peers.sources(this.#ownViews.knownView) }
+}
+
+/**
+ * The view in which an entry that a source has sent was committed; null if that is not known. That was no earlier than
+ * the entry's epoch, and no later than the source's promise, which its STATUS reports before any later answer.
+ */
+export function committingView (entryEpoch: number, { view, promised }: StatusMessage): View | null {
+  return view?.epoch === promised && entryEpoch === promised ? view : null
 }
 
 function sameBytes (a: Uint8Array, b: Uint8Array): boolean {

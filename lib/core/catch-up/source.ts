@@ -3,6 +3,7 @@ import type { Copying } from './copying.ts'
 import type { Input } from '../model/effects.ts'
 import type { Group, MemberId } from '../model/entry.ts'
 import { groupBytes, lastPosition } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
@@ -14,10 +15,17 @@ import type { Standing } from './standing.ts'
 export const FETCH_GROUPS = 10_000
 /** An answer grows beyond `PORTION_BYTES` only up to so many entries and operations: a frame may hold twice that. */
 const FETCH_ITEMS = 1_000_000
-/** An observer that has all of the log waits so long for more. An empty answer tells it that this node is there. */
+/** An observer or learner that has all of the log waits this long for more. An empty answer shows that we are there. */
 const PARK_MS = 1000
 
-type SourceParts = Readonly<{ peers: Peers, log: Log, application: Application, copying: Copying, standing: Standing }>
+type SourceParts = Readonly<{
+  peers: Peers
+  health: Health
+  log: Log
+  application: Application
+  copying: Copying
+  standing: Standing
+}>
 
 /** A request that waits for the end of an apply. One for each peer: it has no more under way. */
 type Request = Message & { type: 'copy' | 'verify' }
@@ -29,6 +37,7 @@ type Request = Message & { type: 'copy' | 'verify' }
 export class Source {
   readonly #host: Host
   readonly #peers: Peers
+  readonly #health: Health
   readonly #log: Log
   readonly #application: Application
   readonly #copying: Copying
@@ -37,7 +46,7 @@ export class Source {
   readonly #logPortions = new Portions()
   readonly #copyPortions = new Portions()
   readonly #waiting = new Map<MemberId, Request>()
-  /** Observers that have all that was committed then, since when. */
+  /** Observers and learners that have all that was committed then, since when. */
   readonly #parked = new Map<
     MemberId,
     { readonly request: Message & { type: 'fetch' }, readonly committed: number, readonly since: number }
@@ -52,9 +61,10 @@ export class Source {
   readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
   #digesting: { readonly peers: Set<MemberId>, readonly position: number } | null = null
 
-  constructor (host: Host, { peers, log, application, copying, standing }: SourceParts) {
+  constructor (host: Host, { peers, health, log, application, copying, standing }: SourceParts) {
     this.#host = host
     this.#peers = peers
+    this.#health = health
     this.#log = log
     this.#application = application
     this.#copying = copying
@@ -82,7 +92,7 @@ export class Source {
     const { tail, base, committed } = this.#log
     if (!this.#copying.complete || this.#fetching.has(peer)) return
     const common = tail.common(request.outline)
-    if (mayPark && common >= committed && this.#following.has(peer)) {
+    if (mayPark && common >= committed && (this.#following.has(peer) || this.#isFollowingLearner(peer))) {
       this.#parked.delete(peer)
       this.#parked.set(peer, { request, committed, since: this.#host.now })
       return
@@ -148,6 +158,10 @@ export class Source {
     if (this.#digesting?.position !== position) return
     for (const peer of this.#digesting.peers) this.#host.send(peer, { type: 'digest', position, digest })
     this.#digesting = null
+  }
+
+  #isFollowingLearner (peer: MemberId): boolean {
+    return this.#peers.status(peer)?.caughtUp === true && this.#health.slowness.isLearner(peer)
   }
 
   #unpark (): void {

@@ -57,7 +57,7 @@ export class Coordinator {
   /** Reached in this epoch. */
   #committed = 0
   /** Nothing commits before that: an excluded member may still answer reads. */
-  readonly #waitUntil: number
+  #waitUntil: number
   #deposed = false
   /** The next flush tells all followers what is committed. */
   #tells = false
@@ -112,6 +112,12 @@ export class Coordinator {
   /** No member that was excluded can have a lease any more. */
   get waited (): boolean {
     return this.#host.now >= this.#waitUntil
+  }
+
+  /** Every member that could have a lease of an earlier view is known to read there no more. */
+  endWait (): void {
+    this.#waitUntil = -Infinity
+    this.#count()
   }
 
   /** The end that this member acknowledged last; 0 if it has not in this epoch. */
@@ -226,6 +232,7 @@ export class Coordinator {
     follower.installed = true
     if (end > follower.vote) {
       follower.vote = end
+      this.#health.slowness.meter.onVote(peer, end)
       this.#count()
     }
   }
@@ -279,8 +286,11 @@ export class Coordinator {
 
   #append (group: Group): void {
     const end = lastPosition(group)
+    const { meter } = this.#health.slowness
+    meter.onAppend(end)
     this.#log.append(group, () => {
       this.#ownEnd = end
+      if (!this.#deposed) meter.onVote(this.#host.self, end)
       this.#count()
     })
     for (const [peer, follower] of this.#followers) {

@@ -5,6 +5,7 @@ import type { Entry, Group, MemberId } from '../model/entry.ts'
 import { entryBytes, NOBODY } from '../model/entry.ts'
 import type { Claimant } from './claims.ts'
 import { Claims } from './claims.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { KeyTable } from '../model/idempotency.ts'
 import { digestOf } from '../model/idempotency.ts'
@@ -34,6 +35,7 @@ export type IntakeParts = Readonly<{
   log: Log
   application: Application
   peers: Peers
+  health: Health
   clock: LogClock
   standing: Standing
 }>
@@ -248,11 +250,11 @@ export class Intake {
     else this.#host.send(via, { type: 'unrelayed', node })
   }
 
-  /** This start of that node is not live, and whatever it submits again goes by the log. */
+  /** This start of that node is neither live nor a learner, and whatever it submits again goes by the log. */
   #isOver ({ node, start }: OriginRow): boolean {
-    const { peers } = this.#parts
+    const { peers, health } = this.#parts
     if (node === this.#host.self) return start !== this.#host.start
-    if (peers.isObserver(node)) return !peers.isUp(node, start)
+    if (peers.isObserver(node) || health.slowness.isLearner(node)) return !peers.isUp(node, start)
     return !isLive(this.#view, node) || (peers.isUp(node) && !peers.isUp(node, start))
   }
 

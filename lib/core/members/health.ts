@@ -1,4 +1,6 @@
 import type { MemberId } from '../model/entry.ts'
+import type { Pace } from './pace.ts'
+import { Slowness } from './slowness.ts'
 
 /** A member that has missed two heartbeats is suspect. */
 const SUSPECT_MS = 400
@@ -44,6 +46,8 @@ export interface Observation {
   readonly debtors: readonly MemberId[]
 }
 
+type Clock = Pick<Pace, 'awake' | 'running' | 'stallMs' | 'lateMs'>
+
 class MemberRecord {
   /** Of its process; null if it was never connected. */
   start: number | null = null
@@ -75,6 +79,8 @@ class MemberRecord {
  * connections and views. Observations go in, and a verdict comes out. See `spec/protocol.md`, "The failure detector".
  */
 export class Health {
+  /** The verdicts that come before a member has stalled or failed. */
+  readonly slowness: Slowness
   readonly #clock: { readonly awake: number }
   readonly #failureTimeoutMs: number
   readonly #stallMs: number
@@ -83,8 +89,8 @@ export class Health {
   #committed = 0
   #calmMs = 0
 
-  /** `clock`: see `Pace`. */
-  constructor (clock: { readonly awake: number, readonly stallMs: number }, failureTimeoutMs: number) {
+  constructor (clock: Clock, failureTimeoutMs: number, self: MemberId) {
+    this.slowness = new Slowness(self, clock, id => this.#records.get(id)?.roundTripMs ?? null)
     this.#clock = clock
     this.#failureTimeoutMs = failureTimeoutMs
     this.#stallMs = clock.stallMs
@@ -92,7 +98,9 @@ export class Health {
 
   // Observations.
 
-  onUp (id: MemberId, start: number): void {
+  /** `reportsPace`: the session has the message PACE. */
+  onUp (id: MemberId, start: number, reportsPace = false): void {
+    this.slowness.onUp(id, reportsPace)
     const record = this.#of(id)
     // A graceful shutdown made nobody wait.
     if (!record.isUp && record.fit === false && start > (record.start ?? start)) {
@@ -107,6 +115,7 @@ export class Health {
 
   /** `byPeer`: the other side has closed or reset the connection. */
   onDown (id: MemberId, byPeer: boolean): void {
+    this.slowness.onDown(id)
     const record = this.#of(id)
     record.isUp = false
     record.isClosed = byPeer
@@ -117,15 +126,20 @@ export class Health {
   }
 
   /** It is no member. */
-  forget (id: MemberId): void { this.#records.delete(id) }
+  forget (id: MemberId): void {
+    this.#records.delete(id)
+    this.slowness.forget(id)
+  }
 
   onHeard (id: MemberId): void {
+    this.slowness.onHeard(id)
     const record = this.#records.get(id)
     if (record !== undefined) record.heard = this.#clock.awake
   }
 
   /** More of a large message has come. All that was sent after it waits behind it. */
   onReceiving (id: MemberId): void {
+    this.slowness.onHeard(id, true)
     const record = this.#records.get(id)
     if (record === undefined) return
     record.heard = record.busyAt = this.#clock.awake

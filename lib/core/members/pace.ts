@@ -7,6 +7,15 @@ const PAUSE_MS = 1000
 const PAUSE_MIN_MS = 100
 /** A store that needs longer than this, and than the failure time-out, for one step has stalled. */
 const STALL_MS = 1000
+/** In `running`, a longer gap between two steps counts as one tick. */
+const GAP_MS = 175
+const TICK_MS = 50
+/** A tick that is this late is reported as a pause. */
+const LATE_MS = 100
+/** A disk is reported as slow while its appends take this long on average. One counts as five times that at most. */
+const SLOW_APPEND_MS = 25
+/** A symptom is reported for this long after it was last seen. */
+const SYMPTOM_MS = 3000
 
 /** Detects stalls: of this process and of its store. `Health` judges the other members. */
 export class Pace {
@@ -14,6 +23,11 @@ export class Pace {
   readonly stallMs: number
   readonly #pauseMs: number
   #awake = 0
+  #running = 0
+  #lateMs = 0
+  #appendMs = 0
+  #pauses: Array<{ readonly ms: number, readonly until: number }> = []
+  #slowDiskUntil = 0
   /** When an apply, or a piece of a copy, will have been under way for too long; null if none is. */
   #busyUntil: number | null = null
 
@@ -31,11 +45,42 @@ export class Pace {
   }
 
   /**
+   * Like `awake`, but it nearly stands still during any pause of this process. A process that wakes up runs its timers
+   * before it reads what has come meanwhile, so short silences are measured by this clock.
+   */
+  get running (): number { return this.#running }
+
+  /** The moving average of how late ticks are. */
+  get lateMs (): number { return this.#lateMs }
+
+  /** The longest recent pause of this process, rounded so that it seldom changes; 0 if there was none. */
+  get pauseMs (): number { return this.#pauses.reduce((longest, { ms }) => Math.max(longest, ms), 0) }
+
+  get hasSlowDisk (): boolean { return this.#running < this.#slowDiskUntil }
+
+  /** `persisting`: as for `hangs`. */
+  onTick (lateMs: number, persisting: number | null): void {
+    const until = this.#running + SYMPTOM_MS
+    this.#lateMs += (Math.min(Math.max(0, lateMs), TICK_MS) - this.#lateMs) / 16
+    if (this.#pauses.length > 0) this.#pauses = this.#pauses.filter(pause => pause.until > this.#running)
+    if (lateMs >= LATE_MS) this.#pauses.push({ ms: Math.round(lateMs / LATE_MS) * LATE_MS, until })
+    else if (persisting !== null && this.#awake - persisting >= GAP_MS) this.#slowDiskUntil = until
+  }
+
+  /** A step to the log has become durable; it began at `since`, by `awake`. */
+  onPersisted (since: number): void {
+    const ms = this.#awake - since
+    this.#appendMs += (Math.min(ms, 5 * SLOW_APPEND_MS) - this.#appendMs) / 8
+    if (Math.min(ms, this.#appendMs) >= SLOW_APPEND_MS) this.#slowDiskUntil = this.#running + SYMPTOM_MS
+  }
+
+  /**
    * Nothing was handled for this long. A part of each pause counts: a peer that stays silent over many is missed in the
    * end.
    */
   onTime (ms: number): void {
     this.#awake += Math.min(ms, this.#pauseMs)
+    this.#running += ms > GAP_MS ? TICK_MS : ms
   }
 
   /**

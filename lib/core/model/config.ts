@@ -91,6 +91,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly autopilot?: AutopilotConfig | null
   /** It hands the coordination over to where most writes come from. */
   readonly handsOver: boolean
+  /** The others may demote it when it is slow. */
+  readonly isDemotable: boolean
   /** A member that is silent for this long, in milliseconds, is excluded. */
   readonly failureTimeoutMs: number
   /**

@@ -161,6 +161,8 @@ export type Input =
   | { readonly type: 'damaged', readonly isOn: boolean }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
+  /** Reads up to this number wait. A learner may answer them once `confirmedRead` reaches it. Numbers rise. */
+  | { readonly type: 'read', readonly number: number }
   /** A caller asks what became of this write: if its origin cannot submit it any more, it is withdrawn. */
   | { readonly type: 'question', readonly origin: number, readonly number: number }
   /** These keys were due when everything up to `position` was applied. */
@@ -184,9 +186,9 @@ export type Input =
   | { readonly type: 'unreachable' }
   /**
    * Several times a second. `receiving`: peers from which more of a message has come since the last, but not yet all of
-   * it.
+   * it. `lateMs`: how long after it was due.
    */
-  | { readonly type: 'tick', readonly receiving?: readonly MemberId[] }
+  | { readonly type: 'tick', readonly receiving?: readonly MemberId[], readonly lateMs?: number }
   /** The end of a turn of the event loop. With `last`, no new entries are made: the node is about to stop. */
   | { readonly type: 'flush', readonly last: boolean }
   /** This node stops taking part: all waiting writes reject. */

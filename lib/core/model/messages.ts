@@ -145,6 +145,23 @@ export interface AutopilotMessage {
   readonly expulsions: readonly Expulsion[]
 }
 
+/** From this version of a session on, there are PACE and learners. */
+export const LEARNER_VERSION = 4
+
+/** What a member reports of how it keeps up. */
+export interface PaceReport {
+  /** Its options allow the others to demote it. */
+  readonly isDemotable: boolean
+  /** It was demoted, and serves its callers through the live members. */
+  readonly isLearner: boolean
+  /** The longest recent pause of its process, in milliseconds; 0 if there was none. */
+  readonly pauseMs: number
+  readonly hasSlowDisk: boolean
+}
+
+/** What holds for a member that has sent no PACE in its session. */
+export const ordinaryPace: PaceReport = { isDemotable: true, isLearner: false, pauseMs: 0, hasSlowDisk: false }
+
 export type Message =
   | StatusMessage
   | AutopilotMessage
@@ -238,6 +255,8 @@ export type Message =
   }
   /** Grants the lease that was asked for at `sent`, counted from there. */
   | { readonly type: 'grant', readonly epoch: number, readonly sent: number }
+  /** Sent when it changes. */
+  | ({ readonly type: 'pace' } & PaceReport)
   /** A member that is not live asks any that is for the committed log after the common prefix. */
   | { readonly type: 'fetch', readonly outline: LogOutline }
   /** The answer. Everything beyond `common` is to be cut; `truncated`: the log does not reach back so far, copy. */
@@ -282,7 +301,7 @@ export type Message =
   | { readonly type: 'verifying', readonly position: number }
   /** Empty: this store cannot give one. */
   | { readonly type: 'digest', readonly position: number, readonly digest: string }
-  /** An observer asks for a position that covers everything acknowledged before, on any node. */
+  /** An observer or a learner asks for a position that covers everything acknowledged before, on any node. */
   | { readonly type: 'readIndex', readonly number: number }
   /** The answer: that position is committed. */
   | { readonly type: 'index', readonly number: number, readonly position: number }
@@ -325,6 +344,7 @@ export function levelOf (message: Message): number {
   }
   if (message.type === 'rise') return 3
   if (message.type === 'autopilot') return AUTOPILOT_VERSION
+  if (message.type === 'pace') return LEARNER_VERSION
   if (message.type === 'silent' || message.type === 'noted') return SILENT_VERSION
   if (message.type === 'renew' || message.type === 'renewed') return 2
   const view = message.type === 'promise' ? message.accepted : 'view' in message ? message.view : null

@@ -126,6 +126,7 @@ export class Acceptor {
     // The coordinator knows who keeps up.
     if (accused === self || from === self || from === knownView.coordinator) return true
     if (!this.#health.isReachable(accused) || this.#health.verdict(accused) === 'stalled') return true
+    if (this.#health.slowness.isDemotable(accused) && this.#health.slowness.isQuiet(accused)) return true
     const live = knownView.live.map(({ id }) => id)
     const difference = this.#peers.reach(from, live, self) - this.#peers.reach(accused, live, self)
     return difference > 0 || (difference === 0 && accused !== knownView.coordinator && from < accused)

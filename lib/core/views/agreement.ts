@@ -13,15 +13,19 @@ import type { InitiativeConfig } from './initiative.ts'
 import { Initiative } from './initiative.ts'
 import type { Schema } from '../model/level.ts'
 import { AUTOMATIC_LEVEL, firstSchema } from '../model/level.ts'
+import type { Log } from '../log/log.ts'
 import { Membership } from './membership.ts'
 import type { StatusMessage } from '../model/messages.ts'
+import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
+import type { PaceReports } from '../members/pace-reports.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
 import type { ProposerConfig } from './proposer.ts'
 import { Proposer } from './proposer.ts'
 import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
+import type { Submissions } from '../client/submissions.ts'
 import type { View } from '../model/view.ts'
 import { isLive, isQuorum } from '../model/view.ts'
 
@@ -34,6 +38,9 @@ type AgreementParts = Readonly<{
   catchUp: CatchUp
   heartbeats: Heartbeats
   preference: Preference
+  paceReports: PaceReports
+  log: Log
+  submissions: Submissions
 }>
 
 type AgreementConfig = FoundersConfig & InitiativeConfig & ProposerConfig & Pick<CoreConfig, 'name' | 'autopilot'>
@@ -99,6 +106,7 @@ export class Agreement {
     const { knownView } = this.#ownViews
     if (knownView === null || isLive(knownView, id)) return ''
     if (knownView.witnesses.includes(id)) return 'a witness'
+    if (this.#parts.health.slowness.isLearner(id)) return 'demoted for being slow'
     if (id === this.#host.self) return this.#parts.catchUp.caughtUp ? 'about to be admitted' : 'catching up'
     const status = this.#peers.status(id)
     if (status === null) return 'not connected'
@@ -143,7 +151,8 @@ export class Agreement {
     }
     // Do not announce observers to the other nodes.
     if (observer) return this.#host.send(peer, this.status)
-    this.#parts.health.onUp(peer, start)
+    this.#parts.health.onUp(peer, start, level >= LEARNER_VERSION)
+    this.#parts.paceReports.onUp(peer)
     this.#tellWanted(peer)
     this.#membership.onUp(peer)
     this.autopilot?.onUp(peer)
@@ -164,6 +173,7 @@ export class Agreement {
       this.#peers.forget(peer)
       health.forget(peer)
     }
+    this.#parts.paceReports.update()
     this.announce()
   }
 
@@ -194,6 +204,7 @@ export class Agreement {
     this.#membership.onStatus(from)
     this.founders.onStatus(from, status)
     if (status.view !== null) this.#parts.role.learn(status.view)
+    this.#parts.role.onStatus()
     this.evaluate()
   }
 
@@ -218,10 +229,14 @@ export class Agreement {
 
   /** This node has learned of a newer view. */
   onLearned (before: View | null, view: View): void {
-    const { health } = this.#parts
+    const { health, paceReports } = this.#parts
     health.onView()
+    paceReports.update()
     for (const { id } of before?.live ?? []) if (!isLive(view, id)) health.onExcluded(id)
     this.autopilot?.onLearned(before, view)
+    const isDemoted = (id: MemberId): boolean => !isLive(view, id) && view.members.includes(id) &&
+      (id === this.#host.self ? paceReports.isLearner : health.isReachable(id) && health.slowness.isDemotable(id))
+    health.slowness.onView(before?.live.map(({ id }) => id).filter(isDemoted) ?? [])
     this.proposer.onLearned(view)
     this.#initiative.onLearned(before, view)
   }

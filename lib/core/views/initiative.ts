@@ -1,9 +1,11 @@
 import type { CoreConfig } from '../model/config.ts'
+import { Demotion } from './demotion.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Founders } from './founders.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import { LEASE_LEFT_MAX_MS, longer } from '../members/leases.ts'
+import type { Log } from '../log/log.ts'
 import type { Membership } from './membership.ts'
 import { isStranded } from './observation.ts'
 import type { OwnViews } from '../members/own-views.ts'
@@ -12,6 +14,7 @@ import type { Preference } from '../members/preference.ts'
 import type { Proposer } from './proposer.ts'
 import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
+import type { Submissions } from '../client/submissions.ts'
 import type { Change } from './succession.ts'
 import { isAnyLeaving, isSurvivor, risen, wantedLevel } from './succession.ts'
 import type { View } from '../model/view.ts'
@@ -22,7 +25,7 @@ const STAGGER_MS = 150
 /** Doubles with each promised epoch that led to nothing, at most this many times. */
 const DOUBLINGS_MAX = 6
 
-export type InitiativeConfig = Pick<CoreConfig, 'freshCluster'>
+export type InitiativeConfig = Pick<CoreConfig, 'freshCluster' | 'handsOver'>
 
 type InitiativeParts = Readonly<{
   ownViews: OwnViews
@@ -31,6 +34,8 @@ type InitiativeParts = Readonly<{
   role: Role
   standing: Standing
   preference: Preference
+  log: Log
+  submissions: Submissions
 }>
 
 /**
@@ -46,6 +51,9 @@ export class Initiative {
   readonly #role: Role
   readonly #standing: Standing
   readonly #preference: Preference
+  readonly #log: Log
+  readonly #submissions: Submissions
+  readonly #demotion: Demotion
   readonly #membership: Membership
   readonly #founders: Founders
   readonly #proposer: Proposer
@@ -70,11 +78,11 @@ export class Initiative {
   /** `announce`: tells the others that the status of this node has changed. */
   constructor (
     host: Host,
-    { ownViews, peers, health, role, standing, preference }: InitiativeParts,
+    { ownViews, peers, health, role, standing, preference, log, submissions }: InitiativeParts,
     membership: Membership,
     founders: Founders,
     proposer: Proposer,
-    { freshCluster }: InitiativeConfig,
+    { freshCluster, handsOver }: InitiativeConfig,
     announce: () => void
   ) {
     this.#host = host
@@ -84,6 +92,9 @@ export class Initiative {
     this.#role = role
     this.#standing = standing
     this.#preference = preference
+    this.#log = log
+    this.#submissions = submissions
+    this.#demotion = new Demotion(host, { ownViews, peers, health, standing }, handsOver)
     this.#membership = membership
     this.#founders = founders
     this.#proposer = proposer
@@ -216,12 +227,16 @@ export class Initiative {
 
     const barred = this.#barred(knownView, promised)
     this.#excuse(knownView, promised)
-    if (!this.#isPatient(promised, knownView, reachable.filter(id => !barred.includes(id)), change)) return
-    const slow = change === null ? this.#slow(knownView) : []
+    const demoted = change === null ? this.#toDemote(knownView) : []
+    const inTurn = reachable.filter(id => !barred.includes(id))
+    // In a demotion, the live members that stay go first.
+    const first = inTurn.filter(id => demoted.length === 0 || (isLive(knownView, id) && !demoted.includes(id)))
+    if (!this.#isPatient(promised, knownView, first.includes(self) ? first : [...first, self], change)) return
+    const slow = change === null ? [...this.#slow(knownView), ...demoted] : []
     const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
     const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
     // A member that is not to be live can still promise; ask it only where its promise is needed.
-    const others = reachable.filter(id => !without.includes(id) && !barred.includes(id))
+    const others = reachable.filter(id => id === self || (!without.includes(id) && !barred.includes(id)))
     const asked = knownView.leaseFree || !this.#isQuorum(knownView, others) ? reachable : others
     const added = change?.add.map(({ id }) => id) ?? []
     const members = (this.#proposer.accepted ?? knownView).members.filter(id => change?.remove.includes(id) !== true)
@@ -231,7 +246,8 @@ export class Initiative {
       cluster: knownView.cluster,
       founding: null,
       change,
-      recovery: false
+      recovery: false,
+      liveMin: demoted.length === 0 ? 0 : this.#demotion.liveNeeded
     }, [...new Set([...asked, ...added])].sort())
   }
 
@@ -319,15 +335,33 @@ export class Initiative {
    */
   #barred (knownView: View, promised: number): MemberId[] {
     if (knownView.leaseFree || this.#asksAll) return []
+    const failing = this.#failing(knownView, promised)
+    const held = this.#demotion.heldOut(knownView)
+    // A rise needs the promises of all.
+    return held.length === 0 || this.#canRise(knownView) ? failing : [...failing, ...held]
+  }
+
+  #failing (knownView: View, promised: number): MemberId[] {
     const { self } = this.#host
     const reachable = knownView.members.filter(id => this.#isReachable(id))
     const barred = reachable.filter(id => id !== self && (isLive(knownView, id)
       ? promised > knownView.epoch && this.#health.isSpent(id)
       : this.#health.isSpent(id) || this.#health.isOnProbation(id)))
     if (barred.length === 0) return barred
-    const rest = reachable.filter(id => !barred.includes(id) && !this.#isStalled(id))
+    const demoted = this.#toDemote(knownView)
+    const rest = reachable.filter(id => !barred.includes(id) && !this.#isStalled(id) && !demoted.includes(id))
     const live = rest.filter(id => isLive(knownView, id) || this.#peers.status(id)?.caughtUp === true)
     return this.#isQuorum(knownView, rest) && live.some(id => this.#minConsensusOf(id) < live.length) ? barred : []
+  }
+
+  /** Nobody after a proposal that has led to nothing: then the slow member is waited for. */
+  #toDemote (knownView: View): MemberId[] { return this.#asksAll ? [] : this.#demotion.candidates(knownView) }
+
+  /** A silent member costs nothing while nobody writes. */
+  get #areWritesWaiting (): boolean {
+    const { undecided, queued } = this.#submissions
+    const { end, committed } = this.#log
+    return end > committed || undecided + queued > 0 || this.#role.coordinator?.intake.empty === false
   }
 
   #minConsensusOf (id: MemberId): number {
@@ -353,7 +387,8 @@ export class Initiative {
     if (knownView.leaseFree) {
       return this.#change(knownView, promised)?.forced.includes(coordinator) === true || this.#isStranded(knownView)
     }
-    return this.#hasFailed(coordinator) || this.#isAccused(knownView)
+    return this.#hasFailed(coordinator) || this.#isAccused(knownView) ||
+      (this.#areWritesWaiting && this.#toDemote(knownView).includes(coordinator))
   }
 
   /** The coordinator has lacked a session with a live member for too long, and this node reaches all. */
@@ -386,6 +421,7 @@ export class Initiative {
     }
     const unfit = [...this.#slow(knownView), ...this.#role.lost]
     if (live.some(({ id }) => this.#hasFailed(id) || unfit.includes(id))) return true
+    if (this.#toDemote(knownView).some(id => this.#areWritesWaiting || this.#health.slowness.lags(id))) return true
     if (live.length < data.length) {
       return wantsMove || members.some(id => !barred.includes(id) && this.#isAdmissible(knownView, id))
     }

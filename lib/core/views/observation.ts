@@ -1,9 +1,11 @@
 import type { Observation } from '../members/health.ts'
+import { liveNeeded } from './demotion.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
+import type { Quorum } from '../members/slowness.ts'
 import type { Role } from './role.ts'
 import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
@@ -20,6 +22,10 @@ export function observe (host: Host, parts: ObservedParts, knownView: View): Obs
   const { coordinator, leaseFree } = knownView
   const owes = leaseFree ? isStranded(host.self, peers, knownView) : role.participant !== null && isPending
   return { ...seen, debt: leaseFree ? 'sessions' : 'commit', debtors: owes ? [coordinator] : [] }
+}
+
+export function quorumOf ({ self }: Host, parts: ObservedParts, { live }: View): Quorum {
+  return { live: live.map(({ id }) => id), needed: liveNeeded(self, parts), leads: parts.role.leads }
 }
 
 /** The coordinator lacks a session with a live member, and this node has one with every member. */

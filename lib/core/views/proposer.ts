@@ -27,6 +27,8 @@ export interface Plan {
   readonly change: Change | null
   readonly recovery: boolean
   readonly without: readonly MemberId[]
+  /** Of a demotion: there is no view unless this many members are live in it. */
+  readonly liveMin?: number
 }
 
 interface Proposal extends Plan {
@@ -175,6 +177,7 @@ export class Proposer {
       recovery: proposal.recovery ? proposal : null,
       preferred: this.#preference.member,
       without: proposal.without,
+      liveMin: proposal.liveMin ?? 0,
       promises: proposal.promises,
       starts: proposal.starts,
       areConnected: (a, b) => this.#peers.areConnected(a, b, this.#host.self),

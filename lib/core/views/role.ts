@@ -50,6 +50,8 @@ export class Role {
   #participant: Participant | null = null
   /** The last view that this node was told to open. */
   #opening = 0
+  /** That view continues the cluster that this node knew, so it names all that may hold a lease. */
+  #knowsLeaseHolders = false
 
   constructor (host: Host, parts: RoleParts, config: CoreConfig, speaker: Speaker) {
     this.#host = host
@@ -154,6 +156,7 @@ export class Role {
     this.#opening = view.epoch
     // After `recover()`, the lost members may have led in between.
     const ledLast = view.cluster === this.#parts.ownViews.knownView?.cluster ? predecessor : 0
+    this.#knowsLeaseHolders = ledLast > 0
     // Tell no node of it before: if all that knew of a first view forgot it, the cluster could not go on from there.
     this.#host.persist({ view }, () => {
       this.learn(view)
@@ -177,7 +180,18 @@ export class Role {
       this.#speaker.announce()
       for (const peer of peers.connected) coordinator.onUp(peer)
       submissions.connect(this.#host.self, view.epoch)
+      this.onStatus()
     })
+  }
+
+  /** A member that has promised this epoch reads in no earlier one. Once all say so, no lease is left to wait for. */
+  onStatus (): void {
+    const coordinator = this.#coordinator
+    if (coordinator === null || coordinator.waited || !this.#knowsLeaseHolders) return
+    const { epoch, members, before } = coordinator.view
+    const hasPromised = (id: MemberId): boolean =>
+      id === this.#host.self || (this.#parts.peers.status(id)?.promised ?? 0) >= epoch
+    if (members.every(hasPromised) && before.every(hasPromised)) coordinator.endWait()
   }
 
   /** The coordinator of a view that this node has learned says that it has opened it. */

@@ -37,6 +37,8 @@ export interface Candidacy {
   readonly preferred: MemberId | null
   /** Not to be live, whatever they promise. */
   readonly without: readonly MemberId[]
+  /** A view with fewer live members is worse than waiting for a slow one. Default: 0. */
+  readonly liveMin?: number
   readonly promises: ReadonlyMap<MemberId, PromiseMessage>
   /** The start of each node that was asked. */
   readonly starts: ReadonlyMap<MemberId, number>
@@ -148,6 +150,7 @@ export function succeed (candidacy: Candidacy): Succession {
   if (coordinator === undefined) return none('waiting for a member that is sure to hold everything')
 
   const live = liveUnder(coordinator)
+  if (live.length < (candidacy.liveMin ?? 0)) return none('waiting for members that keep up')
   const mayRise = all && (previous === null || !isAnyLeaving(previous, next.members, candidacy.areConnected))
   const levels = mayRise
     ? risen(previous, next.members.map(candidacy.termsOf))

@@ -15,6 +15,9 @@ export function view (epoch: number, coordinator = 'a', live = 'abc'): View {
   return viewOf({ epoch, live: liveOf(live), coordinator })
 }
 
+/** No peer here knows learners. */
+const paceReports = { isLearner: false, onUp () {}, update () {} }
+
 /** Node a, of which the test is the disk, the others and the clock. The view of epoch 4 is known, and led by b. */
 export class FakeHost extends PartHost {
   vow: Vow = { epoch: 4, to: 'b', members, cluster: 'k' }
@@ -42,13 +45,15 @@ export class FakeHost extends PartHost {
   readonly conflicts: string[] = []
   readonly stallMs = 1000
   readonly peers = new Peers()
-  readonly health = new Health(this, 1000)
+  readonly running = 0
+  readonly lateMs = 0
+  readonly health = new Health(this, 1000, 'a')
   readonly agreement: Agreement
   #sent: Array<readonly [string, Message]> = []
 
   constructor (beginsWithout = false) {
     super()
-    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, level: 1, schema: firstSchema })
+    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health, paceReports }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, handsOver: true, level: 1, schema: firstSchema })
   }
 
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> {
@@ -66,6 +71,8 @@ export class FakeHost extends PartHost {
   override emit (effect: Effect): void { if (effect.type === 'conflict') this.conflicts.push(effect.why) }
 
   override send (to: string, message: Message): void { this.#sent.push([to, message]) }
+
+  onStatus (): void {}
 
   appliedBy ([member = '']: string[]): number { return this.appliedOf.get(member) ?? 0 }
 

@@ -13,6 +13,7 @@ import { OriginTable } from '../../../lib/core/model/origins.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-disk.ts'
 import { viewOf } from '../../support/core-parts.ts'
+import { Slowness } from '../../../lib/core/members/slowness.ts'
 import { PartHost, playedBy } from './part-host.ts'
 
 const timeout = 30_000
@@ -37,6 +38,7 @@ class FakeHost extends PartHost {
   readonly isCurrent = true
   /** Members whose progress was reported to the failure detector. */
   readonly progress: string[] = []
+  readonly slowness = new Slowness('a', { running: 0, lateMs: 0 }, () => null)
   onProgress (member: string): void { this.progress.push(member) }
   next (): Stamp { return { time: this.now, age: this.now } }
   /** The starts of those that are connected. */

@@ -11,7 +11,9 @@ const blocked = { view: 'blocked' } as const
 class Watched {
   awake = 0
   readonly stallMs = F
-  readonly health = new Health(this, F)
+  readonly running = 0
+  readonly lateMs = 0
+  readonly health = new Health(this, F, 'a')
 
   constructor () { this.connect() }
 

@@ -24,7 +24,7 @@ class Inbox {
     const host = Object.assign(new PartHost(), { tail: new LogTail(0, []), end: 0, emit: (effect: Effect) => { this.#effects.push(effect) }, isUp: () => true, isObserver: () => false })
     const table = new OriginTable(10, [[1, { node: 'b', start: 1, highest: 0, last: 1 }]])
     const basis = { table, keys: new KeyTable(10), lineage: noLineage, seeded: true }
-    this.#intake = new Intake(host, playedBy(host), viewOf({ epoch: 2 }), basis, { ...limits, ...more }, '', new Owners(0))
+    this.#intake = new Intake(host, playedBy(host, { health: { slowness: { isLearner: () => false } } }), viewOf({ epoch: 2 }), basis, { ...limits, ...more }, '', new Owners(0))
   }
 
   /** Returns whether the peer stays. */

@@ -5,6 +5,7 @@ import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { LogName } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { LogTail } from '../../../lib/core/log/log-tail.ts'
+import { Peers } from '../../../lib/core/members/peers.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import { PORTION_BYTES } from '../../../lib/core/catch-up/portions.ts'
 import { Source } from '../../../lib/core/catch-up/source.ts'
@@ -60,7 +61,7 @@ function short (message: Message): string {
 /** Groups 1..2 and 3 of epoch 1, 4..5 and 6 of epoch 2. */
 function setUp (change: Partial<FakeHost> = {}): { host: FakeHost, source: Source } {
   const host = Object.assign(new FakeHost(tailOf(group(1, 1, 2), group(1, 3), group(2, 4, 5), group(2, 6))), change)
-  return { host, source: new Source(host, playedBy(host)) }
+  return { host, source: new Source(host, playedBy(host, { peers: new Peers() })) }
 }
 
 function fetch (base: number, ...runs: Array<[number, number]>): Message & { type: 'fetch' } {

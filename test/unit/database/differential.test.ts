@@ -3,6 +3,7 @@ import { AbstractLevel } from 'abstract-level'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
+import { demote } from '../../support/demote.ts'
 import { nodeOf } from '../../support/hidden.ts'
 import { scaled } from '../../support/tier.ts'
 import type { TestNode } from '../../support/toolkit.ts'
@@ -13,14 +14,16 @@ import { noise, RandomCalls, show } from './random-calls.ts'
 
 const timeout = 300_000
 
-const roles = ['coordinator', 'follower'] as const
+const roles = ['coordinator', 'follower', 'learner'] as const
 
 async function setUp (t: Test, role: typeof roles[number]) {
   const plain = new ClassicLevel(await tempDirectory(t))
   defer(t, () => plain.close())
   // A busy machine must not change the roles.
-  const { nodes } = await cluster(t, { store: 'disk', minConsensus: 1, failureTimeoutMs: 60_000, coordinator: 'fixed' })
+  const steady = { failureTimeoutMs: 60_000, coordinator: 'fixed', demotion: role === 'learner' ? 'auto' : 'off' } as const
+  const { nodes } = await cluster(t, { store: 'disk', minConsensus: 1, ...steady })
   const node = nodes.find(({ replicator }) => replicator.stats().isCoordinator === (role === 'coordinator'))!
+  if (role === 'learner') await demote(node, nodes)
   for (const db of [plain, node.db]) await db.put(noise.key, noise.value)
 
   const state = { isOver: false }
@@ -71,7 +74,7 @@ for (const role of roles) {
       for (const name of actual.used) used.add(name)
     }
     t.same(events.sort(), plainEvents.sort(), 'hooks and events')
-    t.ok(deferred > 0, `${deferred} rounds ended with deferred writes`)
+    t.ok(role === 'learner' ? deferred === 0 : deferred > 0, `${deferred} rounds ended with deferred writes`)
 
     const methods = [AbstractLevel, ClassicLevel].flatMap(({ prototype }) => Object.getOwnPropertyNames(prototype))
     t.same(methods.filter(name => !used.has(name) && !/^_|^constructor$/.test(name)).sort(), [
@@ -97,7 +100,7 @@ for (const role of roles) {
       results.push([full > 0, await size(), typeof db.getProperty('leveldb.stats'), await errorCode((db as any).compactRange())])
     }
     t.same(results, Array(2).fill([true, 0, 'string', 'TypeError']))
-    await eventually(() => defers(node))
+    if (role !== 'learner') await eventually(() => defers(node))
   })
 }
 

@@ -39,6 +39,7 @@ test('before the database is open', { timeout }, async (t) => {
     cluster: '',
     level: 0,
     heldBackBy: [],
+    slowMembers: [],
     schema: 0,
     timeAheadMs: 0,
     epoch: 0,

@@ -183,7 +183,8 @@ test('a proposal is one event, however many it goes to; each answer is one', { t
 
 test('once there is a view, only what its members say of views is an event', { timeout }, async (t) => {
   const { tracer, events } = watch()
-  const core = { self: 'a', vow: { epoch: 0 }, knownView: null, installedView: null, progress: null, agreement: { waitingFor: '' } }
+  const slowness = { causeOf: () => null, demotionsOf: () => 0 }
+  const core = { self: 'a', vow: { epoch: 0 }, knownView: null, installedView: null, progress: null, agreement: { waitingFor: '' }, slowness }
   const view = { epoch: 2, members: ['a', 'b'], live: [], coordinator: 'b' }
   const propose: Message = { type: 'propose', epoch: 9, known: 1, cluster: '', members: ['x'], without: [], recover: false }
   const deny: Message = { type: 'deny', id: 'x', why: 'full' }
@@ -269,7 +270,7 @@ test('a node that joins gets a copy; what is written is not traced', { timeout }
   const board = new Switchboard()
   const trio = createTrio(t, { logBytesMax: 64 * 1024 }, board)
   await allReady(trio)
-  const own = new Set<TraceEvent['event']>(['pause', 'slow', 'lease', 'truncate', 'notready', 'ready', 'waiting'])
+  const own = new Set<TraceEvent['event']>(['pause', 'slow', 'lag', 'resume', 'lease', 'truncate', 'notready', 'ready', 'waiting'])
   const before = trio[0].replicator.trace().filter(({ event }) => !own.has(event)).length
   const value = 'secret-value'.repeat(100)
   await Promise.all(Array.from({ length: 500 }, (_, i) => trio[0].db.put(`secret-key-${i}`, value)))

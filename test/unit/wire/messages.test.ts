@@ -243,6 +243,13 @@ const arbitraries: Arbitraries = {
     clock: fc.record({ wall: integer, age: integer })
   }, { requiredKeys: ['type', 'epoch', 'sent', 'applied'] }),
   grant: fc.record({ type: fc.constant('grant'), epoch: integer, sent: integer }),
+  pace: fc.record({
+    type: fc.constant('pace'),
+    isDemotable: fc.boolean(),
+    isLearner: fc.boolean(),
+    pauseMs: integer,
+    hasSlowDisk: fc.boolean()
+  }),
   fetch: fc.record({ type: fc.constant('fetch'), outline }),
   fetched: fc.record({ type: fc.constant('fetched'), common: integer, commonEpoch: integer, committed: integer, truncated: fc.boolean(), groups }),
   copy: fc.record({ type: fc.constant('copy'), after: fc.option(bytes), applied: integer }),

@@ -176,7 +176,7 @@ tape('vectors: every kind and every type of message has one', { timeout: 30_000 
   const all: Array<WireMessage['type']> = [
     'status', 'propose', 'promise', 'refuse', 'accept', 'accepted', 'lead', 'view', 'deny', 'follow', 'align', 'prepare', 'ack', 'commit',
     'register', 'submit', 'withdraw', 'heartbeat', 'grant', 'fetch', 'fetched', 'copy', 'snapshot', 'chunk', 'verify', 'verifying',
-    'digest', 'addresses', 'schema', 'renew', 'renewed', 'silent', 'noted', 'piece', 'mark', 'receipt'
+    'digest', 'addresses', 'schema', 'renew', 'renewed', 'silent', 'noted', 'piece', 'mark', 'receipt', 'pace'
   ]
   for (const type of all) t.ok(types.has(type), type)
 

@@ -1,0 +1,126 @@
+import type { Application } from '../log/application.ts'
+import type { CatchUp } from './catch-up.ts'
+import type { MemberId } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
+import type { Host } from '../model/host.ts'
+import type { Log } from '../log/log.ts'
+import type { Message } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { PaceReports } from '../members/pace-reports.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Standing } from './standing.ts'
+import type { Submissions } from '../client/submissions.ts'
+
+type LearnerParts = Readonly<{
+  ownViews: OwnViews
+  peers: Peers
+  health: Health
+  paceReports: PaceReports
+  log: Log
+  application: Application
+  standing: Standing
+  catchUp: CatchUp
+  submissions: Submissions
+}>
+
+/** A READ INDEX that has no answer after this long is also sent to another member. */
+const PATIENCE_MS = 500
+/** No further READ INDEX is sent while this many answers wait for the log. */
+const ANSWERS_MAX = 2
+
+/**
+ * **Has to be right.** Serves the callers of a demoted member: it submits their writes, and asks a live member how far
+ * the log has to be applied before each of their reads. See `spec/protocol.md`, "Learners".
+ *
+ * Reads are numbered in the order of their calls, and one READ INDEX covers all that were called before it.
+ */
+export class Learner {
+  readonly #host: Host
+  readonly #parts: LearnerParts
+  #isActive = false
+  /** The epoch in which this node submits; 0 if in none. */
+  #epoch = 0
+  /** The number of the last read that was called, and of the last that may be answered. */
+  #called = 0
+  #confirmed = 0
+  #question: { readonly number: number, readonly to: MemberId, readonly at: number } | null = null
+  #answers: Array<{ readonly number: number, readonly position: number }> = []
+
+  constructor (host: Host, parts: LearnerParts) {
+    this.#host = host
+    this.#parts = parts
+  }
+
+  /** This member is a learner, and its data are a state of the database. */
+  get isActive (): boolean { return this.#isActive && !this.#parts.standing.stopped }
+
+  /** The number of the last read that may be answered now. */
+  get confirmed (): number { return this.isActive ? this.#confirmed : 0 }
+
+  /** It follows the log, and its writes can commit. */
+  get ready (): boolean {
+    const { ownViews: { knownView, minConsensus }, catchUp, peers, standing } = this.#parts
+    if (this.#epoch === 0 || knownView === null || !catchUp.caughtUp || !standing.fit) return false
+    const { live } = knownView
+    return live.length > minConsensus && live.filter(({ id }) => peers.isUp(id)).length >= minConsensus
+  }
+
+  onRead (number: number): void { this.#called = Math.max(this.#called, number) }
+
+  onIndex ({ number, position }: Message & { type: 'index' }): void {
+    // An answer to an earlier question says nothing about the reads that were called since.
+    if (number !== this.#question?.number) return
+    this.#question = null
+    this.#answers.push({ number, position })
+  }
+
+  /** After each input. */
+  refresh (): void {
+    const { paceReports, standing } = this.#parts
+    if (!paceReports.isLearner && !this.#isActive) return
+    this.#isActive = paceReports.isLearner && standing.hasCopy
+    if (this.#isActive) {
+      this.#confirm()
+      this.#ask()
+    } else {
+      this.#question = null
+      this.#answers = []
+    }
+    this.#connect()
+  }
+
+  #confirm (): void {
+    const { applied } = this.#parts.application
+    for (let first = this.#answers[0]; first !== undefined && applied >= first.position; first = this.#answers[0]) {
+      this.#confirmed = first.number
+      this.#answers.shift()
+    }
+  }
+
+  #ask (): void {
+    const { ownViews, peers, health } = this.#parts
+    const { now } = this.#host
+    const question = this.#question
+    if (this.#called === (this.#answers.at(-1)?.number ?? this.#confirmed)) return
+    if (this.#answers.length >= ANSWERS_MAX) return
+    const sources = peers.sources(ownViews.knownView).filter(id => !health.slowness.isSilent(id))
+    if (question !== null && sources.includes(question.to) && now - question.at < PATIENCE_MS) return
+    const to = sources.find(id => id !== question?.to) ?? sources[0]
+    if (to === undefined) return
+    // The same number again, so that a late answer still counts.
+    this.#question = { number: question?.number ?? this.#called, to, at: now }
+    this.#host.send(to, { type: 'readIndex', number: this.#question.number })
+  }
+
+  #connect (): void {
+    const { ownViews: { knownView: view, vow }, peers, log, submissions } = this.#parts
+    // Until the log ends in this epoch, writes in it may be cut. Those have to be submitted again before later ones.
+    const submits = this.#isActive && view !== null && vow.epoch === view.epoch && log.tail.end.epoch === view.epoch &&
+      peers.isUp(view.coordinator, view.coordinatorStart)
+    const epoch = submits ? view.epoch : 0
+    if (epoch === this.#epoch) return
+    this.#epoch = epoch
+    if (submits) submissions.connect(view.coordinator, epoch)
+    else submissions.disconnect()
+  }
+}

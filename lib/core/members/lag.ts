@@ -1,0 +1,126 @@
+import type { MemberId } from '../model/entry.ts'
+
+/** A vote or a tick adds to a score if it is later than this, and than this many ordinary rounds. */
+const LAG_MS = 20
+const LAG_ROUNDS = 3
+const HALF_LIFE_MS = 5000
+/** A delay that is over adds at most this much to a score, so that a single one demotes nobody. */
+const DELAY_MAX_MS = 200
+/** A round counts as at most this long in the average. */
+const ROUND_MAX_MS = 400
+/** A member is blamed only if another node has written within this time. */
+const WRITES_MS = 2000
+
+/** One group on its way to the live members. Times are those of `Pace.running`. */
+interface Round {
+  readonly end: number
+  readonly began: number
+  /** For how long this process was paused just before. */
+  readonly pausedMs: number
+  /** The members that have not voted yet. */
+  readonly missing: MemberId[]
+  /** When enough members had voted. */
+  enoughAt: number | null
+}
+
+/**
+ * The part of the failure detector that runs on the coordinator: it times one group at a time, and scores each live
+ * member, itself included, by how long writes have waited for that member alone.
+ */
+export class LagMeter {
+  readonly #self: MemberId
+  readonly #clock: { readonly running: number }
+  readonly #roundTripOf: (id: MemberId) => number
+  readonly #scores = new Map<MemberId, number>()
+  #live: readonly MemberId[] = []
+  /** A vote lags if it comes after this many others. */
+  #enough = 0
+  #round: Round | null = null
+  #roundMs = 0
+  #pausedMs = 0
+  #tickedAt = 0
+  /** The node that wrote last, when it did, and when any other did. */
+  #writer: MemberId = ''
+  #wroteAt = -Infinity
+  #otherWroteAt = -Infinity
+
+  constructor (self: MemberId, clock: { readonly running: number }, roundTripOf: (id: MemberId) => number) {
+    this.#self = self
+    this.#clock = clock
+    this.#roundTripOf = roundTripOf
+  }
+
+  /** The moving average of the time until enough members have voted for a group. */
+  get roundMs (): number { return this.#roundMs }
+
+  onWrites (from: MemberId): void {
+    if (from !== this.#writer) this.#otherWroteAt = this.#wroteAt
+    this.#writer = from
+    this.#wroteAt = this.#clock.running
+  }
+
+  onAppend (end: number): void {
+    if (this.#round !== null || this.#enough === 0) return
+    const began = this.#clock.running
+    this.#round = { end, began, pausedMs: this.#pausedMs, missing: this.#live.slice(), enoughAt: null }
+    this.#pausedMs = 0
+  }
+
+  onVote (id: MemberId, end: number): void {
+    const round = this.#round
+    const index = round === null || end < round.end ? -1 : round.missing.indexOf(id)
+    if (round === null || index === -1) return
+    const tookMs = this.#clock.running - round.began
+    this.#add(id, this.#currentLag(id))
+    round.missing.splice(index, 1)
+    if (this.#live.length - round.missing.length === this.#enough) {
+      round.enoughAt = this.#clock.running
+      this.#roundMs += (Math.min(tookMs, ROUND_MAX_MS) - this.#roundMs) / 8
+    }
+    if (round.missing.length > 0) return
+    this.#round = null
+    // If the others are slow after a pause of this process, all of them may share a starved machine.
+    if (round.pausedMs > 0 && tookMs <= LAG_MS + 2 * Math.max(...this.#live.map(this.#roundTripOf))) {
+      this.#add(this.#self, round.pausedMs)
+    }
+  }
+
+  /** Scores belong to one view. */
+  onView (): void {
+    this.#scores.clear()
+    this.#round = null
+    this.#enough = this.#pausedMs = 0
+  }
+
+  /** Called while this node coordinates. `enough`: fewer than are live. `lateMs`: of this tick. */
+  onTick (live: readonly MemberId[], enough: number, lateMs: number): void {
+    const { running } = this.#clock
+    const decay = 0.5 ** ((running - this.#tickedAt) / HALF_LIFE_MS)
+    this.#tickedAt = running
+    this.#live = live
+    this.#enough = enough
+    for (const [id, score] of this.#scores) this.#scores.set(id, score * decay)
+    if (lateMs > this.#lagMinMs && this.#delaysOthers(this.#self)) this.#pausedMs = lateMs
+  }
+
+  /** Includes the delay of a vote that is still missing. */
+  scoreOf (id: MemberId): number { return (this.#scores.get(id) ?? 0) + this.#currentLag(id) }
+
+  get #lagMinMs (): number { return Math.max(LAG_MS, LAG_ROUNDS * this.#roundMs) }
+
+  #add (id: MemberId, ms: number): void {
+    if (ms > 0) this.#scores.set(id, (this.#scores.get(id) ?? 0) + Math.min(DELAY_MAX_MS, ms))
+  }
+
+  /** For how long the round has waited for this member beyond the others. Its distance does not count. */
+  #currentLag (id: MemberId): number {
+    const round = this.#round
+    if (round === null || round.enoughAt === null || !round.missing.includes(id)) return 0
+    const ms = this.#clock.running - round.enoughAt - this.#roundTripOf(id)
+    return ms > Math.max(this.#lagMinMs, round.enoughAt - round.began) && this.#delaysOthers(id) ? ms : 0
+  }
+
+  #delaysOthers (id: MemberId): boolean {
+    return this.#clock.running - (id === this.#writer ? this.#otherWroteAt : this.#wroteAt) < WRITES_MS
+  }
+}

@@ -1,0 +1,70 @@
+import type { MemberId } from '../model/entry.ts'
+import type { Health } from './health.ts'
+import type { Host } from '../model/host.ts'
+import type { PaceReport } from '../model/messages.ts'
+import { LEARNER_VERSION, ordinaryPace } from '../model/messages.ts'
+import type { OwnViews } from './own-views.ts'
+import type { Pace } from './pace.ts'
+import type { Peers } from './peers.ts'
+
+type PaceReportParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, pace: Pace }>
+
+/** Tells the other members, and this node's failure detector, how this member keeps up and whether it is a learner. */
+export class PaceReports {
+  readonly #host: Host
+  readonly #parts: PaceReportParts
+  readonly #isDemotable: boolean
+  #report: PaceReport
+  /** When this process last took part in a view as a live member, by `Host.awake`. */
+  #liveAt = -Infinity
+
+  constructor (host: Host, parts: PaceReportParts, isDemotable: boolean) {
+    this.#host = host
+    this.#parts = parts
+    this.#isDemotable = isDemotable
+    this.#report = { ...ordinaryPace, isDemotable }
+    parts.health.slowness.onReport(host.self, this.#report)
+  }
+
+  /**
+   * This member was excluded while it kept its session with the coordinator. One that has restarted or reconnected
+   * since is merely catching up.
+   */
+  get isLearner (): boolean { return this.#report.isLearner }
+
+  /** `isTakingPart`: this node coordinates, or follows the coordinator. */
+  onTick (isTakingPart: boolean): void {
+    if (isTakingPart) this.#liveAt = this.#host.awake
+    this.update()
+  }
+
+  onUp (peer: MemberId): void {
+    if (!isSame(this.#report, ordinaryPace)) this.#tell(peer)
+  }
+
+  /** Sends the report if it has changed. */
+  update (): void {
+    const { pace: { pauseMs, hasSlowDisk }, health, peers } = this.#parts
+    const isDemotable = this.#isDemotable
+    const report = { isDemotable, isLearner: isDemotable && this.#isDemoted(), pauseMs, hasSlowDisk }
+    if (isSame(report, this.#report)) return
+    this.#report = report
+    health.slowness.onReport(this.#host.self, report)
+    for (const peer of peers.connected) this.#tell(peer)
+  }
+
+  #isDemoted (): boolean {
+    const { ownViews: { isBehind, knownView: view }, peers, health } = this.#parts
+    return isBehind && view !== null && view.level > 1 && peers.level(view.coordinator) >= LEARNER_VERSION &&
+      health.upFor(view.coordinator) > this.#host.awake - this.#liveAt
+  }
+
+  #tell (peer: MemberId): void {
+    if (this.#parts.peers.level(peer) >= LEARNER_VERSION) this.#host.send(peer, { type: 'pace', ...this.#report })
+  }
+}
+
+function isSame (a: PaceReport, b: PaceReport): boolean {
+  return a.isDemotable === b.isDemotable && a.isLearner === b.isLearner && a.pauseMs === b.pauseMs &&
+    a.hasSlowDisk === b.hasSlowDisk
+}

@@ -1,0 +1,231 @@
+import type { MemberId } from '../model/entry.ts'
+import { LagMeter } from './lag.ts'
+import type { PaceReport } from '../model/messages.ts'
+import { ordinaryPace } from '../model/messages.ts'
+import type { Pace } from './pace.ts'
+
+/** A member is silent after this long. A voter agrees a little sooner. */
+const SILENT_MS = 400
+const QUIET_MS = 300
+/** A member lags from this score on, if that is this many times the score of each member that would stay. */
+const SCORE_MS = 300
+const SCORE_TIMES = 3
+/** A view change stops writes for about this many rounds, so a member is waited for that much longer. */
+const CHANGE_ROUNDS = 5
+/** A round takes about this many turns of an event loop. */
+const ROUND_TURNS = 4
+/** A member is also waited for this many times as long as the members that would stay are paused themselves. */
+const PAUSE_TIMES = 2
+/** A live member is named as slow for a pause of this length, if that is `SCORE_TIMES` longer than those of others. */
+const PAUSE_SHOWN_MS = 300
+/** A learner stays out for the first time, multiplied by the second on each repeat, and at most for the third. */
+const HOLD_MS = 3000
+const HOLD_TIMES = 4
+const HOLD_MAX_MS = 64_000
+/** A member that has sent a part of a large message within this time does not lag: it would have to send that again. */
+const BUSY_MS = 1000
+/** A demotion is remembered for this long. */
+const MEMORY_MS = 60_000
+
+/**
+ * Why a member is slow. 'silent': nothing comes from it. 'process' and 'disk': it reports pauses of its event loop, or
+ * slow appends. 'network': it reports neither.
+ */
+export type SlowCause = 'silent' | 'process' | 'disk' | 'network'
+
+class SlownessRecord {
+  heard = 0
+  /** When a part of a large message last came from it. */
+  busyAt = -Infinity
+  /** What it has reported in its session; null without a session, or if it runs a release without learners. */
+  report: PaceReport | null = null
+  /** The last symptom that it has reported as a learner. */
+  symptom: SlowCause | null = null
+  lags = false
+  demotions = 0
+  demotedAt = -Infinity
+  holdMs = 0
+}
+
+/** The view that a tick finds. */
+export interface Quorum {
+  readonly live: readonly MemberId[]
+  /** How many members have to stay live. */
+  readonly needed: number
+  readonly leads: boolean
+}
+
+/**
+ * The part of the failure detector that finds members which delay writes long before they fail, and says how long a
+ * demoted one stays out. It has a record of this node, too. Times are those of `Pace.running`. See `spec/protocol.md`,
+ * "Slow members".
+ */
+export class Slowness {
+  readonly meter: LagMeter
+  readonly #self: MemberId
+  readonly #pace: Pick<Pace, 'running' | 'lateMs'>
+  readonly #roundTripOf: (id: MemberId) => number | null
+  readonly #records = new Map<MemberId, SlownessRecord>()
+  #quorum: Quorum = { live: [], needed: 0, leads: false }
+  #recent: Array<{ readonly id: MemberId, readonly at: number }> = []
+
+  /** `roundTripOf`: the shortest that was measured; null if none was. */
+  constructor (self: MemberId, pace: Pick<Pace, 'running' | 'lateMs'>, roundTripOf: (id: MemberId) => number | null) {
+    this.#self = self
+    this.#pace = pace
+    this.#roundTripOf = roundTripOf
+    this.meter = new LagMeter(self, pace, id => roundTripOf(id) ?? 0)
+  }
+
+  // Observations.
+
+  /** `reports`: the peer sends PACE whenever its report is not the ordinary one. */
+  onUp (id: MemberId, reports: boolean): void {
+    Object.assign(this.#of(id), { report: reports ? ordinaryPace : null, symptom: null, heard: this.#pace.running })
+  }
+
+  onDown (id: MemberId): void { Object.assign(this.#of(id), { report: null, lags: false }) }
+
+  forget (id: MemberId): void { this.#records.delete(id) }
+
+  /** `isBusy`: a part of a large message has come. */
+  onHeard (id: MemberId, isBusy = false): void {
+    const record = this.#records.get(id)
+    if (record === undefined) return
+    record.heard = this.#pace.running
+    if (isBusy) record.busyAt = record.heard
+  }
+
+  onReport (id: MemberId, report: PaceReport): void {
+    const record = this.#of(id)
+    const before = report.isLearner && record.report !== null ? record.symptom ?? symptomOf(record.report) : null
+    record.symptom = report.isLearner ? symptomOf(report) ?? before : null
+    record.report = report
+  }
+
+  /** `demoted`: the members that the view excludes although they can be reached. */
+  onView (demoted: readonly MemberId[]): void {
+    const { running } = this.#pace
+    this.meter.onView()
+    for (const record of this.#records.values()) record.lags = false
+    for (const id of demoted) {
+      const record = this.#of(id)
+      const isRepeated = running - record.demotedAt - record.holdMs <= MEMORY_MS
+      record.holdMs = isRepeated ? Math.min(HOLD_MAX_MS, HOLD_TIMES * record.holdMs) : HOLD_MS
+      record.demotedAt = running
+      record.demotions++
+      this.#recent.push({ id, at: running })
+    }
+  }
+
+  /** `lateMs`: of this tick. */
+  onTick (quorum: Quorum, lateMs: number): void {
+    const { running } = this.#pace
+    const { live, needed, leads } = quorum
+    this.#quorum = quorum
+    if (this.#recent.length > 0) this.#recent = this.#recent.filter(({ at }) => running - at < MEMORY_MS)
+    // A coordinator that has promised its successor keeps its verdicts until that view is known.
+    if (!leads) return
+    // Where nobody can be spared, the slowest member is still named to the operator.
+    const enough = Math.min(needed, live.length - 1)
+    this.meter.onTick(live, enough, lateMs)
+    const ranked = live.map(id => ({ id, score: this.meter.scoreOf(id) })).sort((a, b) => a.score - b.score)
+    const least = SCORE_TIMES * (ranked[enough - 1]?.score ?? 0)
+    for (const [rank, { id, score }] of ranked.entries()) {
+      const record = this.#of(id)
+      // A verdict that flickered at its threshold would restart the proposal that acts on it.
+      const threshold = Math.max(least, this.#patience(id, SCORE_MS)) / (record.lags ? 2 : 1)
+      record.lags = rank >= enough && score >= threshold && !this.#areOthersSlow(id) &&
+        running - record.busyAt > BUSY_MS
+    }
+  }
+
+  // Verdicts.
+
+  /** Its votes keep coming late. Only the coordinator can tell. */
+  lags (id: MemberId): boolean { return this.#records.get(id)?.lags === true }
+
+  /** It has a session, and has been silent for long enough that a voter agrees to demote it. */
+  isQuiet (id: MemberId): boolean { return this.#silentMs(id) >= QUIET_MS }
+
+  isSilent (id: MemberId): boolean {
+    const patienceMs = (): number => this.#patience(id, SILENT_MS) + PAUSE_TIMES * this.#othersPauseMs(id)
+    return this.isQuiet(id) && this.#silentMs(id) >= patienceMs()
+  }
+
+  /** It runs a release that has learners, and has a session. */
+  knowsLearners (id: MemberId): boolean { return this.#reportOf(id) !== null }
+
+  isDemotable (id: MemberId): boolean { return this.#reportOf(id)?.isDemotable === true }
+
+  isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
+
+  /** A learner that is not to be promoted yet. A symptom that this node does not share prolongs that. */
+  isHeldOut (id: MemberId): boolean {
+    const { report, demotedAt, holdMs } = this.#of(id)
+    if (report?.isLearner !== true) return false
+    const own = this.#reportOf(this.#self) ?? ordinaryPace
+    const isStillSlow = (report.pauseMs > 0 && own.pauseMs === 0) || (report.hasSlowDisk && !own.hasSlowDisk)
+    return this.#pace.running - demotedAt < (isStillSlow ? HOLD_MAX_MS : holdMs)
+  }
+
+  /** Null unless the member is slow, or is a learner. */
+  causeOf (id: MemberId): SlowCause | null {
+    const record = this.#records.get(id)
+    if (record?.report == null) return null
+    const { report, symptom, lags } = record
+    if (this.#silentMs(id) >= SILENT_MS) return 'silent'
+    if (report.isLearner) return symptom ?? 'network'
+    const isPausing = report.pauseMs >= PAUSE_SHOWN_MS && report.pauseMs > SCORE_TIMES * this.#othersPauseMs(id)
+    if (isPausing && this.#quorum.live.length > 1) return 'process'
+    // Without a measured round trip, a distant member cannot be told from a slow one.
+    return lags ? symptomOf(report) ?? (this.#roundTripOf(id) === null ? null : 'network') : null
+  }
+
+  /** How often this node has seen it demoted. */
+  demotionsOf (id: MemberId): number { return this.#records.get(id)?.demotions ?? 0 }
+
+  #reportOf (id: MemberId): PaceReport | null { return this.#records.get(id)?.report ?? null }
+
+  #silentMs (id: MemberId): number {
+    const record = this.#records.get(id)
+    return id === this.#self || record?.report == null ? 0 : this.#pace.running - record.heard
+  }
+
+  /** Too few of the other members are free of symptoms. Their slow disks do not excuse pauses of this one. */
+  #areOthersSlow (id: MemberId): boolean {
+    const { live, needed } = this.#quorum
+    const isPausing = (this.#reportOf(id)?.pauseMs ?? 0) > 0
+    const symptoms = live.filter(other => other !== id).map(other => symptomOf(this.#reportOf(other) ?? ordinaryPace))
+    const healthy = symptoms.filter(symptom => symptom === null || (symptom === 'disk' && isPausing))
+    return healthy.length < Math.min(needed, symptoms.length)
+  }
+
+  /** The longest recent pause among the members that would stay without this one. */
+  #othersPauseMs (id: MemberId): number {
+    const { live, needed } = this.#quorum
+    const pauses = live.filter(other => other !== id).map(other => this.#reportOf(other)?.pauseMs ?? 0)
+    return pauses.sort((a, b) => a - b)[Math.min(needed, pauses.length) - 1] ?? 0
+  }
+
+  /**
+   * `ms`, plus what a view change would cost, which is much on loaded machines or far apart. Where one member after the
+   * other is slow, the load is to blame: each recent demotion of another member doubles the result.
+   */
+  #patience (id: MemberId, ms: number): number {
+    const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#pace.lateMs, this.#roundTripOf(id) ?? 0)
+    const others = this.#recent.filter(demotion => demotion.id !== id).length
+    return (ms + CHANGE_ROUNDS * Math.max(this.meter.roundMs, transitMs)) * 2 ** others
+  }
+
+  #of (id: MemberId): SlownessRecord {
+    let record = this.#records.get(id)
+    if (record === undefined) this.#records.set(id, record = new SlownessRecord())
+    return record
+  }
+}
+
+/** Pauses come first: they also delay the results of the disk. */
+function symptomOf ({ pauseMs, hasSlowDisk }: PaceReport): SlowCause | null {
+  return pauseMs > 0 ? 'process' : hasSlowDisk ? 'disk' : null
+}

@@ -1,0 +1,85 @@
+import type { MemberId } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
+import type { Host } from '../model/host.ts'
+import type { StatusMessage } from '../model/messages.ts'
+import type { OwnViews } from '../members/own-views.ts'
+import type { Peers } from '../members/peers.ts'
+import type { Standing } from '../catch-up/standing.ts'
+import type { View } from '../model/view.ts'
+import { holders, isLive, majority, since } from '../model/view.ts'
+
+type DemotionParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, standing: Standing }>
+
+/** How many members stay live, unless they fail: each majority then has one of them, and each write has its disks. */
+export function liveNeeded (self: MemberId, { ownViews, peers }: Pick<DemotionParts, 'ownViews' | 'peers'>): number {
+  const view = ownViews.knownView as View
+  const minConsensusOf = (id: MemberId): number =>
+    id === self ? ownViews.statedMinConsensus : peers.status(id)?.minConsensus ?? 0
+  return Math.max(majority(view.members), ...holders(view).map(id => minConsensusOf(id) + 1))
+}
+
+/**
+ * **For progress only: nothing goes wrong if it is mistaken.** Turns the failure detector's verdicts into the members
+ * that the next view demotes, and the learners that it leaves out. See `spec/protocol.md`, "Slow members".
+ */
+export class Demotion {
+  readonly #host: Host
+  readonly #parts: DemotionParts
+  readonly #handsOver: boolean
+
+  /** `handsOver`: as coordinator, this node may give up its role. */
+  constructor (host: Host, parts: DemotionParts, handsOver: boolean) {
+    this.#host = host
+    this.#parts = parts
+    this.#handsOver = handsOver
+  }
+
+  get liveNeeded (): number { return liveNeeded(this.#host.self, this.#parts) }
+
+  /** The live members to demote. A learner may take the place of one that is silent, but not of one that lags. */
+  candidates (view: View): MemberId[] {
+    const { health: { slowness }, standing } = this.#parts
+    if (view.leaseFree || view.level === 1 || !standing.settledData) return []
+    const demotable = view.live.map(({ id }) => id).filter(id => slowness.isDemotable(id))
+    const silent = demotable.filter(id => slowness.isSilent(id))
+    const slow = silent.length > 0
+      ? silent
+      : demotable.filter(id => slowness.lags(id) && (id !== this.#host.self || this.#handsOver))
+    if (slow.length === 0) return slow
+    const rest = holders(view).filter(id => !slow.includes(id) && this.#keepsUp(id) &&
+      (isLive(view, id) || (silent.length > 0 && this.#statusOf(id)?.caughtUp === true)))
+    return this.#canGoOn(view, rest) ? slow : []
+  }
+
+  /** The members that are not live, and are not to be admitted yet. None while the cluster needs one of them. */
+  heldOut (view: View): MemberId[] {
+    const { health: { slowness }, ownViews, peers } = this.#parts
+    const held = holders(view).filter(id => id !== this.#host.self && !isLive(view, id) &&
+      (slowness.isHeldOut(id) || slowness.isSilent(id)))
+    if (held.length === 0) return held
+    const slow = this.candidates(view)
+    const staying = view.live.filter(({ id }) => !slow.includes(id) && this.#isAvailable(id))
+    const isRemoving = ownViews.removing.length > 0 || peers.statuses.some(([, { removing }]) => removing.length > 0)
+    return staying.length < this.liveNeeded || isRemoving ? held.filter(id => slowness.isSilent(id)) : held
+  }
+
+  /** These are enough, can follow any one of them, and include a survivor. An older release would undo a demotion. */
+  #canGoOn (view: View, rest: readonly MemberId[]): boolean {
+    const { health: { slowness }, peers } = this.#parts
+    const { self } = this.#host
+    return rest.length >= this.liveNeeded &&
+      rest.every(a => slowness.knowsLearners(a) && rest.every(b => a === b || peers.areConnected(a, b, self))) &&
+      rest.some(id => (this.#statusOf(id)?.installed ?? 0) >= (since(view, id) ?? Infinity))
+  }
+
+  #isAvailable (id: MemberId): boolean {
+    const { health } = this.#parts
+    return id === this.#host.self || (health.isReachable(id) && health.verdict(id) !== 'stalled')
+  }
+
+  #keepsUp (id: MemberId): boolean { return this.#isAvailable(id) && !this.#parts.health.slowness.isQuiet(id) }
+
+  #statusOf (id: MemberId): Pick<StatusMessage, 'caughtUp' | 'installed'> | null {
+    return id === this.#host.self ? this.#parts.standing.testimony : this.#parts.peers.status(id)
+  }
+}

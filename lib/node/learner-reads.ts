@@ -1,0 +1,45 @@
+import type { Core } from '../core/core.ts'
+import type { Input } from '../core/model/effects.ts'
+import type { Positions } from '../base/wait.ts'
+
+interface LearnerReadsHost {
+  readonly core: Core | null
+  input (input: Input): void
+}
+
+/**
+ * Numbers the reads that wait, and wakes them on a learner: once it has applied what a live member had in its log after
+ * their calls. The store then has all that they must see.
+ */
+export class LearnerReads<Read extends { readonly number: number }> {
+  readonly #host: LearnerReadsHost
+  readonly #queue: Positions<Read>
+  /** The number of the last read, of the last that the core was told of, and of the last that it has confirmed. */
+  #called = 0
+  #told = 0
+  #confirmed = 0
+
+  constructor (host: LearnerReadsHost, queue: Positions<Read>) {
+    this.#host = host
+    this.#queue = queue
+  }
+
+  nextNumber (): number { return ++this.#called }
+
+  /** Wakes the reads that are confirmed. Returns true if that has discarded the positions of the others. */
+  wake (): boolean {
+    const confirmed = this.#host.core?.confirmedRead ?? 0
+    if (confirmed <= this.#confirmed) return false
+    this.#confirmed = confirmed
+    this.#queue.reposition(({ number }) => number <= confirmed ? 0 : Infinity)
+    this.#queue.advance(0)
+    return true
+  }
+
+  /** Tells the core of a learner about the reads that were called since. */
+  ask (): void {
+    if (this.#host.core?.isLearner !== true || this.#told === this.#called) return
+    this.#told = this.#called
+    this.#host.input({ type: 'read', number: this.#called })
+  }
+}
