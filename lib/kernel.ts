@@ -1,5 +1,6 @@
 import type { AnyLevel } from './base/any-level.ts'
 import type { Environment } from './base/env.ts'
+import { codes, ReplicatorError } from './base/errors.ts'
 import { abortable, onAbort } from './base/wait.ts'
 import { HIDDEN_LEVEL } from './core/model/level.ts'
 import type { KeyRange } from './core/model/read-set.ts'
@@ -92,6 +93,17 @@ export class Kernel {
   async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
     if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
     await this.#runner.node.integrity.verify(range, signal)
+  }
+
+  /** Returns a function that throws LEVEL_DAMAGED if a scrub has outvoted this node since: what was read is suspect. */
+  watchDamage (): () => void {
+    const { scrubber } = this.#runner.node
+    const before = scrubber.stats.repairedKeys
+    return () => {
+      const { repairing, repairedKeys } = scrubber.stats
+      if (!repairing && repairedKeys === before) return
+      throw new ReplicatorError(codes.damaged, 'The data were repaired while they were read, and are read again')
+    }
   }
 
   /** The local and cheap half of `verify()`. */

@@ -115,6 +115,7 @@ export class Writer {
     const check = (run: (signal: AbortSignal) => Promise<void>): Promise<void> =>
       withSignal([signal], signal => this.#uploader.inTime(run(signal), ending, 'The cluster'))
     await check(signal => kernel.verify(null, signal))
+    const assertUndamaged = kernel.watchDamage()
     const feed: AsyncIterable<Item> = kernel.follow([new Uint8Array(0), HIDDEN_END], signal)
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
@@ -129,6 +130,7 @@ export class Writer {
         if (!isLast && content.length < FILE_BYTES) continue
         // A large snapshot takes long, and counts only with its last part.
         if (isLast && part > 0) await check(signal => kernel.checkTables(null, signal))
+        assertUndamaged()
         const end = { line: item.line, number: item.number }
         const file = { kind: 'state', time: item.time, end, id, part, isLast } as const
         for (const after of isLast ? this.#origins() : []) {

@@ -22,7 +22,7 @@ export class Calls {
     this.#changed = new Conditions(host.env)
   }
 
-  /** Resolves with null at the timeout, or when the session with the peer ends. */
+  /** Resolves with null at the timeout, or when the peer is gone or not fit, as with a disk that hangs. */
   async call (peer: MemberId, request: Request, timeoutMs?: number): Promise<Answer | null> {
     const core = this.#host.core()
     // A peer may still answer an earlier start of this node, so each start has its own ids.
@@ -31,7 +31,8 @@ export class Calls {
     this.#open.set(id, call)
     try {
       this.#host.send(peer, { ...request, id })
-      const isOver = (): boolean => call.answer !== null || core?.isUp(peer) !== true
+      const isOver = (): boolean =>
+        call.answer !== null || core?.isUp(peer) !== true || core.agreement.statusOf(peer)?.fit === false
       await this.#changed.until(isOver, { timeoutMs, signal: this.#ended })
       return call.answer
     } finally {

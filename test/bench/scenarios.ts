@@ -14,8 +14,9 @@ import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
 import { reads } from './scenarios/reads.ts'
 import { scaling } from './scenarios/scaling.ts'
+import { scrub } from './scenarios/scrub.ts'
 import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, live, expiry, archive, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]

@@ -14,6 +14,7 @@ import { lineMutants } from './line-mutants.ts'
 import { lockMutants } from './lock-mutants.ts'
 import { logMutants } from './log-mutants.ts'
 import { observerMutants } from './observer-mutants.ts'
+import { scrubMutants } from './scrub-mutants.ts'
 import type { Focus } from './settings.ts'
 import { transactionMutants } from './transaction-mutants.ts'
 import { wearMutants } from './wear-mutants.ts'
@@ -70,6 +71,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants, ...exchangeMutants, ...folderMutants,
   ...logMutants,
   ...observerMutants,
+  ...scrubMutants,
   ...transactionMutants,
   ...wearMutants,
   ...healthMutants,

@@ -19,6 +19,8 @@ import type { ReadSpec } from './reads.ts'
 import { scalingMethods } from './scaling.ts'
 import type { ScalingMethods } from './scaling.ts'
 import { Scans } from './scans.ts'
+import { scrubMethods } from './scrubs.ts'
+import type { ScrubMethods } from './scrubs.ts'
 import { troubleMethods } from './troubles.ts'
 import type { TroubleMethods } from './troubles.ts'
 import { serve } from './serve.ts'
@@ -44,7 +46,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods, ScrubMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -107,6 +109,7 @@ const methods: NodeMethods = {
   ...feedMethods(db, replicator),
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
+  ...scrubMethods(replicator),
   ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {

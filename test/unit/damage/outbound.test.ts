@@ -5,8 +5,10 @@ import tape from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import { archive, restore } from '../../../lib/archive/index.ts'
+import { FILE_BYTES } from '../../../lib/archive/spool.ts'
 import { exchange } from '../../../lib/exchange/index.ts'
-import { plant } from '../../support/hidden.ts'
+import { fill } from '../../support/admin.ts'
+import { nodeOf, plant } from '../../support/hidden.ts'
 import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 120_000
@@ -46,6 +48,31 @@ tape('an archive snapshot waits while the members differ without a majority', { 
   await backup.flush()
   await backup.close()
   t.equal(await restored(folder), 'decided')
+})
+
+tape('an archive snapshot begins again if the node is repaired meanwhile', { timeout }, async t => {
+  const folder = await tempDirectory(t)
+  const { b } = await damagedCluster(t)
+  // The damage comes after the check, and is repaired after it has been read.
+  const { integrity } = nodeOf(b.replicator)
+  const checkRanges = integrity.checkRanges.bind(integrity)
+  const verify = integrity.verify.bind(integrity)
+  integrity.verify = async (range, signal) => {
+    integrity.verify = verify
+    await verify(range, signal)
+    await plant(b.replicator, 'key', 'wrong')
+    integrity.checkRanges = async () => {
+      integrity.checkRanges = checkRanges
+      await b.replicator.scrub()
+    }
+  }
+  // Several parts, so that the tables are checked again before the last.
+  await fill(b.db, 'later', Math.ceil(3 * FILE_BYTES / 2 ** 21), 'v'.repeat(2 ** 20))
+  const codes: unknown[] = []
+  const backup = archive(b.replicator, folder, { onError: (error: Error & { code?: unknown }) => codes.push(error.code) })
+  await backup.flush()
+  await backup.close()
+  t.same([await restored(folder), codes], ['right', ['LEVEL_DAMAGED']])
 })
 
 tape("an exchange's first scan is done after a repair", { timeout }, async t => {
