@@ -28,7 +28,7 @@ export const scrub: Scenario = {
     { key: 'stallMs', title: 'stall ms', digits: 1 }
   ],
   async measure (bench) {
-    return await Cluster.use(bench, { replicator: { scrubIntervalMs: Infinity } }, async cluster => {
+    return await Cluster.use(bench, {}, async cluster => {
       const { coordinator, participant, nodes } = cluster
       const during = async <Result>(work: () => Promise<Result>): Promise<[LoadWindow[], Result]> => {
         await Promise.all(nodes.map(node => node.call('markLoad')))
