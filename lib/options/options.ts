@@ -111,7 +111,8 @@ export interface ReplicatorOptions {
    */
   scrubIntervalMs?: number | undefined
   /**
-   * How many bytes of data a scrub that this node leads compares in a second. Tables are checked eight times as fast.
+   * How many bytes of data a scrub that this node leads compares in a second; a third of that while writes
+   * commit. Files are checked four times as fast.
    *
    * @defaultValue 2 MiB
    */

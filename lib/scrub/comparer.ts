@@ -20,7 +20,7 @@ import type { ScrubHost } from './host.ts'
 import { RangeHistory } from './range-history.ts'
 
 /** The cost of the entries of one step. A peer reads up to twice as much, in case it has entries that we lack. */
-const STEP_BYTES = 256 * 1024
+export const STEP_BYTES = 256 * 1024
 const READ_ATTEMPTS = 3
 const READ_RETRY_MS = 100
 

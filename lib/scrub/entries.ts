@@ -9,9 +9,9 @@ import { compareBytes, setU32 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import type { DataEntry } from '../wire/scrub-messages.ts'
 
-/** An entry costs about as much time as this many more bytes would. */
-const ENTRY_OVERHEAD = 32
-const READ_ENTRIES = 500
+/** Each entry counts this many bytes more: the time of a read depends mostly on the number of entries. */
+const ENTRY_OVERHEAD = 64
+const READ_ENTRIES = 250
 /** A checksum covers about this much in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024
 

@@ -5,13 +5,11 @@ const PAUSE_MIN_MS = 20
 
 export const fullSpeed: Pace = () => {}
 
-/** Holds a reader to a byte budget. Reads for which `applies` is false are free. */
-export function paceOf (
-  bytesPerSecond: number, pause: (ms: number) => Promise<void>, applies = (): boolean => true
-): Pace {
+/** Holds a reader to a byte budget, which may change between reads. */
+export function paceOf (bytesPerSecond: () => number, pause: (ms: number) => Promise<void>): Pace {
   let owedMs = 0
   return async bytes => {
-    if (applies()) owedMs += 1000 * bytes / bytesPerSecond
+    owedMs += 1000 * bytes / bytesPerSecond()
     if (owedMs < PAUSE_MIN_MS) return
     const ms = owedMs
     owedMs = 0

@@ -8,7 +8,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import { holders, majority, nameOf } from '../core/model/view.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../wire/scrub-messages.ts'
 import { Calls } from './calls.ts'
-import { Comparer } from './comparer.ts'
+import { Comparer, STEP_BYTES } from './comparer.ts'
 import type { Pace, ScrubHost, TableCount } from './host.ts'
 import { Jobs } from './jobs.ts'
 import { fullSpeed, paceOf } from './pace.ts'
@@ -23,13 +23,17 @@ const START_DELAY_MS = 1000
 const TURN_MS = 300
 /** A peer that has sent no request for this long, plus the pause that the budget gives a step, leads no comparison. */
 const QUIET_MS = 1000
-const STEP_BYTES_MAX = 512 * 1024
 /** A table's checksums cost far less than a comparison of as many bytes. */
-const TABLE_BUDGET_FACTOR = 8
+const TABLE_BUDGET_FACTOR = 4
 /** A dispute may end when a member returns or the key is written, so it is looked at again this soon. */
 const DISPUTE_INTERVAL_MS = 600_000
 const ERROR_PAUSE_MS = 60_000
+/** For this long after a write, a scrub uses only a share of its budget. Small entries then take 3% of a core. */
 const WRITING_MS = 500
+const SHARE_WHILE_WRITING = 1 / 3
+
+/** A requested scrub keeps to the budget only while writes commit, and an urgent one never. */
+type Urgency = 'background' | 'requested' | 'urgent'
 
 /** A part of a scrub that is done: when it began by the monotonic clock, and its period by the wall clock. */
 interface Completed<Result> {
@@ -115,14 +119,14 @@ export class Scrubber {
       const self = this.#host.core()?.self
       const checks = new Map<MemberId, number | null>()
       const [tables] = await Promise.all([
-        this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, signal, this.#isWriting), signal),
+        this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, 'requested', signal), signal),
         ...passes.connected.map(async peer => {
           const answer = await this.#calls.call(peer, { type: 'check', repairFrom: null })
           checks.set(peer, answer?.type === 'checked' ? answer.result?.tables ?? null : null)
         })
       ])
       const [at, startedAt] = [env.now(), env.wall()]
-      const pace = this.#pace(1, signal, this.#isWriting)
+      const pace = this.#pace(1, 'requested', signal)
       const { outcome, tally } =
         await this.#compareAll({ needs: 'anybody', patienceMs: settings.readTimeoutMs, pace, signal })
       const view = this.#host.core()?.knownView ?? null
@@ -184,7 +188,8 @@ export class Scrubber {
       const isDone = await this.#jobs.background(async () => {
         if (env.now() >= tablesDue()) await this.#checkTablesInBackground()
         if (env.now() < comparisonDue() || !await this.#isOwnTurn() || env.now() < comparisonDue()) return
-        await this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace: this.#pace(1, signal), signal })
+        const pace = this.#pace(1, 'background', signal)
+        await this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace, signal })
       })
       if (!isDone) await this.#pause(ERROR_PAUSE_MS, signal)
     }
@@ -197,7 +202,8 @@ export class Scrubber {
     if (core?.knownView == null || (!core.observes && !core.knownView.members.includes(core.self))) return false
     const rank = this.#passes.members.indexOf(core.self)
     if (rank > 0) await this.#pause(rank * TURN_MS, this.#jobs.signal)
-    return env.now() - this.#responder.askedAt > QUIET_MS + 1000 * STEP_BYTES_MAX / settings.scrubBytesPerSecond
+    const stepMs = 1000 * STEP_BYTES / (SHARE_WHILE_WRITING * settings.scrubBytesPerSecond)
+    return env.now() - this.#responder.askedAt > QUIET_MS + stepMs
   }
 
   /** A pass that a majority has taken part in counts as a scrub of each of them. */
@@ -233,8 +239,9 @@ export class Scrubber {
   /** The first check ignores the budget once a peer waits for it. */
   #checkTablesInBackground (): Promise<unknown> {
     const { signal } = this.#jobs
-    const isUnhurried = (): boolean => this.#tables !== null || this.#responder.askedAt === -Infinity
-    this.#tableCheck ??= this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, signal, isUnhurried), signal)
+    const urgency = (): Urgency =>
+      this.#tables === null && this.#responder.askedAt !== -Infinity ? 'urgent' : 'background'
+    this.#tableCheck ??= this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, urgency, signal), signal)
       .finally(() => { this.#tableCheck = null })
     return this.#tableCheck
   }
@@ -258,18 +265,19 @@ export class Scrubber {
       const isRepaired = await this.#passes.repair(repairFrom)
       return isRepaired ? { tables: 0, repairedKeys: this.#passes.repairedKeys - before } : null
     }
-    const { result } = await this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, signal, this.#isWriting), signal)
+    const { result } = await this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, 'requested', signal), signal)
     return { tables: result.tables, repairedKeys: 0 }
   }
 
-  #pace (factor: number, signal: AbortSignal, applies?: () => boolean): Pace {
-    return paceOf(factor * this.#host.settings.scrubBytesPerSecond, ms => this.#pause(ms, signal), applies)
-  }
-
-  /** The log has grown a moment ago. */
-  readonly #isWriting = (): boolean => {
-    const core = this.#host.core()
-    return core !== null && core.clock.age - core.lineage.stamp.age < WRITING_MS
+  #pace (factor: number, urgency: Urgency | (() => Urgency), signal: AbortSignal): Pace {
+    const budget = factor * this.#host.settings.scrubBytesPerSecond
+    return paceOf(() => {
+      const now = typeof urgency === 'function' ? urgency() : urgency
+      const core = this.#host.core()
+      const isWriting = core !== null && core.clock.age - core.lineage.stamp.age < WRITING_MS
+      if (isWriting && now !== 'urgent') return budget * SHARE_WHILE_WRITING
+      return now === 'background' ? budget : Infinity
+    }, ms => this.#pause(ms, signal))
   }
 
   #pause (ms: number, signal: AbortSignal): Promise<void> { return sleep(this.#jobs.timers, ms, signal) }

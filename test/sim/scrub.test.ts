@@ -190,7 +190,7 @@ tape('two of five members are no majority, and a member that returns decides a d
 tape('a scrub runs within seconds of a start, and then at each interval; an idle cluster writes nothing', { timeout }, async t => {
   const { cluster, a, b, c, errors, until, pass } =
     await scene({ scrubIntervalMs: 10_000 }, { keys: 300, valueBytes: 10_000 })
-  await pass(4000)
+  await pass(5000)
   await until(c.db.close())
   c.kill()
   damage(c, 'flip', 'k299')
@@ -220,17 +220,17 @@ tape('a scrub runs within seconds of a start, and then at each interval; an idle
 tape('a scrub keeps to its budget; one that is asked for does so only while writes commit', { timeout }, async t => {
   const { cluster, a, until, pass } =
     await scene({ scrubBytesPerSecond: 500_000 }, { keys: 200, valueBytes: 10_000 })
-  await pass(7000)
+  await pass(8000)
   const tookMs = ({ startedAt, endedAt }: { startedAt: number, endedAt: number }): number => endedAt - startedAt
   const background = tookMs(a.replicator.stats().scrub.last as never)
   t.ok(background > 3400 && background < 5000, `2 MB in the background: ${background} ms`)
   const idle = tookMs(await until(a.replicator.scrub()))
   t.ok(idle < 1000, `idle: ${idle} ms`)
-  const write = (): void => { void a.db.put('busy', 'x').then(() => cluster.world.schedule(100, 'write', write)) }
+  const write = (): void => { void a.db.put('busy', 'x').then(() => cluster.world.schedule(200, 'write', write)) }
   write()
   await pass(100)
   const busy = tookMs(await until(a.replicator.scrub()))
-  t.ok(busy > 3400, `under writes: ${busy} ms`)
+  t.ok(busy > 3 * 3400, `under writes: ${busy} ms`)
 })
 
 tape('a scrub is overdue while no majority can be compared', { timeout }, async t => {
