@@ -22,6 +22,8 @@ const presets = {
   timeoutsMs: { full: 90_000, quick: 3000, about: 'for which each of them is tried' },
   catchUpMegabytes: { full: 96, quick: 24, about: 'that a node lacks' },
   pendingWrites: { full: 4000, quick: 4000, about: 'that are held up to see what they take; a node sends 4,096, the others queue' },
+  loadMegabytes: { full: 300, quick: 30, about: 'that are loaded into one node, and then ten times as many' },
+  ttlWrites: { full: 1_800_000, quick: 60_000, about: 'puts with a TTL, while the heap is watched' },
   idleMs: { full: 5000, quick: 2000, about: 'for which processes are watched while nothing happens' },
   fairnessMs: { full: 2000, quick: 800, about: 'for which writes are measured beside each disturbance' },
   sessions: { full: 1_000_000, quick: 50_000, about: 'keys that expire within a minute, or a part of it' },
@@ -42,7 +44,7 @@ export type Settings = Record<keyof typeof presets, number>
 export interface Lineup {
   /** Empty: the usual ones. */
   rows: string[]
-  /** Contenders beside this tree and the commits. Null: etcd and Redis, where they are installed. */
+  /** Contenders beside this tree and the commits. Null: bare stores, and etcd and Redis where they are installed. */
   with: string[] | null
   /** Commits. */
   against: string[]
@@ -82,7 +84,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
 For the scenario compare. Without --only, each of these runs nothing else:
 
   --rows A,B                these rows
-  --with A,B                these contenders beside this tree; default etcd,redis; "--with tree" for none
+  --with A,B                these contenders beside this tree; default etcd,redis,bare; "--with tree" for none
   --against COMMIT          this commit as a contender; repeatable; default ${baseline}, but none after --with
 
 How long and how much, with the defaults in full and with --quick:

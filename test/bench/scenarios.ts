@@ -8,6 +8,7 @@ import { exchange, exchangeMemory } from './scenarios/exchange.ts'
 import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
+import { growth } from './scenarios/growth.ts'
 import { limits } from './scenarios/limits.ts'
 import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
@@ -19,4 +20,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]

@@ -1,4 +1,6 @@
 /** The systems that are compared, behind one interface. */
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import { buildCommit, resolveCommit } from '../build.ts'
 import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
@@ -8,12 +10,13 @@ import { whyMissing } from '../installed.ts'
 import type { Program } from '../installed.ts'
 import { UsageError } from '../options.ts'
 import { tree } from '../parameters.ts'
+import type { BareMethods } from '../processes/bare.ts'
 import type { LoadMethods, PeerMethods } from '../processes/load.ts'
 import { withRedis } from '../redis-cluster.ts'
 import type { Bench } from '../scenario.ts'
 import type { Server } from '../server.ts'
 
-export type System = 'quorum-level' | 'etcd' | 'redis'
+export type System = 'quorum-level' | 'etcd' | 'redis' | 'bare'
 
 /** A running cluster. */
 export interface Contender {
@@ -110,10 +113,34 @@ const redis: Entrant = {
   use: ({ folder }, use) => withRedis(folder, (nodes) => withClients('redis', nodes.map(({ server }) => server), [{ port: nodes[0]!.port }], use))
 }
 
+/** The limit for three replicas on this machine: three unwrapped stores get the same load, without a log or a sync. */
+const bare: Entrant = {
+  name: 'bare',
+  system: 'bare',
+  async use ({ folder }, use) {
+    const stores = await Promise.all([0, 1, 2].map(async (number) => {
+      const location = join(folder, `bare-${number}`)
+      await mkdir(location)
+      return await Child.start<BareMethods>('bare', { kind: 'unsynced', location })
+    }))
+    const pids = stores.map(({ pid }) => pid)
+    // The first one's figures stand for all.
+    const call: Child<LoadMethods>['call'] = async (method, ...args) =>
+      (await Promise.all(stores.map((store) => (store as Pick<Child<LoadMethods>, 'call'>).call(method, ...args))))[0]!
+    const nothing = async (): Promise<void> => {}
+    try {
+      return await use({ name: 'bare', system: 'bare', clients: [{ call }], nodePids: pids, pids, cluster: null, wrote: nothing, verify: nothing })
+    } finally {
+      await Promise.all(stores.map((store) => store.kill()))
+    }
+  }
+}
+
 const named: readonly Entrant[] = [
   ours(tree, {}),
   etcd,
   redis,
+  bare,
   ours('tree-memory', { replicator: { durability: 'memory' } }),
   ours('tree-of-five', { count: 5, replicator: { minConsensus: 2 } })
 ]
@@ -123,7 +150,7 @@ export const entrantNames = named.map(({ name }) => name)
 /** This tree is the first. A program that is missing is an error if it was asked for, and a note otherwise. */
 export async function chooseEntrants ({ lineup, note }: Bench): Promise<Entrant[]> {
   const entrants: Entrant[] = []
-  for (const name of new Set([tree, ...lineup.with ?? [etcd.name, redis.name]])) {
+  for (const name of new Set([tree, ...lineup.with ?? [etcd.name, redis.name, bare.name]])) {
     const entrant = named.find((each) => each.name === name)
     if (entrant === undefined) throw new UsageError(`no contender is called "${name}": there are ${entrantNames.join(', ')}; commits go after --against`)
     const missing = entrant.needs === undefined ? null : await whyMissing(entrant.needs)

@@ -97,6 +97,33 @@ function writes (name: string, title: string, where: (clients: Clients) => Clien
   }
 }
 
+const rangesPerSecond = 100
+
+/** Only our nodes read meanwhile: the peers have the easier task. */
+const reading: Workload = {
+  name: 'put-reading',
+  title: 'put, c=1, while all nodes read',
+  systems: all,
+  main: 'perSecond',
+  suits: async ({ cluster }) => await cluster?.participant.call('hasFeeds') ?? true,
+  async prepare (contender, { warmUpWrites }) {
+    for (const node of contender.cluster?.nodes ?? []) await node.call('followQuietRange')
+    await whileReading(contender, () => warm(contender, onCoordinator(contender.clients), lone, warmUpWrites / 5))
+  },
+  round: (contender, { settings }) =>
+    whileReading(contender, () => loadRound(contender, onCoordinator(contender.clients), lone, settings.roundMs)),
+  finish: ({ cluster }) => Promise.all((cluster?.nodes ?? []).map((node) => node.call('unfollow')))
+}
+
+async function whileReading<T> ({ cluster }: Contender, measure: () => Promise<T>): Promise<T> {
+  const nodes = cluster?.nodes ?? []
+  await Promise.all(nodes.map((node) => node.call('startReading', rangesPerSecond)))
+  const result = await measure()
+  const counts = await Promise.all(nodes.map((node) => node.call('stopReading')))
+  if (counts.includes(0)) throw new Error('a node has read nothing')
+  return result
+}
+
 /** The mixed workloads share their keys. */
 const filled = new WeakSet<Contender>()
 
@@ -183,6 +210,7 @@ const extra = (workload: Workload): Workload => ({ ...workload, isExtra: true })
 export const workloads: readonly Workload[] = [
   // The warm-up before all rows is that of this one.
   writes('put-1', 'put, c=1', onCoordinator, {}, 0),
+  reading,
   systemCalls,
   idle,
   writes('participant', 'put, c=1, on a participant', onParticipant, {}, 0.5),
@@ -194,7 +222,7 @@ export const workloads: readonly Workload[] = [
   extra(writes('all-64', 'put, c=64 on each node', onAll, { concurrency: 64 }, 3)),
   mixed('ycsb-a', 0.5),
   mixed('ycsb-b', 0.95),
-  writes('batch', 'batches of 100, c=16', onCoordinator, { concurrency: 16, perWrite: 100 }, 0.03),
+  { ...writes('batch', 'batches of 100, c=16', onCoordinator, { concurrency: 16, perWrite: 100 }, 0.03), systems: [...all, 'bare'] },
   extra(writes('large', 'put of 10 KB, c=16', onCoordinator, { concurrency: 16, valueBytes: 10_000 }, 0.1))
 ]
 

@@ -11,6 +11,8 @@ export interface FeedMethods {
   unfollow (): Promise<number>
   /** The first release has none. */
   hasFeeds (): boolean
+  /** One whose range nobody writes. */
+  followQuietRange (): Promise<void>
   /** One that follows what `putStamps` writes. */
   followStamps (): Promise<void>
   /** One put after the other, each with the time of its call. Before each, it rests for `restMs` on average. */
@@ -61,6 +63,7 @@ export function feedMethods (db: Level, replicator: DatabaseReplicator<Level>): 
       return changed
     },
     hasFeeds: () => 'changes' in replicator,
+    followQuietRange: () => begin({ gte: '~quiet', lte: '~quiet~' }),
     followStamps: () => begin({ gte: stampPrefix, lte: `${stampPrefix}~` }),
     async putStamps (count, restMs) {
       for (let i = 0; i < count; i++) {

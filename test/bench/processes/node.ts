@@ -14,6 +14,8 @@ import { levelWriter, openLevel, putOf } from './level.ts'
 import type { Level } from './level.ts'
 import { fill, Load } from './load.ts'
 import type { Fill, LoadMethods, LoadSpec } from './load.ts'
+import { readerMethods } from './readers.ts'
+import type { ReaderMethods } from './readers.ts'
 import { timeReads } from './reads.ts'
 import type { ReadSpec } from './reads.ts'
 import { scalingMethods } from './scaling.ts'
@@ -46,7 +48,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ArchiveMethods, ScalingMethods, ScrubMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -56,6 +58,8 @@ export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods,
   putSessions (count: number, perSecond: number): Promise<void>
   /** Resolves when all are gone, with how late the latest was, in milliseconds. */
   expired (): Promise<number>
+  /** From 64 writers. */
+  putExpiring (count: number, ttlMs: number): Promise<void>
   /** One put after the other. */
   put (count: number, valueBytes: number): Promise<void>
   /** Calls so many puts at once, and does not wait. */
@@ -107,6 +111,7 @@ const methods: NodeMethods = {
   ...load.methods,
   ...footprint,
   ...feedMethods(db, replicator),
+  ...readerMethods(db),
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
   ...scrubMethods(replicator),
@@ -141,6 +146,11 @@ const methods: NodeMethods = {
       lateMs = Math.max(lateMs, now - dueOf(Number(key.slice(-8))))
       await delay(20)
     }
+  },
+  async putExpiring (count, ttlMs) {
+    await Promise.all(Array.from({ length: 64 }, async () => {
+      while (count-- > 0) await replicator.db.put(freshKey(), valueOf(100), { ttlMs })
+    }))
   },
   async put (count, valueBytes) {
     for (let i = 0; i < count; i++) await db.put(freshKey(), valueOf(valueBytes))

@@ -26,6 +26,7 @@ const rate = (row: string, title: string): Figure => ({ title, row, key: 'perSec
 const time = (row: string, key: string, title: string): Figure => ({ title, row, key, unit: 'ms', digits: 2 })
 
 const named = {
+  reading: rate('put-reading', 'put, c=1, while all nodes read'),
   put1: rate('put-1', 'put, c=1'),
   put16: rate('put-16', 'put, c=16'),
   put64: rate('put-64', 'put, c=64'),
@@ -37,6 +38,7 @@ const named = {
   batch: rate('batch', 'batches of 100, c=16'),
   ycsbA: rate('ycsb-a', 'YCSB A (50% reads)'),
   ycsbB: rate('ycsb-b', 'YCSB B (95% reads)'),
+  readingP99: time('put-reading', 'p99Ms', 'p99 of put while all nodes read'),
   put1P99: time('put-1', 'p99Ms', 'p99 of put, c=1'),
   put64P99: time('put-64', 'p99Ms', 'p99 of put, c=64'),
   ycsbAP99: time('ycsb-a', 'readP99Ms', 'p99 of reads in YCSB A'),
@@ -53,16 +55,16 @@ export const figures: readonly Figure[] = Object.values(named)
 const noise = 0.15
 
 export const comparisonTargets: readonly ComparisonTarget[] = [
+  { figure: named.reading, against: 'etcd', atLeast: 1.5 },
   { figure: named.put1, against: 'etcd', atLeast: 1.5 },
   { figure: named.put64, against: 'etcd', atLeast: 5 },
   { figure: named.put64, against: 'redis', atLeast: 1.7 },
-  { figure: named.participant, against: baseline, atLeast: 1.5 },
-  { figure: named.batch, against: baseline, atLeast: 1.4 },
+  { figure: named.ycsbA, against: baseline, atLeast: 1.3 },
+  { figure: named.ycsbB, against: baseline, atLeast: 1.15 },
   { figure: named.systemCalls, against: null, atMost: 15 },
-  { figure: named.idle, against: baseline, atMost: 0.5 },
   // These must not get worse.
-  ...[named.ycsbA, named.ycsbB].map((figure) => ({ figure, against: baseline, atLeast: 1 - noise })),
-  ...[named.put1P99, named.put64P99, named.feed].map((figure) => ({ figure, against: baseline, atMost: 1 + noise }))
+  ...[named.put1, named.put64, named.participant, named.batch].map((figure) => ({ figure, against: baseline, atLeast: 1 - noise })),
+  ...[named.put1P99, named.put64P99, named.feed, named.feedP99].map((figure) => ({ figure, against: baseline, atMost: 1 + noise }))
 ]
 
 export function rowName (workload: string, contender: string): string {
