@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { checkCommands } from './check-commands.ts'
 import { checkTools, tools } from './check-tools.ts'
+import { checkTutorial } from './check-tutorial.ts'
 import { run } from './run.ts'
 
 const program = `
@@ -53,13 +54,14 @@ try {
   const published = use('published', join(folder, packed.filename), ...tools)
   checkTools(join(folder, 'published'))
   await checkCommands(join(folder, 'published'))
+  await checkTutorial(join(folder, 'tutorial'), join(folder, packed.filename))
   const cloned = use('cloned', `git+${pathToFileURL(clone).href}`)
   if (cloned.join() !== published.join()) {
     throw new Error(`A git URL gives\n${cloned.join('\n')}\n\nand not\n${published.join('\n')}`)
   }
   console.log(
     'quorum-level: installed as published and from a git URL; three nodes ran, one with esbuild, ' +
-      'Rollup and Jest, and the commands of the manual'
+      'Rollup and Jest, and the tutorial and the commands of the manual'
   )
 } catch (err) {
   const { message, stdout = '', stderr = '' } = err as Error & { stdout?: string, stderr?: string }
