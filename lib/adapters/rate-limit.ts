@@ -1,43 +1,58 @@
 import type { Replicator } from '../../index.ts'
 import { optional, optionsOf } from '../base/options.ts'
-import { duration, Table, tableName, toTtl } from './table.ts'
+import type { Count } from './counters.ts'
+import { Counters } from './counters.ts'
+import type { FastifyStoreClass } from './fastify-rate-limit.ts'
+import { fastifyStoreOf } from './fastify-rate-limit.ts'
+import type { StoreOptions } from './table.ts'
+import { duration, failFastAfterMs, Table, tableName } from './table.ts'
 
-export interface RateLimitStoreOptions {
+export type { FastifyStoreClass }
+
+export interface RateLimitStoreOptions extends StoreOptions {
   /** The name of its sublevel. Limiters with the same name share their counts. Default: `rate-limit`. */
   name?: string | undefined
   /** The timeout of each transaction. A hit waits for two at most. Default: `writeTimeoutMs`. */
   timeoutMs?: number | undefined
 }
 
-const readOptions = optionsOf<RateLimitStoreOptions>()({ name: optional(tableName, 'rate-limit'), timeoutMs: duration })
-
 export interface Hits {
   totalHits: number
   resetTime: Date
 }
 
-/** Hits of one key on this node that are counted together. */
-interface Batch {
-  size: number
-  isSent: boolean
-  readonly added: Promise<{ before: number, leftMs: number }>
+const readOptions = optionsOf<RateLimitStoreOptions>()({
+  name: optional(tableName, 'rate-limit'),
+  timeoutMs: duration,
+  failFastAfterMs
+})
+
+/**
+ * The option `store` of `@fastify/rate-limit`.
+ *
+ * @example await fastify.register(rateLimit, { max: 100, store: fastifyStore(replicator) })
+ */
+export function fastifyStore (replicator: Replicator<any>, options: RateLimitStoreOptions = {}): FastifyStoreClass {
+  return fastifyStoreOf(new Counters(new Table(replicator, readOptions(options))))
 }
 
-/** A store for express-rate-limit. It counts in transactions, so no two hits in a window get the same count. */
+/**
+ * A store for express-rate-limit. It counts in transactions, so no two hits in a window get the same count. A key that
+ * is no string, such as the `undefined` of a missing header, counts under its text.
+ */
 export class RateLimitStore {
   readonly localKeys = false
   /** Tells express-rate-limit which stores share their counts. */
   readonly prefix: string
   readonly #table: Table
-  /** The last batch of each key that has one under way. */
-  readonly #batches = new Map<string, Batch>()
+  readonly #counters: Counters
   #windowMs: number | undefined
 
   constructor (replicator: Replicator<any>, options: RateLimitStoreOptions = {}) {
-    const { name, timeoutMs } = readOptions(options)
-    this.#table = new Table(replicator, name, timeoutMs)
-    this.#table.assertStrong('a limit would not hold across nodes')
-    this.prefix = `!${name}!`
+    const settings = readOptions(options)
+    this.#table = new Table(replicator, settings)
+    this.#counters = new Counters(this.#table)
+    this.prefix = `!${settings.name}!`
   }
 
   init ({ windowMs }: { windowMs: number }): void {
@@ -45,61 +60,31 @@ export class RateLimitStore {
   }
 
   async get (key: string): Promise<Hits | undefined> {
-    const found = await this.#table.transaction(tx => this.#table.read(tx, key))
-    return found && hitsOf(Number(found.value), found.leftMs)
+    const count = await this.#counters.get(String(key))
+    return count && hitsOf(count)
   }
 
-  /** The hits that arrive while a key is being written share its next transaction, so a flood costs few writes. */
   async increment (key: string): Promise<Hits> {
-    let batch = this.#batches.get(key)
-    if (batch === undefined || batch.isSent) {
-      const next: Batch = {
-        size: 0,
-        isSent: false,
-        added: Promise.allSettled([batch?.added]).then(() => {
-          next.isSent = true
-          return this.#add(key, next.size)
-        }).finally(() => {
-          if (this.#batches.get(key) === next) this.#batches.delete(key)
-        })
-      }
-      this.#batches.set(key, batch = next)
-    }
-    const place = ++batch.size
-    const { before, leftMs } = await batch.added
-    return hitsOf(before + place, leftMs)
+    const windowMs = this.#windowMs
+    if (windowMs === undefined) throw new TypeError("The store has no 'windowMs': pass it to rateLimit() first")
+    return hitsOf(await this.#counters.increment(String(key), { windowMs }))
   }
 
   /** Never below 0, and starts no window. */
   async decrement (key: string): Promise<void> {
-    const table = this.#table
-    await table.transaction(async tx => {
-      const count = Number((await table.read(tx, key))?.value ?? 0)
-      if (count > 0) void tx.put(key, String(count - 1), { db: table.db, keepTtl: true })
-    })
+    await this.#counters.decrement(String(key))
   }
 
   async resetKey (key: string): Promise<void> {
-    await this.#table.transaction(tx => tx.del(key, { db: this.#table.db }))
+    await this.#table.write(tx => tx.del(String(key), { db: this.#table.db }))
   }
 
   async resetAll (): Promise<void> {
+    this.#table.availability.assertReady()
     await this.#table.db.clear()
-  }
-
-  /** The first hit starts the window. */
-  async #add (key: string, hits: number): Promise<{ before: number, leftMs: number }> {
-    const [table, windowMs] = [this.#table, this.#windowMs]
-    if (windowMs === undefined) throw new TypeError("The store has no 'windowMs': pass it to rateLimit() first")
-    return await table.transaction(async tx => {
-      const found = await table.read(tx, key)
-      const before = Number(found?.value ?? 0)
-      void tx.put(key, String(before + hits), { db: table.db, ttlMs: toTtl(windowMs), keepTtl: found !== undefined })
-      return { before, leftMs: found?.leftMs ?? windowMs }
-    })
   }
 }
 
-function hitsOf (totalHits: number, leftMs: number): Hits {
-  return { totalHits, resetTime: new Date(Date.now() + leftMs) }
+function hitsOf ({ hits, leftMs }: Count): Hits {
+  return { totalHits: hits, resetTime: new Date(Date.now() + leftMs) }
 }

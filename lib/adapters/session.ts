@@ -1,9 +1,10 @@
 import { EventEmitter } from 'events'
 import type { AnyLevel, Replicator, Transaction } from '../../index.ts'
 import { number, optional, optionsOf, unchecked } from '../base/options.ts'
-import { duration, Table, tableName, toTtl } from './table.ts'
+import type { StoreOptions } from './table.ts'
+import { duration, failFastAfterMs, Table, tableName, toTtl } from './table.ts'
 
-export interface SessionStoreOptions {
+export interface SessionStoreOptions extends StoreOptions {
   /** The module express-session, whose classes a store has to use. Not for @fastify/session. */
   session?: { Store: { prototype: ExpressMethods } } | undefined
   /** The name of its sublevel. Default: `sessions`. */
@@ -21,7 +22,8 @@ type Callback<Result = void> = (error: any, result?: Result) => void
 
 /** A session as JSON. */
 interface Stored {
-  cookie?: { expires?: string | null, originalExpires?: string, originalMaxAge?: number | null }
+  /** `expires` is null or false for a cookie that ends with the browser. */
+  cookie?: { expires?: string | null | false, originalExpires?: string, originalMaxAge?: number | null | false }
 }
 
 const DAY_MS = 24 * 60 * 60_000
@@ -33,7 +35,8 @@ const readOptions = optionsOf<SessionStoreOptions>()({
   name: optional(tableName, 'sessions'),
   ttlMs: optional(number({ min: 1 }), DAY_MS),
   touchAfterMs: optional(number({ min: 0 }), 60_000),
-  timeoutMs: duration
+  timeoutMs: duration,
+  failFastAfterMs
 })
 
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
@@ -44,11 +47,13 @@ export class SessionStore extends EventEmitter {
   readonly #ttlMs: number
   readonly #touchAfterMs: number
   readonly #isObserver: boolean
+  /** The cookie with which each session object of express-session was loaded. */
+  readonly #loaded = new WeakMap<object, Stored>()
 
   constructor (replicator: Replicator<any>, options: SessionStoreOptions = {}) {
     super()
-    const { session, name, ttlMs, touchAfterMs, timeoutMs } = readOptions(options)
-    this.#table = new Table(replicator, name, timeoutMs)
+    const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
+    this.#table = new Table(replicator, settings)
     this.#table.assertStrong('a logout would not hold on the others')
     this.#replicator = replicator
     this.#express = session?.Store?.prototype
@@ -119,7 +124,10 @@ export class SessionStore extends EventEmitter {
   }
 
   createSession (request: unknown, session: object): any {
-    return this.#inherited().createSession.call(this, request, session)
+    const loaded = jsonOf({ cookie: (session as Stored).cookie })
+    const created = this.#inherited().createSession.call(this, request, session)
+    this.#loaded.set(created, loaded)
+    return created
   }
 
   #inherited (): ExpressMethods {
@@ -128,65 +136,94 @@ export class SessionStore extends EventEmitter {
   }
 
   async #get (id: string): Promise<Stored | null> {
-    // Otherwise it could miss a login or a logout on another node.
-    if (this.#isObserver) await this.#replicator.sync()
+    await this.#sync()
     const found = await this.#table.transaction(tx => this.#table.read(tx, id))
     return found === undefined ? null : JSON.parse(found.value)
   }
 
   async #save (id: string, session: object, call: 'set' | 'touch'): Promise<void> {
     const table = this.#table
-    const given: Stored = JSON.parse(JSON.stringify(session))
+    const given = jsonOf(session)
     // @fastify/session has no touch: it sets on each request, with data that others may have changed since.
     const { sessionId, isModified } = session as { sessionId?: unknown, isModified?: unknown }
     const isFastify = sessionId === id && typeof isModified === 'function'
     const isUnmodified = isFastify && isModified.call(session) === false
     // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
     const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
+    const loaded = this.#loaded.get(session)
+    const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
+    if (this.#isObserver) table.availability.assertReady()
     await table.transaction(async tx => {
       const found = await table.read(tx, id)
       const stored: Stored | undefined = found && JSON.parse(found.value)
       if (stored === undefined && (call === 'touch' || await tx.has(id, { db: table.beside('destroyed') }))) return
       const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
-      const { cookie } = stored !== undefined && isLate && renewedAt(given) < renewedAt(stored) ? stored : given
+      // Another request has changed or renewed the cookie since this one got it.
+      const isOutdated = stored !== undefined &&
+        ((isCookieUnchanged && !hasSameCookie(loaded, stored)) || (isLate && renewedAt(given) < renewedAt(stored)))
+      const { cookie } = isOutdated ? stored : given
       const next = { ...data, cookie } as Stored
-      const expires = cookie?.expires
-      const ttlMs = expires == null ? this.#ttlMs : Date.parse(expires) - Date.now()
+      const expiresAt = expiryOf(next)
+      const ttlMs = Number.isNaN(expiresAt) ? this.#ttlMs : expiresAt - Date.now()
       if (ttlMs <= 0) return this.#end(tx, id)
       const slackMs = Math.min(this.#touchAfterMs, ttlMs / 10)
       if (found && stored && Math.abs(ttlMs - found.leftMs) <= slackMs && isAlike(stored, next, slackMs)) return
+      table.availability.assertReady()
       await tx.put(id, JSON.stringify(next), { db: table.db, ttlMs: toTtl(ttlMs) })
     })
   }
 
   async #destroy (ids: string[]): Promise<void> {
     for (let i = 0; i < ids.length; i += 1000) {
-      await this.#table.transaction(async tx => { for (const id of ids.slice(i, i + 1000)) this.#end(tx, id) })
+      await this.#table.write(async tx => { for (const id of ids.slice(i, i + 1000)) this.#end(tx, id) })
     }
   }
 
   /** Leaves a tombstone for a day, so that a request in flight cannot save the session again. */
   #end (tx: Transaction, id: string): void {
+    this.#table.availability.assertReady()
     void tx.del(id, { db: this.#table.db })
     void tx.put(id, '', { db: this.#table.beside('destroyed'), ttlMs: DAY_MS })
   }
 
   async #entries (): Promise<Array<[string, string]>> {
-    if (this.#isObserver) await this.#replicator.sync()
+    await this.#sync()
+    this.#table.availability.assertReadable()
     return await this.#table.db.iterator().all()
+  }
+
+  /** Without this, an observer could miss a login or a logout on another node. */
+  async #sync (): Promise<void> {
+    if (!this.#isObserver) return
+    this.#table.availability.assertReady()
+    await this.#replicator.sync()
   }
 }
 
+function jsonOf (session: object): Stored {
+  return JSON.parse(JSON.stringify(session))
+}
+
 /** NaN for a cookie without an expiry. */
-function renewedAt ({ cookie }: Stored): number {
-  return Date.parse(cookie?.expires ?? '') - (cookie?.originalMaxAge ?? NaN)
+function expiryOf ({ cookie }: Stored): number {
+  return cookie?.expires ? new Date(cookie.expires).getTime() : NaN
+}
+
+/** NaN for a cookie without an expiry. */
+function renewedAt (session: Stored): number {
+  return expiryOf(session) - Number(session.cookie?.originalMaxAge ?? NaN)
+}
+
+/** Whether the cookies have the same attributes and lifetime, whenever they were renewed. */
+function hasSameCookie (a: Stored, b: Stored): boolean {
+  return isAlike({ cookie: a.cookie } as Stored, { cookie: b.cookie } as Stored, CURRENT_MS)
 }
 
 /** Equal but for the times in their cookies. express-session's `originalMaxAge` drifts by a millisecond at a time. */
 function isAlike (a: Stored, b: Stored, slackMs: number): boolean {
   const timeless = ({ cookie, ...data }: Stored): string =>
     JSON.stringify([data, { ...cookie, expires: undefined, originalExpires: undefined, originalMaxAge: undefined }])
-  const driftMs = (a.cookie?.originalMaxAge ?? 0) - (b.cookie?.originalMaxAge ?? 0)
+  const driftMs = Number(a.cookie?.originalMaxAge ?? 0) - Number(b.cookie?.originalMaxAge ?? 0)
   return Math.abs(driftMs) <= slackMs && timeless(a) === timeless(b)
 }
 

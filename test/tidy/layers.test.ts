@@ -37,7 +37,7 @@ const rooms: Record<string, string[]> = {
   'lib/command/admin/': ['lib/command/', 'lib/monitor/', 'lib/archive/', 'lib/store/', 'node:', 'classic-level'],
   'lib/monitor/admin/': ['index.ts', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/archive/', 'lib/feeds/place.ts', 'lib/database/decoder.ts', 'lib/core/model/', 'lib/store/', 'node:'],
   'lib/monitor/': ['lib/monitor/admin/index.ts', 'index.ts', 'node:'],
-  'lib/adapters/': ['index.ts', 'events'],
+  'lib/adapters/': ['index.ts', 'lib/kernel.ts', 'events'],
   'lib/archive/': ['lib/lock/', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['lib/kernel.ts', 'lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
   'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/raw-snapshot.ts', 'lib/life/ports.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],

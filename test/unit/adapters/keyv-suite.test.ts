@@ -41,3 +41,18 @@ test('Keyv 6, which leaves namespaces to the store', { timeout }, async (t) => {
   await one.clear()
   t.deepEqual([await one.get('x'), await other.get('x')], [undefined, 3])
 })
+
+test('Keyv 6 gets a result for each deleted key, and cannot share a store', { timeout }, async (t) => {
+  const { Keyv6 } = await install()
+  const replicator = start(t)
+  for (const namespace of ['one', undefined]) {
+    const store = new KeyvStore(replicator)
+    const cache = new Keyv6(store, { namespace })
+    await cache.setMany([{ key: 'x', value: 1 }, { key: 'y', value: 2 }])
+    t.throws(() => new Keyv6(store, { namespace: 'other' }), /TypeError: Several Keyv caches share one KeyvStore/)
+    t.deepEqual([await cache.deleteMany(['x', 'z']), await cache.get('y')], [[true, false], 2], 'the first goes on')
+  }
+  const renamed = new Keyv6(new KeyvStore(replicator), { namespace: 'one' })
+  renamed.namespace = 'other'
+  t.equal(await renamed.get('y'), undefined, 'one cache may be renamed')
+})

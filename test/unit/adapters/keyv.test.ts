@@ -1,9 +1,11 @@
+import { mock } from 'node:test'
 import { Keyv } from 'keyv'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
 import { KeyvStore } from '../../../lib/adapters/keyv.ts'
 import { simulatedTrio } from '../../support/simulated-trio.ts'
+import { errorCode } from '../../support/toolkit.ts'
 
 const timeout = 30_000
 
@@ -32,14 +34,14 @@ test('writes that are not awaited keep their order, and one of several deletes f
   t.deepEqual(found.sort(), [false, false, true])
 })
 
-test('has() is false after the deadline, also while expiry cannot commit', { timeout }, async (t) => {
+test('get() and has() find nothing after the deadline, also while expiry cannot commit', { timeout }, async (t) => {
   const { a, c, until, pass } = await simulatedTrio({ replicator: {} })
   const store = new KeyvStore(a.replicator)
   await until(store.set('x', '1', 5000))
   await pass(1000)
   c.kill()
   await pass(6000)
-  t.deepEqual([await until(store.get('x')), await until(store.has('x'))], ['1', false])
+  t.deepEqual([await until(store.get('x')), await until(store.has('x'))], [undefined, false])
 })
 
 test('namespaces are apart whatever their names, also without key prefixes', { timeout }, async (t) => {
@@ -77,4 +79,46 @@ test('wrong arguments', { timeout }, async (t) => {
   t.throws(() => new KeyvStore(replicator, 'cache' as never), /TypeError.*'options'/)
   t.throws(() => new KeyvStore(replicator, { nam: 'x' } as never), /did you mean 'name'/)
   for (const name of ['', 'a!b', 'a b', null]) t.throws(() => new KeyvStore(replicator, { name } as never), /TypeError.*'name'/)
+})
+
+test('reading a value that has expired writes nothing', { timeout }, async (t) => {
+  const { a, until } = await simulatedTrio()
+  const keyv = new Keyv(new KeyvStore(a.replicator))
+  await until(keyv.setMany([{ key: 'x', value: { expires: 1 }, ttl: 5000 }, { key: 'y', value: { expires: 1 } }]))
+  // Only Keyv's clock has passed the deadline, as it always does first.
+  const later = Date.now() + 6000
+  const now = mock.method(Date, 'now', () => later)
+  t.teardown(() => { now.mock.restore() })
+  const { end } = a.replicator.stats()
+  const read = async (): Promise<unknown> => {
+    const keys = []
+    for await (const [key] of keyv.iterator?.(undefined) ?? []) keys.push(key)
+    return [await keyv.get('x'), await keyv.getMany(['x', 'y']), await keyv.has('x'), keys]
+  }
+  t.deepEqual(await until(read()), [undefined, [undefined, { expires: 1 }], false, ['y']])
+  t.equal(a.replicator.stats().end, end)
+})
+
+test('two caches on one store never get or delete the values of each other', { timeout }, async (t) => {
+  const db = new MemoryLevel()
+  const replicator = Replicator(db)
+  const warn = mock.method(console, 'warn', () => {})
+  t.teardown(async () => { warn.mock.restore(); await db.close() })
+  const pair = (options: object): Keyv[] => {
+    const store = new KeyvStore(replicator)
+    return ['prices', 'codes'].map(namespace => new Keyv(store, { namespace, throwOnErrors: true, ...options }))
+  }
+  const [prices, codes] = pair({}) as [Keyv, Keyv]
+  t.match(String(warn.mock.calls[0]?.arguments[0]), /make a store for each cache/)
+  await prices.set('k', 1)
+  await codes.set('k', 2)
+  t.equal(await errorCode(prices.clear()), 'TypeError')
+  const first = (keyv: Keyv): Promise<any> => (keyv.iterator?.(undefined) as AsyncGenerator).next()
+  t.deepEqual([await errorCode(first(prices)), (await first(codes)).value], ['TypeError', ['k', 2]])
+  t.deepEqual([await prices.get('k'), await codes.get('k')], [1, 2], 'keys with a prefix work as in 0.3.0')
+  t.equal(await errorCode((pair({ useKeyPrefix: false })[0] as Keyv).set('k', 1)), 'TypeError')
+
+  const renamed = new Keyv(new KeyvStore(replicator).on('error', () => {}), { throwOnErrors: true })
+  renamed.namespace = 'other'
+  t.deepEqual([await errorCode(renamed.clear()), warn.mock.callCount()], ['resolved', 2], 'one cache may be renamed')
 })

@@ -1,9 +1,12 @@
+import fastifyRateLimit from '@fastify/rate-limit'
+import fastify from 'fastify'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
-import { RateLimitStore } from '../../../lib/adapters/rate-limit.ts'
+import { fastifyStore, RateLimitStore } from '../../../lib/adapters/rate-limit.ts'
 import type { RateLimitStoreOptions } from '../../../lib/adapters/rate-limit.ts'
 import { simulatedTrio } from '../../support/simulated-trio.ts'
+import { cluster } from '../../support/toolkit.ts'
 
 const timeout = 60_000
 
@@ -84,5 +87,23 @@ test('wrong arguments', { timeout }, async (t) => {
   t.throws(() => new RateLimitStore(replicator, { timeoutMs: '1' as never }), /TypeError.*'timeoutMs'/)
   t.throws(() => { new RateLimitStore(replicator).init({ windowMs: NaN }) }, /TypeError.*'windowMs'/)
   t.match(await new RateLimitStore(replicator).increment('x').catch(error => error.message), /windowMs/)
-  t.equal(await storeOf({ replicator }).increment(undefined as never).catch(error => error.code), 'LEVEL_INVALID_KEY')
+})
+
+test('@fastify/rate-limit counts on all nodes, for each route apart, with its backoff', { timeout }, async (t) => {
+  const { a, b } = await cluster(t)
+  const apps = await Promise.all([a, b].map(async ({ replicator }) => {
+    const app = fastify()
+    await app.register(fastifyRateLimit, { max: 2, timeWindow: '1 hour', store: fastifyStore(replicator) })
+    return app
+      .get('/', async () => 'ok')
+      .get('/login', { config: { rateLimit: { max: 1, exponentialBackoff: true } } }, async () => 'ok')
+  }))
+  const answers: string[] = []
+  for (const [i, url] of ['/', '/', '/', '/login', '/login', '/login', '/login'].entries()) {
+    const { statusCode, headers } = await apps[i % 2]!.inject(url)
+    answers.push(`${statusCode} ${Math.round(Number(headers['x-ratelimit-reset']) / 3600)} h`)
+  }
+  t.deepEqual(answers, ['200 1 h', '200 1 h', '429 1 h', '200 1 h', '429 1 h', '429 2 h', '429 4 h'])
+  const leftMs = await a.replicator.timeLeft('!rate-limit!["GET /login",0]127.0.0.1') ?? 0
+  t.equal(Math.round(leftMs / 3_600_000), 4, 'the counter lasts as long as the answer says')
 })

@@ -156,3 +156,21 @@ test('wrong arguments', { timeout }, async (t) => {
   t.throws(() => new SessionStore(replicator, { touchAfterMs: -1 }), /TypeError.*'touchAfterMs'/)
   t.ok(await new Promise(resolve => { void store.set('id', { big: 1n }, resolve) }) instanceof TypeError, 'not JSON')
 })
+
+test('a request that leaves the cookie alone does not undo the change of another', { timeout }, async (t) => {
+  const { a, b, until } = await simulatedTrio()
+  const [here, there] = [new SessionStore(a.replicator, { session }), new SessionStore(b.replicator, { session })]
+  const load = async (store: SessionStore): Promise<any> => store.createSession({}, await until(store.get('id')))
+  const hoursLeft = async (): Promise<number> => Math.round((await until(a.replicator.timeLeft('!sessions!id')) ?? 0) / HOUR)
+  const cookie = Object.assign(new session.Cookie(), { maxAge: HOUR })
+  await until(here.set('id', { cookie, user: 1 }))
+  const [reading, remembering] = [await load(here), await load(there)]
+  remembering.cookie.maxAge = 720 * HOUR
+  await until(there.touch('id', remembering))
+  await until(here.touch('id', reading.touch()))
+  t.equal(await hoursLeft(), 720)
+  const forgetting = await load(here)
+  forgetting.cookie.maxAge = HOUR
+  await until(here.touch('id', forgetting))
+  t.equal(await hoursLeft(), 1, 'a request that changes it wins')
+})

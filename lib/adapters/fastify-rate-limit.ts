@@ -1,0 +1,71 @@
+import type { Count, Counters } from './counters.ts'
+
+type Callback = (error: Error | null, result?: { current: number, ttl: number }) => void
+
+/** The store of one limiter, as `@fastify/rate-limit` calls it. */
+export interface FastifyStore {
+  incr (key: string, callback: Callback, timeWindow: number, max: number): void
+  read (key: string, callback: Callback): void
+  decr (key: string, callback: Callback): void
+  child (options: object): FastifyStore
+}
+
+export type FastifyStoreClass = new (options: object) => FastifyStore
+
+/** The options of a limiter that concern its store. */
+interface Limiter {
+  readonly continueExceeding?: boolean
+  readonly exponentialBackoff?: boolean
+  readonly timeWindow?: unknown
+  readonly routeInfo?: { readonly method?: string | string[], readonly url?: string }
+}
+
+/** The plugin constructs its store itself, so it takes a class. */
+export function fastifyStoreOf (counters: Counters): FastifyStoreClass {
+  return class Store implements FastifyStore {
+    readonly #limiter: Limiter
+    readonly #prefix: string
+    /** How many children have each label. */
+    readonly #labels = new Map<string, number>()
+
+    constructor (limiter: Limiter, prefix = '[]') {
+      this.#limiter = limiter
+      this.#prefix = prefix
+    }
+
+    incr (key: string, callback: Callback, windowMs: number, max: number): void {
+      const { continueExceeding, exponentialBackoff } = this.#limiter
+      const restartMs = (hits: number): number | undefined => {
+        if (hits <= max) return undefined
+        if (continueExceeding === true) return windowMs
+        if (exponentialBackoff === true) return Math.min(windowMs * 2 ** (hits - max - 1), Number.MAX_SAFE_INTEGER)
+        return undefined
+      }
+      answer(counters.increment(this.#prefix + String(key), { windowMs, restartMs }), callback)
+    }
+
+    read (key: string, callback: Callback): void {
+      answer(counters.get(this.#prefix + String(key)), callback)
+    }
+
+    decr (key: string, callback: Callback): void {
+      answer(counters.decrement(this.#prefix + String(key)), callback)
+    }
+
+    /**
+     * Each limiter has counts of its own, under a prefix that is the same on all nodes: its route, or for one without a
+     * route its window, and how many such limiters were made before it.
+     */
+    child (limiter: Limiter): FastifyStore {
+      const { routeInfo: { method, url } = {}, timeWindow } = limiter
+      const label = url === undefined ? String(typeof timeWindow === 'number' ? timeWindow : '') : `${method} ${url}`
+      const earlier = this.#labels.get(label) ?? 0
+      this.#labels.set(label, earlier + 1)
+      return new Store(limiter, JSON.stringify([label, earlier]))
+    }
+  }
+}
+
+function answer (counting: Promise<Count | undefined>, callback: Callback): void {
+  counting.then(count => { callback(null, { current: count?.hits ?? 0, ttl: count?.leftMs ?? 0 }) }, callback)
+}
