@@ -17,7 +17,7 @@ export type { StreamOptions } from './shape.ts'
 export interface LiveOptions {
   /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
   secret: string | Uint8Array
-  /** How often the node checks that it is up to date, and tells its clients. Default: 10,000. */
+  /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
   heartbeatMs?: number | undefined
   /** Further requests get 503. Default: 10,000. */
   streamsMax?: number | undefined
@@ -48,7 +48,8 @@ const readOptions = optionsOf<LiveOptions>()({
     'a string or Uint8Array of at least 16 bytes',
     secret => (typeof secret === 'string' || secret instanceof Uint8Array) && Buffer.byteLength(secret) >= 16
   ),
-  heartbeatMs: optional(count, 10_000),
+  // Below the shortest common idle timeout, the 10 s of Bun's server.
+  heartbeatMs: optional(count, 5000),
   streamsMax: optional(count, 10_000),
   streamsPerUserMax: optional(count, 100),
   onError: optional(callback, (error: Error): void => { console.error('quorum-level/live:', error) })
@@ -120,7 +121,7 @@ class LiveStreams {
   async #answer (request: Asked, shape: Shape, stream: Stream, signals: Array<AbortSignal | undefined>): Promise<void> {
     const { heartbeatMs, streamsMax, streamsPerUserMax } = this.#settings
     const others = this.#byUser.get(shape.user) ?? new Set()
-    if (request.method !== 'GET') return stream.end(405)
+    if (request.method !== 'GET' && request.method !== 'HEAD') return stream.end(405)
     if (this.#isClosed || this.#size >= streamsMax) return stream.end(503)
     if (shape.user !== '' && others.size >= streamsPerUserMax) return stream.end(429)
 
@@ -145,11 +146,12 @@ class LiveStreams {
     }
   }
 
-  /** Resolves only to refuse the request, with the status. */
+  /** Resolves only if the response has no body, with its status. */
   async #send (request: Asked, { user, range, session, scope }: Shape, stream: Stream): Promise<number> {
     const { signal, send } = stream
     await abortable(this.#source.sync(), signal)
     if (session !== null && !await this.#watchSession(session, stream)) return 401
+    if (request.method === 'HEAD') return 200
     const since = this.#positions.open(request.position, scope)
     const { heartbeatMs } = this.#settings
     await send(toText({ type: 'open', format: FORMAT, user, resumed: since !== undefined, heartbeatMs }))

@@ -17,7 +17,8 @@ function headersOf (status: number): Record<string, string> {
   // Compression middleware and nginx would hold events back.
   const always = { 'cache-control': 'no-store, no-transform', 'x-content-type-options': 'nosniff' }
   if (status === 200) return { ...always, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
-  return status === 405 ? { ...always, allow: 'GET' } : always
+  if (status === 429 || status === 503) return { ...always, 'retry-after': '5' }
+  return status === 405 ? { ...always, allow: 'GET, HEAD' } : always
 }
 
 /** As much of a Fastify reply as is needed. */

@@ -18,14 +18,24 @@ export interface MirrorOptions {
   user: string
   /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
   fetch?: Fetch | undefined
+  /**
+   * Called after a 401 or 403, to renew the credentials; then the request is repeated. The copy is emptied if that one
+   * is refused, too, or if this returns false. If it throws, the copy stays, and the client tries again later.
+   */
+  renew?: (() => unknown) | undefined
   /** How long the server may take to answer, and a heartbeat may be late. Default: 15,000. */
   timeoutMs?: number | undefined
 }
 
 /** Between the mirrors of one database. The owner '' is nobody: the copy is being purged. */
-type Message = { readonly owner: string } & ({ readonly asks: readonly string[] } | { readonly report: Report })
+type Message = { readonly owner: string } & (
+  | { readonly asks: readonly string[] }
+  /** A message between tabs keeps only the text of an error, so its code travels beside it. */
+  | { readonly report: Report, readonly code: string | undefined }
+)
 
-const known = new Set(['user', 'fetch', 'timeoutMs'])
+/** `optionsOf()` is not used here, because it would add a tenth to the size of the client. */
+const known = new Set(['user', 'fetch', 'renew', 'timeoutMs'])
 
 /**
  * Keeps a read-only copy of what `quorum-level/live` streams at a URL, or at any of several, in `db`. Resolves without
@@ -42,13 +52,16 @@ export async function mirror<K = string, V = string> (
   const urls = given.map(each => new URL(each, globalThis.location?.href))
   if (typeof options?.user !== 'string') throw new TypeError("The option 'user' must be a string: '' for public data")
   assertOptions(options, known)
-  const { user, fetch = globalThis.fetch, timeoutMs = 15_000 } = options
-  if (typeof fetch !== 'function') throw new TypeError("The option 'fetch' must be a function")
+  const { user, fetch = globalThis.fetch, renew = () => {}, timeoutMs = 15_000 } = options
+  for (const [name, option] of Object.entries({ fetch, renew })) {
+    if (typeof option !== 'function') throw new TypeError(`The option '${name}' must be a function`)
+  }
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 1 && timeoutMs <= 1e7)) {
     throw new RangeError("The option 'timeoutMs' must be from 1 to 10,000,000")
   }
   await db.open({ passive: true })
-  return await new Promise((resolve, reject) => new Copy(db, urls, { user, fetch, timeoutMs }, resolve, reject))
+  const settings = { user, fetch, renew, timeoutMs }
+  return await new Promise((resolve, reject) => new Copy(db, urls, settings, resolve, reject))
 }
 
 /** Emits `change` when the data or one of its fields have changed. */
@@ -119,7 +132,7 @@ class Copy<K = string, V = string> extends EventTarget {
         this.#leader = new Leader(this.#store, this.#owner, settings, report => {
           // Its cause may be something that cannot be cloned.
           const error = report.error && new Error(report.error.message)
-          this.#tabs.post({ owner: this.#owner, report: { ...report, error } })
+          this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code: report.error?.code })
           this.#onReport(report)
         })
         this.#leader.ask([...this.#syncs.keys()])
@@ -141,7 +154,11 @@ class Copy<K = string, V = string> extends EventTarget {
     if ('asks' in message) {
       if (message.owner === this.#owner) this.#leader?.ask(message.asks)
       else this.#end('failed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy was purged, or replaced by another'))
-    } else if (message.owner === this.#owner) this.#onReport(message.report)
+    } else if (message.owner === this.#owner) {
+      const { report, code } = message
+      if (report.error) Object.assign(report.error, { code })
+      this.#onReport(report)
+    }
   }
 
   #onReport ({ isLive, complete, changed, synced, withinMs, error, isFirst }: Report): void {

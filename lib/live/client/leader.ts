@@ -18,7 +18,7 @@ export interface Report {
   /** While it is live, the next report comes within this time. */
   readonly withinMs: number
   /** Why the last attempt failed, until one succeeds. */
-  readonly error: Error | null
+  readonly error: CopyError | null
 }
 
 const PAUSE_FIRST_MS = 500
@@ -38,6 +38,8 @@ export class Leader {
   #error: Error | null = null
   #heartbeatMs = 0
   #failures = 0
+  /** A server has streamed to this copy, in this page or an earlier one, so its URL is right. */
+  #hasWorked = false
   /** Begins the next request now, unless one is still catching up. */
   #hurry = (): void => {}
 
@@ -55,22 +57,29 @@ export class Leader {
     else this.#report()
   }
 
-  /** Until `stop` aborts. Rejects with an error that no retry would help. */
+  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if no URL has ever given a stream. */
   async run (urls: readonly string[], stop: AbortSignal): Promise<void> {
     const stored = await this.#store.read()
     if (stored?.owner === this.#state.owner) this.#state = stored
     else await this.#reset()
     this.#isClaimed = true
+    this.#hasWorked = this.#state.position !== ''
+    const plausible = new Set(urls)
     this.#report()
     for (let turn = Math.floor(Math.random() * urls.length); !stop.aborted;) {
       const attempt = new AbortController()
       const unlisten = onAbort(stop, () => { attempt.abort() })
+      const url = urls[turn % urls.length] as string
       try {
-        await this.#follow(urls[turn % urls.length] as string, attempt)
+        await this.#follow(url, attempt)
       } catch (error) {
         const { code } = error as CopyError
         if (code === 'LEVEL_UNAUTHORIZED') await this.#reset()
-        if (code !== 'LEVEL_CONNECTION_LOST') throw error
+        if (code === 'LEVEL_PROTOCOL_ERROR') {
+          // While a server is being deployed, its proxy may answer 404, or with a page.
+          plausible.delete(url)
+          if (!this.#hasWorked && plausible.size === 0) throw error
+        } else if (code !== 'LEVEL_CONNECTION_LOST') throw error
         if (stop.aborted || attempt.signal.reason === this) continue
         turn++
         this.#isLive = false
@@ -90,7 +99,7 @@ export class Leader {
       let state = this.#state
       let isReady = false
       for (const event of events) {
-        if (event.type === 'open') this.#heartbeatMs = event.heartbeatMs
+        if (event.type === 'open') [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
           await this.#reset()
           ;[changes, state, isReady] = [[], this.#state, false]

@@ -7,6 +7,7 @@ import test from 'tape'
 import type { Copy } from '../../../lib/live/client/index.ts'
 import { mirror, purge } from '../../../lib/live/client/index.ts'
 import { live } from '../../../lib/live/index.ts'
+import { manual } from '../../support/toolkit.ts'
 import { allReady, createTrio, rejection, Switchboard, written } from '../replicator/trio.ts'
 import type { Fetch } from './support.ts'
 import { bytesOf, createSite, eventsOf, fetchOf, fill, open, poll, positionsIn, secret, until, url } from './support.ts'
@@ -24,9 +25,9 @@ function watchComplete (copy: Copy): boolean[] {
 }
 
 test('the examples of the manual', { timeout }, async (t) => {
-  const manual = readFileSync('docs/live.md', 'utf8')
+  const page = readFileSync('docs/live.md', 'utf8')
   const run = async (name: string, scope: object, result: string): Promise<any> => {
-    const code = new RegExp(`<!-- runs: ${name} -->\n\`\`\`js\n(.*?)\`\`\``, 's').exec(manual)?.[1]?.replaceAll(/^import .*/gm, '')
+    const code = new RegExp(`<!-- runs: ${name} -->\n\`\`\`js\n(.*?)\`\`\``, 's').exec(page)?.[1]?.replaceAll(/^import .*/gm, '')
     const module = `export default async ({ ${Object.keys(scope).join(', ')} }) => {\n${code}\nreturn ${result} }`
     return await (await import(`data:text/javascript,${encodeURIComponent(module)}`)).default(scope)
   }
@@ -89,7 +90,7 @@ test('sync() waits for a write outside the range too, and concurrent calls share
 test('which answers are retried, and which empty the copy', { timeout }, async (t) => {
   const { db, streams } = createSite(t)
   await db.put('a', '1')
-  const [lost, refused, broken] = [['syncing', 'LEVEL_CONNECTION_LOST', 1], ['failed', 'LEVEL_UNAUTHORIZED', 0], ['failed', 'LEVEL_PROTOCOL_ERROR', 1]]
+  const [lost, refused, broken] = [['syncing', 'LEVEL_CONNECTION_LOST', 1], ['failed', 'LEVEL_UNAUTHORIZED', 0], ['syncing', 'LEVEL_PROTOCOL_ERROR', 1]]
   const status = (status: number): Fetch => async () => new Response(null, { status })
   const silent = (text: string): Fetch => async () => new Response(new ReadableStream({ start (controller) { controller.enqueue(Buffer.from(text)) } }), sse)
   const cases: Record<string, [Fetch, unknown]> = {
@@ -114,6 +115,78 @@ test('which answers are retried, and which empty the copy', { timeout }, async (
     t.deepEqual([copy.status, copy.error?.code, (await bytesOf(local.sublevel('live'))).length], wanted, name)
     await copy.close()
   }
+})
+
+test('a copy that has never had a stream fails once each URL has given a wrong answer', { timeout }, async (t) => {
+  const { db, streams } = createSite(t)
+  const good = fetchOf(streams, { user: '', db })
+  let asked: string[] = []
+  const fetch: Fetch = async (url, init) => {
+    asked.push(url)
+    return url.endsWith('good') && asked.length > 1 ? await good(url, init) : new Response(null, { status: 404 })
+  }
+  for (const [names, wanted] of [[['a'], 'failed'], [['a', 'b'], 'failed'], [['good', 'also-good'], 'live']] as const) {
+    asked = []
+    const copy = await mirror(new MemoryLevel(), names.map(name => `${url}/${name}`), { user: '', fetch })
+    await until(copy, () => copy.status !== 'syncing')
+    t.deepEqual([copy.status, asked.length], [wanted, names.length], names.join())
+    await copy.close()
+  }
+})
+
+test('the recipe for a token keeps the copy through an expiry, and empties it at a logout', { timeout }, async (t) => {
+  const { db, streams } = createSite(t)
+  await db.put('a', '1')
+  const local = new MemoryLevel()
+  const tokenAnswers = [503, 200, 401]
+  let valid = 'first'
+  const fetch = async (path: string, init: RequestInit): Promise<Response> => {
+    if (path === '/token') return Response.json({ token: valid }, { status: tokenAnswers.shift() as number })
+    const request = new Request(path, init)
+    if (request.headers.get('authorization') !== `Bearer ${valid}`) return new Response(null, { status: 401 })
+    return await streams.response(request, { user: 'ann', db })
+  }
+  const copy = await manual('docs/live.md').run<Copy>('token', {
+    mirror: (db: MemoryLevel, _: string, options: never) => mirror(db, url, options),
+    local,
+    me: { id: 'ann' },
+    token: valid,
+    fetch
+  }, 'copy')
+  await copy.sync()
+  const seen = watchComplete(copy)
+  valid = 'second'
+  await copy.sync()
+  t.deepEqual([seen, await copy.db.get('a'), tokenAnswers], [[true], '1', [401]], 'also while no token can be had')
+  valid = 'none'
+  t.equal((await rejection(copy.sync()))?.code, 'LEVEL_UNAUTHORIZED')
+  t.deepEqual(await bytesOf(local.sublevel('live')), [])
+})
+
+test('every tab learns that a proxy buffers, with the code of the error', { timeout }, async (t) => {
+  const cases: Array<[Fetch, RegExp]> = [
+    [async () => new Response(new ReadableStream(), sse), /after the headers: a proxy buffers the stream$/],
+    [() => new Promise(() => {}), /the server is away, or a proxy buffers the stream$/]
+  ]
+  for (const [fetch, message] of cases) {
+    const local = new MemoryLevel()
+    const tabs = [await open(t, local, 'ann', fetch, { timeoutMs: 20 }), await open(t, local, 'ann', fetch)]
+    for (const copy of tabs) {
+      await until(copy, () => message.test(String(copy.error?.message)))
+      t.equal(copy.error?.code, 'LEVEL_CONNECTION_LOST')
+    }
+  }
+})
+
+test('a request that is turned away is told when to come back', { timeout }, async (t) => {
+  const { db, streams } = createSite(t)
+  const answer = async (method: string): Promise<unknown> => {
+    const { status, headers } = await fetchOf(streams, { user: '', db })(url, { method, headers: {} })
+    return [status, headers.get('retry-after') ?? headers.get('allow')]
+  }
+  t.deepEqual([await answer('HEAD'), await answer('POST'), streams.size], [[200, null], [405, 'GET, HEAD'], 0])
+  streams.close()
+  t.deepEqual(await answer('GET'), [503, '5'])
 })
 
 test('pauses are random and grow to a limit, and each failure takes the next URL', { timeout }, async (t) => {
@@ -246,6 +319,6 @@ test('keys too long for a position, a store that fails, and wrong arguments', { 
   const user = ''
   for (const args of [
     [{}, url, { user }], [local, [], { user }], [local, undefined, { user }], [local, '/relative', { user }], [local, url],
-    [local, url, { user: 1 }], [local, url, { user, headers: {} }], [local, url, { user, fetch: 1 }], [local, url, { user, timeoutMs: 0 }]
+    [local, url, { user: 1 }], [local, url, { user, headers: {} }], [local, url, { user, fetch: 1 }], [local, url, { user, renew: 1 }], [local, url, { user, timeoutMs: 0 }]
   ]) t.match(String(await rejection(mirror(...args as Parameters<typeof mirror>))), /^(Type|Range)Error/)
 })

@@ -54,7 +54,8 @@ for (const [name, start] of Object.entries(servers)) {
     t.deepEqual(names.map(name => response.headers.get(name)), ['text/event-stream', 'no-store, no-transform', 'no', '1'])
     await response.body?.cancel()
     await poll(() => streams.size === 0)
-    t.equal((await fetch(server.url, { method: 'HEAD' })).status, 405)
+    const head = await fetch(server.url, { method: 'HEAD' })
+    t.deepEqual([head.status, head.headers.get('content-type')], [200, 'text/event-stream'])
 
     const copy = await mirror(new MemoryLevel(), server.url, { user: 'ann' })
     t.teardown(async () => { await copy.close() })
