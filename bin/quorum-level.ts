@@ -3,14 +3,20 @@
 import { nameIn, run } from '../lib/command/run.ts'
 import { commands } from './commands.ts'
 
+const name = nameIn(process.argv.slice(2)) ?? ''
+/** The reader of these may have seen enough, as in `quorum-level log DIR | head`. */
+const listings = ['log', 'get', 'scan', 'watch', 'dump']
+/** What a shell reports of a program that SIGPIPE has ended. */
+const BROKEN_PIPE = 141
+
 // A backup goes on, whether or not anybody can read how.
-const goesOn = nameIn(process.argv.slice(2)) === 'archive'
+const goesOn = name === 'archive'
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (goesOn) return
   // A progress bar would stay in front of the prompt.
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
-  // The reader of the output may have seen enough: `quorum-level log DIR | head`.
-  if (code === 'EPIPE') process.exit()
+  // For any other command, 0 would say that all is well.
+  if (code === 'EPIPE') process.exit(listings.includes(name) ? undefined : BROKEN_PIPE)
   // By itself, Node.js would end with 1, which says that a cluster is not well.
   process.stderr.write(`quorum-level: The output could not be written: ${message}\n`)
   process.exit(2)

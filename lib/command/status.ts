@@ -10,6 +10,9 @@ import { printableInLine } from './printable.ts'
 import type { Cell } from './table.ts'
 import { fitTable, wrap } from './table.ts'
 
+/** The width of the output in a pipe or a file. In an outage, the state of a node is several sentences long. */
+const PIPE_COLUMNS = 120
+
 export const status = command({
   summary: 'How a cluster is, as one of its monitors sees it.',
   words: 'URL',
@@ -22,10 +25,11 @@ export const status = command({
     const status = await askMonitor<Status>(monitorAt(url), 'status.json', ['health', 'summary', 'remarks', 'nodes'])
     // Monitors of earlier versions tell of no exchanges.
     const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
+    const columns = Number.isFinite(output.columns) ? output.columns : PIPE_COLUMNS
     const table = fitTable(
       ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version', 'last scrub'],
       nodes.map(rowOf),
-      output.columns
+      columns
     )
     const stopped = nodes.filter(({ state }) => state.startsWith('stopped: '))
     const told = [
@@ -36,12 +40,12 @@ export const status = command({
       }),
       ...remarks.map(({ text }) => text),
       ...stopped.map(({ name, state }) => `${name} has ${state}`)
-    ].flat().flatMap(text => wrap(printableInLine(text), output.columns, '  ')).join('\n')
+    ].flat().flatMap(text => wrap(printableInLine(text), columns, '  ')).join('\n')
     await output.tell(status, [
       told,
       table,
       ...observers.length === 0 ? [] : [counted(observers.length, 'observer')],
-      ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, output.columns)]
+      ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, columns)]
     ].join('\n\n'))
     return health === 'good'
   }

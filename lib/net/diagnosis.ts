@@ -37,6 +37,12 @@ const strangers: ReadonlyArray<readonly [first: RegExp, what: string]> = [
   [/^[ -~\r\n]{4}/, 'another kind of program']
 ]
 
+/** Whether these first bytes are a plain HTTP request. One for an upgrade comes from a node with a wrong transport. */
+export function isHttpCheck (first: Uint8Array): boolean {
+  const text = String.fromCharCode(...first.subarray(0, 2048))
+  return /^(GET|HEAD|OPTIONS) /.test(text) && !/\nupgrade:/i.test(text)
+}
+
 /** Which program begins like that; null for what may be a node. */
 export function recognise (first: Uint8Array): string | null {
   // Of any version from SSL 3.0 on: an alert, with which a server answers what is not TLS, or a handshake.

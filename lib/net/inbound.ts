@@ -82,6 +82,8 @@ export class Inbound implements LinkHandler {
   onClose (error: ReplicatorError): void {
     log('inbound connection closed in the handshake: %s %s', error.code, error.message)
     this.#settle()
+    // A health check leaves by itself. If it was a node after all, that side reports the failure.
+    if (this.link.isHealthCheck && error.code !== codes.timeout) return
     const from = this.#peer === null ? '' : ` from ${nameOf(this.#peer)}`
     const message = `Cannot accept a connection${from}: ${error.message}`
     this.#context.report(new ReplicatorError(error.code, message, { cause: error.cause }), this.#peer?.address ?? null)

@@ -8,7 +8,7 @@ import { FrameDecoder, frameHeaderBytes, writeFrameHeader } from '../wire/frame.
 import { decodeRpcFrame, encodeRpcHeader, isReply, methods, rpcHeaderBytesMax, rpcPayload } from '../wire/rpc-frame.ts'
 import type { Method, RpcFrame } from '../wire/rpc-frame.ts'
 import { scratchSlab } from '../wire/slab.ts'
-import { explainFailure, recognise } from './diagnosis.ts'
+import { explainFailure, isHttpCheck, recognise } from './diagnosis.ts'
 import { tagBytes } from './seal.ts'
 import type { Seals } from './seal.ts'
 import { isSocket } from './transport.ts'
@@ -71,6 +71,7 @@ export class RpcLink {
   #blocked = false
   /** Answers given since the stream asked for a pause. */
   #unread = 0
+  #isHttpCheck = false
   #linger: Timer | null = null
   #onStreamClosed!: () => void
 
@@ -109,6 +110,11 @@ export class RpcLink {
   /** Why the link was closed, or null as long as it is not. */
   get error (): ReplicatorError | null {
     return this.#error
+  }
+
+  /** The other side has sent nothing, or a plain HTTP request, as the health check of a load balancer does. */
+  get isHealthCheck (): boolean {
+    return this.received === 0 || this.#isHttpCheck
   }
 
   /** How many bytes have come of a frame that is still under way. */
@@ -206,6 +212,7 @@ export class RpcLink {
       }
     } catch (err) {
       const stranger = this.received === 1 && chunk instanceof Uint8Array ? recognise(chunk) : null
+      this.#isHttpCheck = stranger !== null && isHttpCheck(chunk as Uint8Array)
       this.#fail(
         stranger === null
           ? err

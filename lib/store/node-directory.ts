@@ -113,7 +113,8 @@ async function isHeld (file: string): Promise<boolean> {
   if (found === undefined) return false
   try {
     const { dev, ino } = fs.fstatSync(Number(found.size), { bigint: true })
-    return dev === found.dev && ino === found.ino
+    // On Windows, older versions of libuv give one file two different device numbers in stat() and fstat().
+    return ino === found.ino && (dev === found.dev || process.platform === 'win32')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EBADF') return false
     throw error

@@ -25,8 +25,8 @@ function listen (method: 'on' | 'off'): void {
 function onSignal (signal: NodeJS.Signals): void {
   listen('off')
   removeAll()
-  // A shell has to see that the signal has ended it.
-  process.kill(process.pid, signal)
+  // A shell has to see that the signal has ended it. Windows gets SIGHUP when its console closes, but cannot send it.
+  process.kill(process.pid, signal === 'SIGHUP' && process.platform === 'win32' ? 'SIGTERM' : signal)
 }
 
 function removeAll (): void {

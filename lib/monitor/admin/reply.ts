@@ -13,11 +13,17 @@ const headers = {
   'x-accel-buffering': 'no'
 }
 
+/** The headers that HTTP requires with a status. */
+const requiredHeaders: Readonly<Record<number, object>> = {
+  401: { 'www-authenticate': 'Quorum-Level-Token' },
+  405: { allow: 'POST' }
+}
+
 /** Answers a request that has had no effect. The connection ends, so that its body need not be read. */
 export function refuse (response: ServerResponse, status: number, error: Failure): void {
   // The server may have given up waiting, and answered by itself.
   if (response.headersSent) return
-  response.writeHead(status, { ...headers, connection: 'close', ...status === 405 ? { allow: 'POST' } : {} })
+  response.writeHead(status, { ...headers, connection: 'close', ...requiredHeaders[status] })
   response.end(line({ error }))
 }
 

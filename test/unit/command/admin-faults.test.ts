@@ -251,6 +251,10 @@ test('as a process: a closed pipe ends it quietly, and neither that nor a signal
   const [stderr, ended] = await Promise.all([text(head.stderr), once(head, 'exit')])
   t.deepEqual([ended, stderr.replace(/^.* newer ones\n/, ''), await readdir(temporary)], [[0, null], '', []])
 
+  const verify = start('verify', temporary)
+  verify.stdout.destroy()
+  t.deepEqual(await once(verify, 'exit'), [141, null], 'a verdict that nobody has read is no success')
+
   const node = await serve(t, (request, response) => { begin(response).write(ENTRY, () => { dump.kill('SIGINT') }) })
   const dump = start('dump', node, join(temporary, 'dump'), ...token)
   t.deepEqual([await once(dump, 'exit'), await readdir(temporary)], [[null, 'SIGINT'], []])

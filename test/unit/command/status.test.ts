@@ -54,8 +54,10 @@ test('it fits a terminal of any width, and loses nothing', { timeout }, async (t
     const nodes = [node, { ...node, name, state }, { ...node, name: 'db3', state: 'not connected', connected: false, absence, self: null }]
     const remarks = [{ health: 'fair', text: `No answer from the monitor at http://${name}:9000/: connect ECONNREFUSED 127.0.0.1:9000` }]
     const url = await serve(t, (request, response) => { response.end(JSON.stringify({ ...well, nodes, remarks })) })
-    for (const columns of [120, 80, 60, 40, 20]) {
-      const stdout = Object.assign(new PassThrough(), { columns })
+    for (const width of [undefined, 120, 80, 60, 40, 20]) {
+      const stdout = Object.assign(new PassThrough(), width && { columns: width })
+      // A pipe has no width.
+      const columns = width ?? 120
       await run(commands, ['status', url], { stdout, stderr: stdout })
       const text = String(stdout.read())
       t.deepEqual(text.split('\n').filter(line => line.replace(/[東京]/g, 'xx').length > columns), [], `${name} in ${columns} columns`)

@@ -4,7 +4,10 @@ import http from 'node:http'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import tls from 'node:tls'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import { Replicator } from '../../../index.ts'
+import { eventually } from '../../support/toolkit.ts'
 import type { Test } from 'tape'
 import { codes, secondsOf } from '../../../lib/base/errors.ts'
 import { explainFailure } from '../../../lib/net/diagnosis.ts'
@@ -96,14 +99,34 @@ test('a node says who has dialled it in vain', { timeout }, async (t) => {
   const said = async (bytes: string): Promise<string> => {
     const failed = once(node, 'failure')
     const socket = connect(address.port, address.host).on('error', () => {})
-    if (bytes === '') socket.end()
-    else socket.write(bytes)
+    socket.write(bytes)
     return (await failed as [Error])[0].message
   }
-  t.match(await said('GET / HTTP/1.1\r\n\r\n'), /^Cannot accept a connection: the other side is an HTTP client, not a node/)
+  t.match(await said('GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n'), /^Cannot accept a connection: the other side is an HTTP client, not a node/)
   t.match(await said('\x16\x03\x01\x02\x00'), /^Cannot accept a connection: the other side is a TLS client, not a node/)
-  t.equal(await said(''), 'Cannot accept a connection: the other side ended the connection')
   await closeAll(node)
+})
+
+test("a load balancer's health check is no error", { timeout }, async (t) => {
+  const replicator = Replicator(new MemoryLevel())
+  t.teardown(() => replicator.close())
+  const errors: Error[] = []
+  replicator.on('error', error => { errors.push(error) })
+  const { address } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  await replicator.ready()
+  const visit = async (act: (socket: Socket) => unknown): Promise<void> => {
+    const socket = connect(address.port, address.host).on('error', () => {}).resume()
+    await once(socket, 'connect')
+    act(socket)
+    await new Promise(resolve => socket.on('close', resolve))
+  }
+  await visit(socket => socket.resetAndDestroy())
+  await visit(socket => socket.end())
+  for (const method of ['GET', 'HEAD', 'OPTIONS']) await visit(socket => socket.write(`${method} / HTTP/1.0\r\n\r\n`))
+  t.deepEqual([errors, replicator.stats().lastError], [[], null])
+  await visit(socket => socket.end(Uint8Array.of(0, 0)))
+  await eventually(() => errors.length > 0)
+  t.equal(errors.length, 1, 'a handshake that breaks off is one')
 })
 
 test('what the system says is explained where it is known, and left as it is elsewhere', { timeout }, async (t) => {

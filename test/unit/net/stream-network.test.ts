@@ -268,7 +268,7 @@ test('network: strangers end their connection, and nothing else', timeout, async
   const says: Array<[string, Uint8Array]> = [
     ['{}', Buffer.from('{}\n{}\n')],
     ['null', Buffer.from('null')],
-    ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')],
+    ['HTTP', Buffer.from('GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n')],
     ['a frame of more than 4 KB', Uint8Array.of(0, 0, 0x20, 0)],
     ['a frame before the handshake', Uint8Array.of(0, 0, 0, 3, 3, 0, 1)],
     ['a start before the hello', Uint8Array.of(0, 0, 0, 4, 2, 1, 0, 0)],
