@@ -1,7 +1,7 @@
 import { asyncDispose } from '../base/async-dispose.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { callback, nullable, number, optional, optionsOf, unchecked } from '../base/options.ts'
 import { abortable, retry, sleep, withSignal } from '../base/wait.ts'
 import type { Kernel } from '../kernel.ts'
 import { requireKernel } from '../kernel.ts'
@@ -22,6 +22,16 @@ const START_MS = 2000
 /** How often a checkpoint looks for the first snapshot. */
 const SNAPSHOT_LOOK_MS = 20
 
+const duration = number({ min: 1, infinity: true, error: RangeError })
+
+const readOptions = optionsOf<ArchiveOptions>('any argument')({
+  key: unchecked,
+  delayMs: optional(duration, 10_000),
+  stateEveryMs: optional(duration, 86_400_000),
+  keepMs: nullable(duration),
+  onError: optional(callback, warn)
+})
+
 /** Keeps copying the writes of a database into a folder. This is its life cycle: `Rounds` does the work. */
 export class Archive {
   readonly #replicator: Replicated
@@ -37,14 +47,7 @@ export class Archive {
 
   /** `env`: for tests of the archive's own timing. */
   constructor (replicator: Replicated, folder: Folder | string, options: ArchiveOptions = {}, env?: Environment) {
-    assertOptions(options, new Set(['key', 'delayMs', 'stateEveryMs', 'keepMs', 'onError']))
-    const { key, delayMs = 10_000, stateEveryMs = 86_400_000, keepMs, onError = warn } = options
-    for (const [name, ms] of Object.entries({ delayMs, stateEveryMs, keepMs: keepMs ?? 1 })) {
-      if (typeof ms !== 'number' || !(ms >= 1)) {
-        throw new RangeError(`The option '${name}' must be a number of milliseconds, at least 1`)
-      }
-    }
-    if (typeof onError !== 'function') throw new TypeError("The option 'onError' must be a function")
+    const { key, delayMs, stateEveryMs, keepMs, onError } = readOptions(options)
     this.#kernel = requireKernel(replicator)
     this.#replicator = replicator
     this.#folder = folderOf(folder)

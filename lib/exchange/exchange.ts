@@ -1,10 +1,10 @@
 import type { Duplex } from 'node:stream'
-import { abortError, assertSignal } from '../base/abort-error.ts'
+import { abortError } from '../base/abort-error.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import { asyncDispose } from '../base/async-dispose.ts'
 import { ErrorReporter } from '../base/error-reporter.ts'
 import { closedError as replicatorClosed, codes, ReplicatorError, secondsOf } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { integer, optional, optionsOf, signal } from '../base/options.ts'
 import { withSignal } from '../base/wait.ts'
 import type { Decoder } from '../database/decoder.ts'
 import type { ExchangeStats, LinkStats } from '../exchange-stats.ts'
@@ -23,7 +23,7 @@ import { assertWritable } from './edits.ts'
 import { Lag } from './lag.ts'
 import { countBeyond, EMPTY } from './model/vector.ts'
 import type { Encoder, ExchangeOptions } from './options.ts'
-import { assertDuration, readScope } from './options.ts'
+import { DURATION_MS_MAX, readScope } from './options.ts'
 import { OtherSites } from './other-sites.ts'
 import type { RunHost } from './run.ts'
 import { ExchangeRun } from './run.ts'
@@ -35,6 +35,11 @@ export interface FlushOptions {
   timeoutMs?: number | undefined
   signal?: AbortSignal | undefined
 }
+
+const readFlushOptions = optionsOf<FlushOptions>('any argument')({
+  timeoutMs: optional(integer({ min: 1, max: DURATION_MS_MAX, infinity: true }), 60_000),
+  signal
+})
 
 /** Keeps a range of a database converging with other sites. This is its API; an `ExchangeRun` does the work. */
 export class Exchange<K = any, V = any> {
@@ -108,10 +113,7 @@ export class Exchange<K = any, V = any> {
    * Rejects with LEVEL_TIMEOUT if one stays out of reach, and at once with an error that no retry can fix.
    */
   async flush (options: FlushOptions = {}): Promise<void> {
-    assertOptions(options, new Set(['timeoutMs', 'signal']))
-    const { timeoutMs = 60_000, signal } = options
-    if (timeoutMs !== Infinity) assertDuration(timeoutMs, 'timeoutMs', 1)
-    assertSignal(signal)
+    const { timeoutMs, signal } = readFlushOptions(options)
     const run = this.#running
     const timeout = { env: this.#host.scope.env, ms: timeoutMs, error: () => this.#lateError(timeoutMs) }
     const flush = (signal: AbortSignal): Promise<void> => run.flush(signal, this.#needsCopy)

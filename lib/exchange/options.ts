@@ -1,6 +1,8 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import {
+  bounds, callback, checked, integer, nullable, oneOf, optional, optionsOf, sublevelOptions, unchecked
+} from '../base/options.ts'
 import type { Decoder } from '../database/decoder.ts'
 import { decoderOf, keyBytesOf, namedIn } from '../database/decoder.ts'
 import { assertEncoded, toBytes } from '../database/formats.ts'
@@ -47,32 +49,37 @@ export interface Encoder<K, V> {
 
 export const streamOptions = ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs'] as const
 
-const known = new Set([
-  'name', 'site', 'db', 'sublevel', 'gt', 'gte', 'lt', 'lte', 'keyEncoding', 'valueEncoding', 'folder', 'key',
-  'intervalMs', ...streamOptions, 'direction', 'merge', 'keepMs', 'leaseMs', 'onError'
-])
-const DURATION_MS_MAX = 2 ** 42
+export const DURATION_MS_MAX = 2 ** 42
+
+const label = checked(`a string of 1 to ${NAME_BYTES_MAX} bytes`, text => {
+  const bytes = typeof text === 'string' ? new TextEncoder().encode(text) : new Uint8Array(0)
+  return bytes.length > 0 && bytes.length <= NAME_BYTES_MAX && new TextDecoder().decode(bytes) === text
+})
+
+const readOptions = optionsOf<ExchangeOptions>()({
+  ...sublevelOptions,
+  ...bounds,
+  valueEncoding: unchecked,
+  name: optional(label, 'default'),
+  site: optional(label),
+  direction: optional(oneOf('both', 'push', 'pull'), 'both'),
+  merge: nullable(callback),
+  keepMs: optional(integer({ min: 1, max: DURATION_MS_MAX }), 30 * 86_400_000),
+  leaseMs: optional(integer({ min: 30, max: DURATION_MS_MAX }), 60_000),
+  onError: nullable(callback),
+  // The couriers check their own options.
+  folder: unchecked,
+  key: unchecked,
+  intervalMs: unchecked,
+  ...Object.fromEntries(streamOptions.map(name => [name, unchecked])) as Record<keyof StreamOptions, typeof unchecked>
+})
 
 /** Throws on a wrong option, except those of the couriers. */
 export function readScope<K, V> (
   kernel: Kernel, options: ExchangeOptions<K, V>, onError: (error: Error) => void
 ): { scope: Scope, decoder: Decoder<K, V>, encoder: Encoder<K, V>, direction: Direction } {
-  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
-  assertOptions(options, known)
-  const { name = 'default', site, direction = 'both', merge, keepMs = 30 * 86_400_000, leaseMs = 60_000 } = options
+  const { name, site, direction, merge, keepMs, leaseMs } = readOptions(options)
   const { settings, db } = kernel
-  assertLabel(name, 'name')
-  if (site !== undefined) assertLabel(site, 'site')
-  assertDuration(keepMs, 'keepMs', 1)
-  assertDuration(leaseMs, 'leaseMs', 30)
-  if (!['both', 'push', 'pull'].includes(direction)) {
-    throw new TypeError("The option 'direction' must be 'both', 'push' or 'pull'")
-  }
-  for (const option of ['merge', 'onError'] as const) {
-    if (typeof (options[option] ?? onError) !== 'function') {
-      throw new TypeError(`The option '${option}' must be a function`)
-    }
-  }
   if (options.folder === undefined && options.key !== undefined) {
     throw new TypeError("The option 'key' encrypts the files of a 'folder'. To encrypt streams, use a TLS 'transport'")
   }
@@ -134,16 +141,4 @@ export function readScope<K, V> (
     }
   }
   return { scope, decoder, encoder, direction }
-}
-
-function assertLabel (text: unknown, option: string): void {
-  const bytes = typeof text === 'string' ? new TextEncoder().encode(text) : new Uint8Array(0)
-  if (bytes.length > 0 && bytes.length <= NAME_BYTES_MAX && new TextDecoder().decode(bytes) === text) return
-  throw new TypeError(`The option '${option}' must be a string of 1 to ${NAME_BYTES_MAX} bytes`)
-}
-
-export function assertDuration (ms: unknown, option: string, min: number): void {
-  if (typeof ms !== 'number' || !Number.isInteger(ms) || ms < min || ms > DURATION_MS_MAX) {
-    throw new TypeError(`The option '${option}' must be an integer number of milliseconds, from ${min} to 2^42`)
-  }
 }

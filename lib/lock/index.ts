@@ -1,8 +1,8 @@
 import { asyncDispose } from '../base/async-dispose.ts'
-import { abortError, assertSignal } from '../base/abort-error.ts'
+import { abortError } from '../base/abort-error.ts'
 import { captureContext } from '../base/context.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { assertOptions } from '../base/read-flags.ts'
+import { optionsOf, signal, unchecked } from '../base/options.ts'
 import { abortable, onAbort, retry } from '../base/wait.ts'
 import { requireKernel } from '../kernel.ts'
 import { assertName } from './name.ts'
@@ -21,7 +21,7 @@ export interface LockOptions {
   queue?: boolean | undefined
 }
 
-const lockOptions = new Set(['signal', 'queue'])
+const readOptions = optionsOf<LockOptions>('any argument')({ signal, queue: unchecked })
 
 /** A lock that is held. No other caller holds it before `signal` aborts. */
 export class Lock {
@@ -199,10 +199,7 @@ async function stand (
       "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
     )
   }
-  assertOptions(options, lockOptions)
-  const { queue = false } = options
-  const signal = options.signal ?? undefined
-  assertSignal(signal)
+  const { signal, queue = false } = readOptions(options)
   assertName(name, 'second')
   const lines = linesOf.get(replicator) ?? new Map<string, number>()
   linesOf.set(replicator, lines)

@@ -1,1 +1,0 @@
-export { assertOptions } from './options.ts'
