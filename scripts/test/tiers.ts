@@ -46,6 +46,7 @@ export const fullTierOnly: readonly string[] = [
   'transcript/admission',
   'transcript/stalls',
   'transcript/survivors',
+  'unit/adapters/differential',
   'unit/archive/archive',
   'unit/archive/each-start',
   'unit/archive/other-clusters',
