@@ -62,6 +62,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/command/log',
   'unit/command/restore',
   'unit/damage/leaving',
+  'unit/damage/matrix',
   'unit/damage/node',
   'unit/damage/outbound',
   'unit/database/key-index',

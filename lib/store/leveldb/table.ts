@@ -12,7 +12,7 @@ const TRAILER_BYTES = 5
 const UNCOMPRESSED = 0
 const SNAPPY = 1
 /** One read, and with it one turn of the event loop, takes this much: about a millisecond of checksums. */
-const READ_BYTES = 512 * 1024
+const READ_BYTES = 256 * 1024
 
 interface Block {
   readonly offset: number

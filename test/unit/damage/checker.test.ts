@@ -93,7 +93,7 @@ test('a large block is read in small steps, and damage at its end is found', { t
   await flush(db)
   const reads: number[] = []
   t.equal(await verdict(db.location, bytes => { reads.push(bytes) }), 1)
-  t.ok(Math.max(...reads) <= 512 * 1024, 'no read is larger than 512 KiB')
+  t.ok(Math.max(...reads) <= 256 * 1024, 'no read is larger than 256 KiB')
   const total = reads.reduce((sum, bytes) => sum + bytes)
   t.ok(total >= value.length && total < 1.1 * value.length, `it reads each byte about once: ${total}`)
   flipBit(filesIn(db.location, TABLE)[0] as string, value.length - 10)
