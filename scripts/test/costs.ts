@@ -43,6 +43,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'transcript/survivors': 35,
   'unit/archive/s3': 20,
   'unit/command/archive': 20,
+  'unit/damage/matrix': 60,
   'unit/going/going': 15,
   'unit/replicator/exit': 15,
   'unit/replicator/logger': 30,

@@ -135,12 +135,13 @@ export class LevelDbGuard implements StoreGuard {
   }
 
   async #reviewOpening (wasInspected: boolean): Promise<void> {
-    const { deletedOlderTables, droppedBytes } = await readOpening(this.#location)
-    if (!wasInspected && deletedOlderTables && this.#checker.manifestName === FIRST_MANIFEST) {
-      throw new Damage(
-        'CURRENT was missing, so LevelDB has made a new database and deleted the old tables. ' +
-          'A replicator prevents that only if it wraps the root database before that opens'
-      )
+    const { deletedOlderTables, lostTables, droppedBytes } = await readOpening(this.#location)
+    const isNew = this.#checker.manifestName === FIRST_MANIFEST
+    if (!wasInspected && (isNew ? deletedOlderTables : lostTables)) {
+      const what = isNew
+        ? 'CURRENT was missing, so LevelDB has made a new database and deleted the old tables'
+        : 'the MANIFEST was truncated, so LevelDB has deleted tables that it no longer listed'
+      throw new Damage(`${what}. A replicator prevents that only if it wraps the root database before that opens`)
     }
     if (droppedBytes === 0) return
     this.#host.onWarning(

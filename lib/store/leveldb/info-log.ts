@@ -3,37 +3,53 @@ import { join } from 'node:path'
 import { unless } from '../system-files.ts'
 import { readAt } from './format.ts'
 
-/** The lines about an opening come first, and there is one for each deleted file. */
+/** Only the beginning of this opening's log matters, and the end of the one before. */
 const READ_BYTES = 64 * 1024
 
 /** What LevelDB did when it opened the database, without reporting it to its caller. */
 export interface Opening {
   /** It deleted a table that it had not written since. That is normal after a crash, but not in a new database. */
   readonly deletedOlderTables: boolean
+  /** It deleted or overwrote a table that was part of the database when that was last open. */
+  readonly lostTables: boolean
   /** How many bytes of its write-ahead log it skipped as damaged. */
   readonly droppedBytes: number
 }
 
-/** Reads LevelDB's text file `LOG`, which each opening begins anew. */
+/** Reads LevelDB's text file `LOG`, which each opening begins anew, and its predecessor `LOG.old`. */
 export async function readOpening (location: string): Promise<Opening> {
-  const text = await readBeginning(join(location, 'LOG'))
-  const numbers = (pattern: RegExp): number[] => [...text.matchAll(pattern)].map(([, number]) => Number(number))
-  // A table that a compaction abandons is deleted without having been logged.
-  const compaction = text.indexOf(' Compacting ')
-  const deletion = / Delete type=2 #(\d+)\n/g
-  const written = new Set(numbers(/ table #(\d+)/g))
+  // Compactions delete tables too.
+  const [text = ''] = (await readPart(join(location, 'LOG'), 'beginning')).split(' Compacting ', 1)
+  const written = numbersIn(text, / Level-0 table #(\d+): started/g)
+  const deleted = numbersIn(text, / Delete type=2 #(\d+)\r?\n/g)
+  const kept = keptTables(await readPart(join(location, 'LOG.old'), 'end'))
   return {
-    deletedOlderTables: [...text.matchAll(deletion)]
-      .some(({ 1: number, index }) => (compaction === -1 || index < compaction) && !written.has(Number(number))),
-    droppedBytes: numbers(/\.log: dropping (\d+) bytes/g).reduce((sum, bytes) => sum + bytes, 0)
+    deletedOlderTables: deleted.some(table => !written.includes(table)),
+    lostTables: kept.some(table => deleted.includes(table) || written.includes(table)),
+    droppedBytes: numbersIn(text, /\.log: dropping (\d+) bytes/g).reduce((sum, bytes) => sum + bytes, 0)
   }
 }
 
-async function readBeginning (path: string): Promise<string> {
+/**
+ * Tables that belonged to the database at the end of this log: they were written after the last compaction, and before
+ * the deletion of a write-ahead log, which LevelDB begins only when the MANIFEST has them.
+ */
+function keptTables (text: string): number[] {
+  const last = text.slice(text.lastIndexOf(' Compacted ') + 1)
+  const recorded = last.slice(0, last.lastIndexOf(' Delete type=0 ') + 1)
+  return numbersIn(recorded, / Level-0 table #(\d+): [1-9]\d* bytes OK/g)
+}
+
+function numbersIn (text: string, pattern: RegExp): number[] {
+  return [...text.matchAll(pattern)].map(([, number]) => Number(number))
+}
+
+async function readPart (path: string, part: 'beginning' | 'end'): Promise<string> {
   const file = await unless(['ENOENT'], open(path))
   if (file === undefined) return ''
   try {
-    return new TextDecoder().decode(await readAt(file, new Uint8Array(READ_BYTES), 0))
+    const position = part === 'end' ? Math.max(0, (await file.stat()).size - READ_BYTES) : 0
+    return new TextDecoder().decode(await readAt(file, new Uint8Array(READ_BYTES), position))
   } finally {
     await file.close()
   }

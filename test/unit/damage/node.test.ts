@@ -7,6 +7,7 @@ import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import type { DatabaseReplicator, ReplicatorError, ReplicatorOptions } from '../../../index.ts'
 import { intercept } from '../../../lib/database/intercept.ts'
+import { Random } from '../../../lib/sim/random.ts'
 import { readChunk } from '../../../lib/store/copy.ts'
 import { acceptedKey, viewKey, vowKey } from '../../../lib/store/layout.ts'
 import { defer, errorCode, tempDirectory } from '../../support/toolkit.ts'
@@ -117,13 +118,39 @@ test('CURRENT is missing, and the database opens before it is wrapped: the error
   t.ok(log.length > 0 && log.every(path => existsSync(path)), "the node's own log is kept")
 })
 
-test('a new database that has compacted before it is wrapped is not taken for one that lost its tables', { timeout }, async t => {
-  const db = new ClassicLevel(await tempDirectory(t))
-  for (let i = 0; i < 3; i++) {
-    await db.batch(puts)
-    await db.compactRange('a', 'z')
+test('the MANIFEST is truncated, and the database opens before it is wrapped: the error says what happened', { timeout }, async t => {
+  const { db, location } = await filled(t)
+  await db.put('k007', 'newer')
+  await flush(db)
+  await db.close()
+  const [path = ''] = filesIn(location, MANIFEST)
+  truncateSync(path, statSync(path).size - 1)
+  t.match(await failureOf(await startLate(t, location)), /^LEVEL_CORRUPTION: .*the MANIFEST was truncated, so LevelDB has deleted tables/)
+})
+
+test('tables that LevelDB deletes in the ordinary way, before it is wrapped, are no loss', { timeout }, async t => {
+  const db = new ClassicLevel(await tempDirectory(t), { writeBufferSize: 64 * 1024 })
+  defer(t, () => db.close())
+  const random = new Random(1)
+  const steps = [
+    () => db.batch(puts),
+    () => db.batch(puts),
+    () => flush(db),
+    () => db.compactRange('a', 'z'),
+    // An iterator keeps tables that a compaction has replaced, so the next opening deletes them.
+    () => db.iterator().next()
+  ]
+  const outcomes = new Set<string>()
+  for (let opening = 0; opening < 15; opening++) {
+    await db.open()
+    for (let i = opening === 0 ? 20 : random.below(3); i > 0; i--) await random.pick(steps)()
+    const node = wrap(t, db)
+    outcomes.add(await failureOf(node))
+    await node.replicator.release()
+    for (let i = random.below(8); i > 0; i--) await random.pick(steps)()
+    await db.close()
   }
-  t.equal(await failureOf(wrap(t, db)), 'ready')
+  t.deepEqual([...outcomes], ['ready'])
 })
 
 test('damage stays known after a compaction has given it a valid checksum', { timeout }, async t => {
