@@ -2,7 +2,7 @@
 import type { Environment } from '../base/env.ts'
 import type { WaitOptions } from '../base/wait.ts'
 import type { SecretUse } from '../net/network.ts'
-import type { Header } from './model/delta.ts'
+import type { Header, Remainder } from './model/delta.ts'
 import type { Vector } from './model/vector.ts'
 
 /** `'push'`: this site only sends. `'pull'`: it only receives. */
@@ -25,7 +25,7 @@ export type Receipt =
   | 'applied'
   /** The site has all of this delta already. */
   | 'known'
-  /** The site lacks the delta's `since`, or the pieces before this one: get a new delta. */
+  /** The site lacks the delta's `since`, the pieces before this one, or one more segment: ask again. */
   | 'stale'
   /** Another large delta is arriving at this site, perhaps on another node: try again when `revision` has changed. */
   | 'busy'
@@ -67,7 +67,13 @@ export interface Replica {
    * Takes the pieces of a delta in order, one call at a time. Rejects like `check()`, and with LEVEL_EXCHANGE_DAMAGED,
    * LEVEL_TOO_LARGE or LEVEL_UPGRADE_NEEDED for a piece that it cannot take; then no data have changed.
    */
-  receive (header: Header, piece: Uint8Array): Promise<Receipt>
+  receive (header: Header, piece: Uint8Array, continues?: Remainder): Promise<Receipt>
+  /** False if `remainder()` would find nothing, as of the last `standing()`. */
+  readonly hasInterrupted?: boolean
+  /** What this site lacks of an interrupted delta that a site with this vector may be able to continue. */
+  remainder? (sender: Vector): Promise<Remainder | null>
+  /** The next segment of a delta that another site has in part; null if this site cannot continue it. */
+  exportRemainder? (remainder: Remainder): Promise<Outgoing | null>
 }
 
 /** One other side: a folder, a configured address, or an inbound connection. */

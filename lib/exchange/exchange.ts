@@ -21,7 +21,7 @@ import type { DataTypeHost } from './data-types.ts'
 import { Counters, Sets } from './data-types.ts'
 import { assertWritable } from './edits.ts'
 import { Lag } from './lag.ts'
-import { countBeyond, EMPTY } from './model/vector.ts'
+import { countBeyond, EMPTY, WRITERS_MAX } from './model/vector.ts'
 import type { Encoder, ExchangeOptions } from './options.ts'
 import { DURATION_MS_MAX, readScope } from './options.ts'
 import { OtherSites } from './other-sites.ts'
@@ -40,6 +40,9 @@ const readFlushOptions = optionsOf<FlushOptions>('any argument')({
   timeoutMs: optional(integer({ min: 1, max: DURATION_MS_MAX, infinity: true }), 60_000),
   signal
 })
+
+/** Half of what sites of 0.3.0 accept. */
+const WRITERS_WARNED = 50_000
 
 /** Keeps a range of a database converging with other sites. This is its API; an `ExchangeRun` does the work. */
 export class Exchange<K = any, V = any> {
@@ -85,7 +88,10 @@ export class Exchange<K = any, V = any> {
       others: new OtherSites(),
       errors,
       onError,
-      onHead: ({ vector }) => { this.#lag.note(vector, scope.env.now()) }
+      onHead: ({ vector }) => {
+        this.#lag.note(vector, scope.env.now())
+        if (vector.size >= WRITERS_WARNED) kernel.warn(writersWarning(scope.name, vector.size))
+      }
     }
     this.#run = new ExchangeRun(this.#host)
     kernel.exchanges.set(scope.name, this)
@@ -267,6 +273,12 @@ export class Exchange<K = any, V = any> {
 
 function plain (error: (Error & { code?: unknown }) | null): ExchangeStats['error'] {
   return error && { code: typeof error.code === 'string' ? error.code : '', message: error.message }
+}
+
+/** The number is rounded, so that the warning comes again as it grows. */
+function writersWarning (name: string, writers: number): string {
+  return `The exchange ${JSON.stringify(name)} has had ${writers - writers % WRITERS_WARNED} writers or more. ` +
+    `It stops at ${WRITERS_MAX}, and at 100000 for sites of 0.3.0: see "Starts" in docs/exchange.md`
 }
 
 function closedError (): ReplicatorError {

@@ -1,15 +1,16 @@
 /** Reads a delta from one snapshot of a site whose head is whole. */
 import { assert } from '../base/errors.ts'
+import { compareBytes } from '../wire/bytes.ts'
 import type { Outgoing } from './courier.ts'
 import type { Draft } from './draft.ts'
 import { findValue, needed } from './draft.ts'
-import type { Header, Item } from './model/delta.ts'
+import type { Header, Item, Remainder } from './model/delta.ts'
 import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { isWhole } from './model/head.ts'
 import { after, decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
-import { isLive, writeOf } from './model/row.ts'
+import { finderOf, isLive, writeOf } from './model/row.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, hasDot, sameDot } from './model/vector.ts'
 import type { RawSnapshot } from '../raw-snapshot.ts'
@@ -39,15 +40,20 @@ export class Export implements Outgoing {
   readonly #snapshot: RawSnapshot
   readonly #scope: Scope
   readonly #offset: number
+  readonly #rest: Remainder['rest']
+  /** Covers the versions that are sent. */
+  readonly #until: Vector
   /** Those with something new, in key order; null: all rows are read instead, in key order. */
   readonly #writers: string[] | null
   readonly #starts: Cursor[]
   /** How many rows are read at once: few, where values are large. */
   #rows: number
 
-  /** Closes `snapshot`. `offset`: of the site's clock. */
-  constructor (snapshot: RawSnapshot, scope: Scope, header: Header, offset: number) {
-    const { since, vector } = header
+  /** Closes `snapshot`. `offset`: of the site's clock. `rest`: it continues an interrupted delta. */
+  constructor (snapshot: RawSnapshot, scope: Scope, header: Header, offset: number, rest: Remainder['rest'] = null) {
+    const { since } = header
+    const vector = this.#until = rest?.until ?? header.vector
+    this.#rest = rest
     this.header = header
     this.#snapshot = snapshot
     this.#scope = scope
@@ -57,7 +63,11 @@ export class Export implements Outgoing {
       ? null
       : [...vector].filter(([writer, counter]) => counter > (since.get(writer) ?? 0)).map(([writer]) => writer).sort()
     const [writer] = this.#writers ?? []
-    this.#starts = [{ record: writer === undefined ? scope.keys.row(scope.range[0]) : this.#firstOf(writer), skip: 0 }]
+    const last = rest?.sent.at(-1)
+    const record = writer === undefined
+      ? scope.keys.row(rest?.key ?? scope.range[0])
+      : last === undefined ? this.#firstOf(writer) : after(scope.keys.value(last))
+    this.#starts = [{ record, skip: 0 }]
   }
 
   async piece (number: number): Promise<Encoded> {
@@ -97,7 +107,10 @@ export class Export implements Outgoing {
       for (const [record, bytes] of entries) {
         const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
         const indexes: Array<number | null> = []
-        row.versions.forEach((version, i) => { if (!hasDot(this.header.since, version)) indexes.push(i) })
+        const isSent = this.#rest !== null && compareBytes(key, this.#rest.key) === 0 ? finderOf(this.#rest.sent) : null
+        row.versions.forEach((version, i) => {
+          if (!hasDot(this.header.since, version) && hasDot(this.#until, version) && !isSent?.(version)) indexes.push(i)
+        })
         if (isListing && indexes.length === 0 && row.versions.length > 0) indexes.push(null)
         for (; skip < indexes.length; skip++) {
           batch.push({ record, skip, key, row, index: indexes[skip] as number | null, value: null })
@@ -113,8 +126,8 @@ export class Export implements Outgoing {
   async * #byDot ({ record: start }: Cursor, writers: readonly string[]): AsyncGenerator<Planned[]> {
     const { keys } = this.#scope
     const first = keys.dotOfValue(start).writer
-    for (const writer of writers.slice(writers.indexOf(first))) {
-      const end = keys.value({ writer, counter: (this.header.vector.get(writer) as number) + 1 })
+    for (const writer of writers.filter(writer => writer >= first)) {
+      const end = keys.value({ writer, counter: (this.#until.get(writer) as number) + 1 })
       for (let from = writer === first ? start : this.#firstOf(writer); ;) {
         const { entries, isEnd } = await this.#snapshot.entries([from, end], this.#scope.batchKeys + 1)
         const values = entries.map(([, bytes]) => decodeValue(bytes))

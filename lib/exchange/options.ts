@@ -3,6 +3,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import {
   bounds, callback, checked, integer, nullable, oneOf, optional, optionsOf, sublevelOptions, unchecked
 } from '../base/options.ts'
+import { PARKING_LEVEL } from '../core/model/level.ts'
 import type { Decoder } from '../database/decoder.ts'
 import { decoderOf, keyBytesOf, namedIn } from '../database/decoder.ts'
 import { assertEncoded, toBytes } from '../database/formats.ts'
@@ -121,6 +122,7 @@ export function readScope<K, V> (
     name,
     get site () { return site ?? kernel.cluster.slice(0, 8) },
     get schema () { return { current: kernel.schema, oldest: settings.schema.oldest } },
+    get canPark () { return kernel.hidden.level >= PARKING_LEVEL },
     range,
     keys: new Keys(PREFIX, name),
     env: kernel.env,

@@ -121,7 +121,7 @@ export class ExchangeRun {
     const closing = this.couriers.map(courier => courier.close())
     this.#over.abort(closedError('replicator'))
     await Promise.all(closing)
-    await this.site.steps.alone(async () => {})
+    await this.site.steps.alone(() => this.site.steps.handOverWriter())
   }
 
   /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */

@@ -14,6 +14,8 @@ export interface Scope {
   readonly leaseMs: number
   /** About how many keys a piece or a part of a step has. Tests make it small. */
   readonly batchKeys: number
+  /** Every node of the site can read interrupted deltas that are kept to be continued. */
+  readonly canPark: boolean
   readonly keyBytesMax: number
   readonly valueBytesMax: number
   /** The version of the data that the site writes, and the oldest that this program reads. */

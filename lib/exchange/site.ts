@@ -13,14 +13,15 @@ import { applyInbox, takePiece } from './inbox.ts'
 import type { Unfinished } from './local.ts'
 import { versionLocalWrites } from './local.ts'
 import { checkHeader, checkPiece } from './model/admission.ts'
-import type { Header } from './model/delta.ts'
-import { decodePiece, ID_BYTES } from './model/delta.ts'
+import type { Header, Remainder } from './model/delta.ts'
+import { canContinue, decodePiece, ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { beginAudit, isWhole } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
 import type { RawSnapshot } from '../raw-snapshot.ts'
+import { interruptedIn, remainderFor } from './parked.ts'
 import type { Scope } from './scope.ts'
 import type { Work } from './steps.ts'
 import { newHead, Steps } from './steps.ts'
@@ -127,7 +128,37 @@ export class Site implements Replica {
 
   check (header: Header): void { checkHeader(header, this.#scope) }
 
-  async receive (header: Header, bytes: Uint8Array): Promise<Receipt> {
+  get hasInterrupted (): boolean {
+    return this.#scope.canPark && this.head !== null && interruptedIn(this.head).length > 0
+  }
+
+  remainder (sender: Vector): Promise<Remainder | null> {
+    return this.steps.alone(() => this.steps.read(async snapshot => {
+      const stored = await this.steps.heads.at(snapshot)
+      return stored?.head.wiping === null ? await remainderFor(snapshot, this.#scope.keys, stored.head, sender) : null
+    }))
+  }
+
+  async exportRemainder (remainder: Remainder): Promise<Outgoing | null> {
+    const { name, range, site, schema, env } = this.#scope
+    const { since, rest } = remainder
+    const open = async (snapshot: RawSnapshot): Promise<Outgoing | null> => {
+      const { head } = await this.steps.heads.at(snapshot) ?? {}
+      if (head === undefined || !isWhole(head) || !canContinue(remainder, head)) return null
+      const [id, { vector, horizon }] = [toHex(env.randomBytes(ID_BYTES)), head]
+      const header = { id, name, range, schema: schema.current, site, since, vector, horizon }
+      return new Export(snapshot, this.#scope, header, head.offset, rest)
+    }
+    for (let head = await this.settle(); canContinue(remainder, head); head = await this.settle()) {
+      if (covers(since, head.vector)) break
+      await this.#checks.beforeExport(since, head.vector)
+      const outgoing = await this.steps.export(open)
+      if (outgoing !== null) return outgoing
+    }
+    return null
+  }
+
+  async receive (header: Header, bytes: Uint8Array, continues?: Remainder): Promise<Receipt> {
     const piece = decodePiece(bytes)
     let isChecked = false
     const receipt = await this.perform(async draft => {
@@ -135,7 +166,7 @@ export class Site implements Replica {
       this.check(header)
       if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
       isChecked = true
-      return await takePiece(draft, header, piece, bytes)
+      return await takePiece(draft, header, piece, bytes, continues)
     })
     if (receipt !== 'applied') return receipt
     const head = covers(this.head?.vector ?? EMPTY, header.vector) ? this.head as Head : await this.settle()

@@ -4,9 +4,10 @@ import type { Kernel } from '../kernel.ts'
 import { HIDDEN, hiddenOwners } from '../store/keys.ts'
 import { compareBytes, WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
+import type { Outgoing } from './courier.ts'
 import { Draft } from './draft.ts'
 import type { Latest } from './export.ts'
-import { latestOf } from './export.ts'
+import { latestOf, spooled } from './export.ts'
 import type { Stored } from './heads.ts'
 import { Heads, register, RESTORING } from './heads.ts'
 import { ID_BYTES } from './model/delta.ts'
@@ -37,7 +38,7 @@ export class Steps {
   readonly #onHead: (head: Head) => void
   /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
   #began: number | null = null
-  /** Never stored: a site that is restored or cloned must not use its dots again. */
+  /** Never stored in the database: a site that is restored or cloned must not use its dots again. */
   #lastDot = { writer: '', counter: -1 }
   #last: Promise<unknown> = Promise.resolve()
 
@@ -94,12 +95,44 @@ export class Steps {
     }
   }
 
+  /** Opens a delta on a new snapshot, which it then owns. On a store without snapshots, reads it all into memory. */
+  async export (open: (snapshot: RawSnapshot) => Promise<Outgoing | null>): Promise<Outgoing | null> {
+    if (this.#kernel.db.supports.explicitSnapshots !== true) {
+      return await this.alone(() => this.read(async snapshot => {
+        const source = await open(snapshot)
+        return source && await spooled(source)
+      }))
+    }
+    const snapshot = await this.#kernel.snapshot(this.#signal)
+    let outgoing: Outgoing | null = null
+    try {
+      return (outgoing = await open(snapshot))
+    } finally {
+      if (outgoing === null) await snapshot.close()
+    }
+  }
+
+  /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
+  async handOverWriter (): Promise<void> {
+    const { writer, counter } = this.#lastDot
+    this.#lastDot = { writer: '', counter: -1 }
+    if (counter > 0) await this.#kernel.tickets.issue(this.#scope.name, `${writer} ${counter}`)
+  }
+
+  /** The writer of the last run, if that has ended cleanly. Only one copy of the database can get it. */
+  async #inheritWriter (): Promise<void> {
+    const ticket = await this.#kernel.tickets.redeem(this.#scope.name)
+    const [, writer, counter] = /^([0-9a-f]{16}) (\d+)$/.exec(ticket ?? '') ?? []
+    if (writer !== undefined) this.#lastDot = { writer, counter: Number(counter) }
+  }
+
   /** Null after a conflict. */
   async #attempt (snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
     const { env, keys } = this.#scope
     const began = env.now()
     const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
     const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
+    if (this.#lastDot.counter === -1) await this.#inheritWriter()
     if ((head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter) this.#drawWriter()
     const last = { ...this.#lastDot }
     const draft = new Draft(snapshot, this.#scope, head, last)

@@ -3,12 +3,13 @@ import { isLegacyOwnKey } from '../store/own-keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Draft, Slot } from './draft.ts'
 import { findValue, needed } from './draft.ts'
-import { dropInbox, IDLE_MS } from './inbox.ts'
+import { IDLE_MS } from './inbox.ts'
 import type { Head } from './model/head.ts'
 import type { List } from './model/records.ts'
 import { after, NUMBER_MAX } from './model/records.ts'
 import { afterCollection, afterRenewal } from './model/row.ts'
 import { union } from './model/vector.ts'
+import { dropParked, PARKED_MS, parkInbox } from './parked.ts'
 import type { Scope } from './scope.ts'
 
 const TIMED = ['ended', 'ephemeral', 'expiring'] as const
@@ -20,14 +21,15 @@ function waitOf (list: Timed, { keepMs, leaseMs }: Scope): number {
 }
 
 /** When `doWhatIsDue()` has work, by the site's clock. */
-export function nextDue ({ lists, inbox }: Head, scope: Scope): number {
+export function nextDue ({ lists, inbox, parked = [] }: Head, scope: Scope): number {
   const times = TIMED.filter(list => lists[list].count > 0).map(list => lists[list].first + waitOf(list, scope))
-  return Math.min(...times, inbox === null ? Infinity : inbox.at + IDLE_MS)
+  return Math.min(...times, ...parked.map(({ at }) => at + PARKED_MS), inbox === null ? Infinity : inbox.at + IDLE_MS)
 }
 
 export async function doWhatIsDue (draft: Draft): Promise<void> {
   const { head, author } = draft
-  if (head.inbox !== null && head.inbox.at + IDLE_MS <= author.now) dropInbox(draft)
+  if (head.inbox !== null && head.inbox.at + IDLE_MS <= author.now) await parkInbox(draft)
+  for (const entry of head.parked ?? []) if (entry.at + PARKED_MS <= author.now) dropParked(draft, entry)
 
   const owned = await takeDue(draft, 'ephemeral')
   await draft.loadValues(owned)

@@ -1,6 +1,6 @@
 /**
  * The real exchange on simulated machines: one cluster and three single nodes, under kills, power cuts, restores,
- * clones, truncated logs, wrong clocks, and deltas that come late, twice or in part.
+ * clones, truncated logs, wrong clocks, and deltas that come late, twice, in part, or in segments.
  *
  * Each write is a transaction that also puts a note: which key, and which puts it saw there. `merge` keeps all
  * concurrent puts. So the data of a site tell what it has seen, and what it must hold.
@@ -14,7 +14,7 @@ import { covers } from '../../lib/exchange/model/vector.ts'
 import type { SimMachine } from '../../lib/sim/index.ts'
 import { SimCluster } from '../../lib/sim/index.ts'
 import type { Delta, Running } from '../support/sites.ts'
-import { carry, deliver, exported, outrunLog, runSite } from '../support/sites.ts'
+import { carry, carrySome, deliver, exported, outrunLog, runSite } from '../support/sites.ts'
 import { isQuick, scaled } from '../support/tier.ts'
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`)
@@ -24,7 +24,7 @@ const SINGLES = ['b', 'c', 'd']
 const passing = /^LEVEL_(TIMEOUT|IN_DOUBT|CONFLICT|REPLICATOR_CLOSED|WITHDRAWN|CONSENSUS_UNREACHABLE|INCOMPLETE|ABORTED)$/
 
 type Note = { key: string, isPut: boolean, saw: string[] }
-const seen = { full: 0, large: 0, pending: 0, compared: 0, checks: 0, restores: 0 }
+const seen = { full: 0, large: 0, pending: 0, compared: 0, checks: 0, continued: 0, restores: 0 }
 
 function violationIn (entries: Array<[string, string]>): string | null {
   const data = new Map(entries)
@@ -112,6 +112,14 @@ async function run (seed: number): Promise<string[]> {
     if (violation !== null) violations.push(`at ${Math.round(world.now)} ms, ${machine.name}: ${violation}`)
   }
   const send = async (from: Running, to: Running, machine: SimMachine) => {
+    if (random.chance(0.5)) {
+      for (let left = 1 + random.below(4); left > 0; left--) {
+        const { isContinued, receipt } = await carrySome(from, to, 1 + random.below(6))
+        if (isContinued && receipt === 'applied') seen.continued++
+        await sleep(machine.process, random.below(200))
+      }
+      return await check(machine, to)
+    }
     const delta = await exported(from, (await to.site.standing()).vector)
     if (delta === null) return
     if (isFull(delta.header)) seen.full++
@@ -177,6 +185,7 @@ async function run (seed: number): Promise<string[]> {
   const ring = ['a1', 'b', 'a2', 'c', 'd'].map(name => running.get(cluster.machine(name))!)
   await cluster.until((async () => {
     for (;;) {
+      for (const [i, from] of ring.entries()) await carrySome(from, ring[(i + 1) % ring.length]!, 5).catch(fail)
       for (const [i, from] of ring.entries()) await carry(from, ring[(i + 1) % ring.length]!).catch(fail)
       await sleep(cluster.machine('b').process, 1500)
       const heads = await Promise.all(ring.map(({ site }) => site.settle()))

@@ -79,6 +79,24 @@ export async function deliver ({ site }: Running, { header, pieces }: Delta): Pr
   return 'stored'
 }
 
+/** Like `carry()`, but continues an interrupted delta if it can, and breaks off after `piecesMax` pieces. */
+export async function carrySome (from: Running, to: Running, piecesMax: number): Promise<{ pieces: number, isContinued: boolean, receipt: Receipt | null }> {
+  const { vector } = await to.site.standing()
+  const remainder = await to.site.remainder((await from.site.standing()).vector)
+  const segment = remainder && await from.site.exportRemainder(remainder)
+  const outgoing = segment ?? await from.site.export(vector)
+  const result = { pieces: 0, isContinued: segment !== null, receipt: null as Receipt | null }
+  try {
+    while (result.pieces < (outgoing === null ? 0 : piecesMax) && (result.receipt ?? 'stored') === 'stored') {
+      const { bytes } = await outgoing!.piece(result.pieces++)
+      result.receipt = await to.site.receive(outgoing!.header, bytes, segment === null ? undefined : remainder!)
+    }
+    return result
+  } finally {
+    await outgoing?.close()
+  }
+}
+
 /** Gives one site what it lacks of another. Resolves with the delta, if there was one. */
 export async function carry (from: Running, to: Running): Promise<Delta | null> {
   const delta = await exported(from, (await to.site.standing()).vector)

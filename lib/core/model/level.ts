@@ -13,6 +13,9 @@ export const HIDDEN_LEVEL = 3
 /** From this level on, members compare their data. */
 export const SCRUB_LEVEL = 4
 
+/** From this level on, the records of an exchange may hold interrupted deltas, in segments. */
+export const PARKING_LEVEL = 4
+
 /** The versions of the application's data that one node can read and write. */
 export interface Schema {
   readonly newest: number

@@ -17,7 +17,7 @@ export const PIECE_ITEMS = 2000
 /** The largest legal value and key, with their dots. */
 export const PIECE_BYTES_MAX = 27 * 2 ** 20
 /** Three vectors of the most writers, and two of the longest keys. */
-export const HEADER_BYTES_MAX = 8 * 2 ** 20
+export const HEADER_BYTES_MAX = 24 * 2 ** 20
 
 export interface Header {
   /** 16 random hex digits. */
@@ -68,6 +68,25 @@ export interface Piece {
   readonly number: number
   readonly isLast: boolean
   readonly items: readonly Item[]
+}
+
+/** What a site still lacks of an interrupted delta. */
+export interface Remainder {
+  /** The id of its last segment, and the number that follows its last stored piece. */
+  readonly id: string
+  readonly end: number
+  /** A sender must cover this: the vector of the last segment. */
+  readonly needs: Vector
+  /** What the next segment must be like. */
+  readonly since: Vector
+  readonly isFull: boolean
+  /** Null: an ordinary delta follows. Else only versions that `until` covers, from `key` on, but for those `sent`. */
+  readonly rest: { readonly until: Vector, readonly key: Uint8Array, readonly sent: readonly Dot[] } | null
+}
+
+/** Whether a site with these vectors can send the remainder. */
+export function canContinue (remainder: Remainder, { vector, horizon }: HeaderBase): boolean {
+  return covers(vector, remainder.needs) && remainder.isFull === !covers(remainder.since, horizon)
 }
 
 /** A full delta lists every key of the sender in order, because the receiver may have missed collected tombstones. */

@@ -31,6 +31,15 @@ export interface Inbox {
   readonly key: Uint8Array
   /** Null while it arrives; else the next item to apply. */
   readonly next: { readonly piece: number, readonly item: number } | null
+  /** The number under which its first piece is stored. Earlier segments come before it. Absent: 0. */
+  readonly first?: number
+  /** The first piece of the earliest segment with the same `since`. Absent with `first`. */
+  readonly phase?: number
+}
+
+/** An interrupted delta that has left the inbox. `end`: the number that follows its last piece. */
+export interface Parked extends Required<Pick<Inbox, 'id' | 'at' | 'key' | 'phase'>> {
+  readonly end: number
 }
 
 export interface Head {
@@ -52,6 +61,8 @@ export interface Head {
   /** The state is being deleted; for `'reset'` the data, too. */
   wiping: 'reset' | 'purge' | null
   inbox: Inbox | null
+  /** The oldest first. */
+  parked?: readonly Parked[]
   /** How many keys have a value, and the bytes of all keys and values that are stored. */
   keys: number
   bytes: number
@@ -153,6 +164,15 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
     out.flag(inbox.next !== null)
     if (inbox.next !== null) for (const number of [inbox.next.piece, inbox.next.item]) out.varint(number)
   }
+  const { parked = [] } = head
+  // Without these, it is a head that 0.3.0 reads.
+  if (inbox?.first === undefined && parked.length === 0) return out.finish()
+  for (const number of [inbox?.first ?? 0, inbox?.phase ?? 0, parked.length]) out.varint(number)
+  for (const { id, key, at, phase, end } of parked) {
+    out.raw(fromHex(id))
+    out.bytes(key)
+    for (const number of [at, phase, end]) out.varint(number)
+  }
   return out.finish()
 }
 
@@ -184,10 +204,17 @@ export function decodeHead (bytes: Uint8Array, base: Base): Head {
   const key = reader.optionalBytes()
   const arrival = key === null ? null : { key, id: id(), pieces: number(), at: number(), patienceMs: number() }
   const inbox = arrival && { ...arrival, next: reader.flag() ? { piece: number(), item: number() } : null }
-  reader.end()
-  return {
+  const head: Head = {
     stamp, place, time, now, offset, vector, horizon, scan, audit, isHeld, wiping, inbox, keys, bytes: stored, lists
   }
+  if (reader.remaining === 0) return head
+  const [first, phase, parked] = [number(), number(), [] as Parked[]]
+  for (let left = reader.count(ID_BYTES + 4); left > 0; left--) {
+    parked.push({ id: id(), key: reader.bytes(), at: number(), phase: number(), end: number() })
+  }
+  if (phase > first || (first === 0 ? parked.length === 0 : inbox === null)) reader.fail('impossible segments')
+  reader.end()
+  return { ...head, inbox: inbox && first > 0 ? { ...inbox, first, phase } : inbox, parked }
 }
 
 /** Whatever a site has stored, it can read: the limit of writers is for deltas. */

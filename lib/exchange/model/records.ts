@@ -29,7 +29,7 @@ export function timeIn (list: List, { versions, isPending, isConflict }: Row): n
 }
 
 const [REGISTRY, STATE] = [0x6e, 0x73]
-const [BASE, HEAD, INBOX, LIST, PIECE, ROW, VALUE] = [0x62, 0x68, 0x69, 0x6c, 0x70, 0x72, 0x76]
+const [BASE, SEGMENT, HEAD, INBOX, LIST, PIECE, ROW, VALUE] = [0x62, 0x67, 0x68, 0x69, 0x6c, 0x70, 0x72, 0x76]
 const SPACE_BYTES = 6
 const NUMBER_BYTES = 6
 /** The greatest counter or time in a key. */
@@ -80,6 +80,9 @@ export class Keys {
   counterOfValue (record: Uint8Array): number { return numberAt(record, this.#prefix.length + 1 + WRITER_BYTES) }
 
   piece (number: number): Uint8Array { return this.#key(PIECE, NOTHING, number, NOTHING) }
+
+  /** The header of the segment whose last piece is the one before `end`. */
+  segment (end: number): Uint8Array { return this.#key(SEGMENT, NOTHING, end, NOTHING) }
 
   listed (list: List, time: number, key: Uint8Array = NOTHING): Uint8Array {
     return this.#key(LIST, Uint8Array.of(LISTS.indexOf(list)), time, key)

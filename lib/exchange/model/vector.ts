@@ -12,8 +12,8 @@ export type Vector = ReadonlyMap<string, number>
 
 export const EMPTY: Vector = new Map()
 export const WRITER_BYTES = 8
-/** Each start that writes adds a writer. */
-export const WRITERS_MAX = 100_000
+/** Four vectors of this size fit into a frame. Sites of 0.3.0 accept 100,000 writers. */
+export const WRITERS_MAX = 500_000
 
 export function sameDot (a: Dot, b: Dot): boolean {
   return a.counter === b.counter && a.writer === b.writer

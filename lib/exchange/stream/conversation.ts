@@ -32,7 +32,7 @@ export class Conversation {
   readonly #sender: Sender | null
   readonly #receiver: Receiver | null
   readonly #theirProblems = new Map<Task, Problem>()
-  #hello: Hello | null = null
+  #hello: ReturnType<typeof decodeHello> = null
   /** Set if the two sides share no version. The session stays, or the dialler would come back at once. */
   #incompatible: Error | null = null
   #hasVector = false
@@ -125,18 +125,19 @@ export class Conversation {
 
   get #problems (): Problem[] { return [...this.#line.problems.values(), ...this.#theirProblems.values()] }
 
-  #onHello (hello: Hello | null): void {
+  #onHello (hello: ReturnType<typeof decodeHello>): void {
     this.#hello = hello
     if (hello !== null) return
     const message = 'The other site speaks only later versions of the exchange: upgrade quorum-level at this site'
     this.#incompatible = reported(this.#parts.errors, new ReplicatorError(codes.upgrade, message)).error
   }
 
-  #onMessage (message: Message, { site }: Hello): void {
+  #onMessage (message: Message, { site, version }: Hello & { version: number }): void {
     const [line, { errors }] = [this.#line, this.#parts]
     switch (message.type) {
       case 'have':
         this.#hasVector = true
+        line.version = version
         line.theirs = baseAfter(line.theirs, message)
         return this.#recoverIfCaughtUp()
       case 'horizon':
@@ -144,11 +145,13 @@ export class Conversation {
         return
       // It may have asked before it heard that this site only pulls.
       case 'want': return this.#sender?.onWant(message.request, message.resume)
+      case 'remainder': return this.#sender?.onRemainder(message.remainder)
       case 'stored': return this.#sender?.onStored()
       case 'stop': return this.#sender?.onStop(message.mayResume)
       case 'delta':
+      case 'continuation':
         if (this.#receiver === null) throw new WireError('a delta for a site that only pushes')
-        return this.#receiver.onDelta(message.request, message.header)
+        return this.#receiver.onDelta(message.request, message.header, message.type === 'continuation')
       case 'piece': return this.#receiver?.onPiece(message.bytes, message.isLast)
       case 'abort': return this.#receiver?.onAbort(message.request)
       case 'sync':

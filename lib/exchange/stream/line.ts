@@ -17,6 +17,8 @@ import type { SiteState } from './site-state.ts'
 export class Line {
   /** The other side's last `have` and `horizon`. */
   theirs: HeaderBase = NO_BASE
+  /** The common version of the messages, once the other side has sent its first vector; else 0. */
+  version = 0
   /** What this side fails at on this line. */
   readonly problems = new Map<Task, Problem>()
   isOver = false

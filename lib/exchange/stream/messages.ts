@@ -4,12 +4,14 @@ import type { VersionRange } from '../../wire/handshake.ts'
 import { commonVersion } from '../../wire/handshake.ts'
 import { fromHex, toHex } from '../../wire/hex.ts'
 import type { Direction, Standing } from '../courier.ts'
-import type { HeaderBase } from '../model/delta.ts'
+import type { HeaderBase, Remainder } from '../model/delta.ts'
 import { ID_BYTES, NAME_BYTES_MAX } from '../model/delta.ts'
-import type { Vector } from '../model/vector.ts'
-import { readVector, writeVector } from '../model/vector.ts'
+import type { Dot, Vector } from '../model/vector.ts'
+import { covers, readDot, readVector, writeDot, writeVector } from '../model/vector.ts'
 
-export const VERSIONS: VersionRange = { min: 1, max: 1 }
+export const VERSIONS: VersionRange = { min: 1, max: 2 }
+/** From this version on, there are the messages `remainder` and `continuation`. */
+export const CONTINUING_VERSION = 2
 export const CODE_BYTES_MAX = 64
 export const REASON_BYTES_MAX = 2048
 const MESSAGES_MAX = 8
@@ -34,6 +36,10 @@ export type Message =
   | { readonly type: 'want', readonly request: number, readonly resume: Standing['inbox'] }
   /** Answers a `want`. The header's base is the last `have` and `horizon`. */
   | { readonly type: 'delta', readonly request: number, readonly header: Uint8Array }
+  /** Precedes a `want`: the receiver has a part of a delta. */
+  | { readonly type: 'remainder', readonly remainder: Remainder }
+  /** Like `delta`, for the remainder that came with the `want`. */
+  | { readonly type: 'continuation', readonly request: number, readonly header: Uint8Array }
   | { readonly type: 'piece', readonly isLast: boolean, readonly bytes: Uint8Array }
   /** The oldest unacknowledged piece is in the inbox. */
   | { readonly type: 'stored' }
@@ -49,7 +55,8 @@ export type Message =
   | { readonly type: 'recovered', readonly task: Task }
 
 const TYPES = [
-  'have', 'horizon', 'want', 'delta', 'piece', 'stored', 'stop', 'abort', 'sync', 'synced', 'failed', 'recovered'
+  'have', 'horizon', 'want', 'delta', 'piece', 'stored', 'stop', 'abort', 'sync', 'synced', 'failed', 'recovered',
+  'remainder', 'continuation'
 ] as const satisfies ReadonlyArray<Message['type']>
 
 export function encodeHello ({ site, direction }: Hello, versions: VersionRange = VERSIONS): Uint8Array {
@@ -62,12 +69,13 @@ export function encodeHello ({ site, direction }: Hello, versions: VersionRange 
 }
 
 /** Null if the other side speaks no version that this one does. Later versions may append fields. */
-export function decodeHello (bytes: Uint8Array): Hello | null {
+export function decodeHello (bytes: Uint8Array): Hello & { readonly version: number } | null {
   const reader = new ByteReader(bytes)
   const versions = { min: reader.varint(), max: reader.varint() }
   if (versions.min < 1 || versions.max < versions.min) reader.fail('invalid range of versions')
-  if (commonVersion(versions, VERSIONS) === 0) return null
-  return { site: reader.text(NAME_BYTES_MAX), direction: readOneOf(reader, DIRECTIONS) }
+  const version = commonVersion(versions, VERSIONS)
+  if (version === 0) return null
+  return { version, site: reader.text(NAME_BYTES_MAX), direction: readOneOf(reader, DIRECTIONS) }
 }
 
 /** The vectors that both sides know of one of them after this message. */
@@ -110,7 +118,9 @@ function writeFields (out: ByteWriter, message: Message, base: HeaderBase): void
       if (message.resume === null) return
       out.raw(fromHex(message.resume.id))
       return out.varint(message.resume.pieces)
+    case 'remainder': return writeRemainder(out, message.remainder)
     case 'delta':
+    case 'continuation':
       out.varint(message.request)
       return out.bytes(message.header)
     case 'piece':
@@ -140,7 +150,9 @@ function readMessage (reader: ByteReader, base: HeaderBase): Message {
       const resume = reader.flag() ? { id: toHex(reader.raw(ID_BYTES)), pieces: reader.varint() } : null
       return { type, request, resume }
     }
-    case 'delta': return { type, request: reader.varint(), header: reader.bytes() }
+    case 'remainder': return { type, remainder: readRemainder(reader) }
+    case 'delta':
+    case 'continuation': return { type, request: reader.varint(), header: reader.bytes() }
     case 'piece': return { type, isLast: reader.flag(), bytes: reader.bytes() }
     case 'stored': return { type }
     case 'stop': return { type, mayResume: reader.flag() }
@@ -154,6 +166,28 @@ function readMessage (reader: ByteReader, base: HeaderBase): Message {
     case 'recovered': return { type, task: readOneOf(reader, TASKS) }
     default: return type satisfies never
   }
+}
+
+function writeRemainder (out: ByteWriter, { id, end, needs, since, isFull, rest }: Remainder): void {
+  out.raw(fromHex(id))
+  out.varint(end)
+  writeVector(out, needs)
+  writeVector(out, since, needs)
+  out.flag(isFull)
+  out.optionalBytes(rest?.key ?? null)
+  if (rest === null) return
+  writeVector(out, rest.until, needs)
+  out.varint(rest.sent.length)
+  for (const dot of rest.sent) writeDot(out, dot)
+}
+
+function readRemainder (reader: ByteReader): Remainder {
+  const [id, end, needs] = [toHex(reader.raw(ID_BYTES)), reader.varint(), readVector(reader)]
+  const [since, isFull, key] = [readVector(reader, needs), reader.flag(), reader.optionalBytes()]
+  const [until, sent] = [key === null ? needs : readVector(reader, needs), [] as Dot[]]
+  for (let left = key === null ? 0 : reader.count(9); left > 0; left--) sent.push(readDot(reader))
+  if (!covers(needs, until) || !covers(until, since)) reader.fail('the vectors of a remainder contradict each other')
+  return { id, end, needs, since, isFull, rest: key && { until, key: new Uint8Array(key), sent } }
 }
 
 function readOneOf<Value> (reader: ByteReader, values: readonly Value[]): Value {

@@ -1,9 +1,10 @@
 import { fixedLimits } from '../../limits.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { Replica } from '../courier.ts'
-import type { Header, HeaderBase } from '../model/delta.ts'
+import type { Header, HeaderBase, Remainder } from '../model/delta.ts'
 import { damagedError, decodeHeader } from '../model/delta.ts'
 import type { Line } from './line.ts'
+import { CONTINUING_VERSION } from './messages.ts'
 import type { Ending } from './pacing.ts'
 import { costOf, sequelOf } from './pacing.ts'
 import { asError, isRefusal } from './problems.ts'
@@ -12,6 +13,8 @@ import type { SiteState } from './site-state.ts'
 /** One `want`, and what has arrived for it. */
 interface Request {
   readonly number: number
+  /** What it has offered to have continued; null again if the answer is a new delta. */
+  remainder: Remainder | null
   /** With the vectors that were its base when it arrived. */
   header: { readonly bytes: Uint8Array, readonly base: HeaderBase } | null
   /** Not stored yet, oldest first. */
@@ -36,9 +39,12 @@ export class Receiver {
     this.#line = line
   }
 
-  onDelta (number: number, bytes: Uint8Array): void {
+  onDelta (number: number, bytes: Uint8Array, isContinuation: boolean): void {
     const request = this.#request
-    if (request?.number !== number || request.header !== null) throw new WireError('a delta that was not asked for')
+    if (request?.number !== number || request.header !== null || (isContinuation && request.remainder === null)) {
+      throw new WireError('a delta that was not asked for')
+    }
+    if (!isContinuation) request.remainder = null
     request.header = { bytes, base: this.#line.theirs }
   }
 
@@ -61,7 +67,9 @@ export class Receiver {
     let repeats = 0
     // After a delta that was applied, its header says all that is new.
     while (last === 'applied' ? !line.isOver : await line.until(site.refresh())) {
-      const request = this.#ask(last === 'applied' ? null : site.inbox)
+      const mayContinue = last !== 'applied' && this.#replica.hasInterrupted === true
+      const remainder = mayContinue ? await this.#remainder() : null
+      const request = this.#ask(last === 'applied' ? null : site.inbox, remainder)
       await line.until(() => request.header !== null || request.isAborted)
       const { hurries } = line
       const ending = await this.#take(request).catch(thrown => this.#fail(asError(thrown)))
@@ -77,10 +85,23 @@ export class Receiver {
     }
   }
 
-  #ask (resume: SiteState['inbox']): Request {
-    const request = { number: ++this.#asked, header: null, pieces: [], bytes: 0, isAborted: false }
+  /** Which one the other side can continue depends on its vector. */
+  async #remainder (): Promise<Remainder | null> {
+    const line = this.#line
+    // The other side may be waiting in the same way.
+    line.sendWithVector()
+    if (!await line.until(() => line.version > 0) || line.version < CONTINUING_VERSION) return null
+    return await this.#replica.remainder?.(line.theirs.vector).catch((thrown: unknown) => {
+      this.#fail(asError(thrown))
+      return null
+    }) ?? null
+  }
+
+  #ask (resume: SiteState['inbox'], remainder: Remainder | null): Request {
+    const request = { number: ++this.#asked, remainder, header: null, pieces: [], bytes: 0, isAborted: false }
     this.#request = request
-    this.#line.sendWithVector({ type: 'want', request: request.number, resume })
+    const offer = remainder === null ? [] : [{ type: 'remainder', remainder } as const]
+    this.#line.sendWithVector(...offer, { type: 'want', request: request.number, resume })
     return request
   }
 
@@ -92,7 +113,7 @@ export class Receiver {
       if (piece === undefined || request.header === null) break
       header ??= decodeHeader(request.header.bytes, request.header.base)
       request.bytes += piece.bytes.length
-      const receipt = await this.#replica.receive(header, piece.bytes)
+      const receipt = await this.#replica.receive(header, piece.bytes, request.remainder ?? undefined)
       request.pieces.shift()
 
       if (receipt === 'applied' || receipt === 'known') {

@@ -1,6 +1,6 @@
 import { WireError } from '../../wire/bytes.ts'
 import type { Replica, Standing } from '../courier.ts'
-import type { Header } from '../model/delta.ts'
+import type { Header, Remainder } from '../model/delta.ts'
 import { encodeHeader, isFull, PIECE_BYTES } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
 import { countBeyond, covers } from '../model/vector.ts'
@@ -26,6 +26,9 @@ export interface SenderParts {
 interface Request {
   readonly number: number
   readonly resume: Standing['inbox']
+  readonly remainder: Remainder | null
+  /** The answer is the next segment of the remainder. */
+  isContinuation: boolean
   /** The costs of the pieces that are not acknowledged, oldest first. */
   readonly unacknowledged: number[]
   acknowledgements: number
@@ -39,6 +42,8 @@ export class Sender {
   readonly #line: Line
   readonly #wake = (): void => { this.#line.wake() }
   #request: Request | null = null
+  /** For the next `want`. */
+  #remainder: Remainder | null = null
   /** While the replica has this revision, a receiver with this vector lacks nothing. */
   #exported: { readonly revision: number, readonly vector: Vector } | null = null
   /** The delta that this line has parked last. */
@@ -49,9 +54,14 @@ export class Sender {
     this.#line = line
   }
 
+  onRemainder (remainder: Remainder): void { this.#remainder = remainder }
+
   onWant (number: number, resume: Standing['inbox']): void {
     this.onStop(false)
-    this.#request = { number, resume, unacknowledged: [], acknowledgements: 0, stop: null }
+    const remainder = this.#remainder
+    this.#remainder = null
+    this.#request =
+      { number, resume, remainder, isContinuation: false, unacknowledged: [], acknowledgements: 0, stop: null }
   }
 
   onStored (): void {
@@ -84,7 +94,7 @@ export class Sender {
   }
 
   async #serve (request: Request): Promise<void> {
-    const { shelf } = this.#parts
+    const { replica, shelf } = this.#parts
     const { resume } = request
     if (this.#parked !== null && this.#parked !== resume?.id) shelf.drop(this.#parked)
     this.#parked = null
@@ -101,7 +111,9 @@ export class Sender {
       }
       if (transfer !== null) shelf.release(transfer, false)
     }
-    const transfer = await this.#export(request)
+    const segment = request.remainder && await replica.exportRemainder?.(request.remainder)
+    request.isContinuation = segment != null
+    const transfer = segment == null ? await this.#export(request) : shelf.add(segment)
     if (transfer !== null) await this.#send(request, transfer, 0)
   }
 
@@ -195,7 +207,7 @@ export class Sender {
     const { horizon } = header
     site.learn(header.vector)
     const bytes = encodeHeader(header, { vector: site.vector, horizon })
-    const delta: Message = { type: 'delta', request: request.number, header: bytes }
+    const delta: Message = { type: request.isContinuation ? 'continuation' : 'delta', request: request.number, header: bytes }
     return horizon === this.#line.told.horizon ? [delta] : [{ type: 'horizon', vector: horizon }, delta]
   }
 

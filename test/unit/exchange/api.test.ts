@@ -1,6 +1,6 @@
 /** `exchange()` as programs use it, on real stores; and the examples of its page in the manual. */
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
@@ -13,8 +13,10 @@ import { Replicator } from '../../../index.ts'
 import { archive, restore } from '../../../lib/archive/index.ts'
 import type { Exchange } from '../../../lib/exchange/index.ts'
 import { exchange } from '../../../lib/exchange/index.ts'
+import { encodePiece } from '../../../lib/exchange/model/delta.ts'
 import { versioned } from '../../../lib/schema.ts'
 import { hiddenKeys } from '../../support/hidden.ts'
+import { deliver, runSite } from '../../support/sites.ts'
 
 const timeout = 120_000
 const blocks = new Map([...readFileSync('docs/exchange.md', 'utf8').matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)]
@@ -266,4 +268,57 @@ test('versioned() values survive an upgrade of one site after the other', { time
   while (b.replicator.stats().schema !== 2) await new Promise(resolve => setTimeout(resolve, 10))
   await b.sync.flush()
   t.same(await b.users.values().all(), [{ name: 'Ann' }, { name: 'Bob' }])
+})
+
+test('a clean restart keeps its writer, and a restored copy gets another', { timeout }, async t => {
+  const { start, path } = await setUp(t)
+  const hub = exchange(start('hub').replicator, { folder: path('folder') })
+  const session = async (db: any = new ClassicLevel(path('db'))) => {
+    await db.open()
+    const { replicator } = start('a', {}, db)
+    const sync = exchange(replicator, { folder: path('folder') })
+    await sync.counters(db).increment('starts')
+    await flush(sync, hub)
+    const result = [await sync.counters(db).get('starts'), sync.stats().writers]
+    await replicator.release()
+    await db.close()
+    return result
+  }
+  const memory = new MemoryLevel()
+  await session(memory)
+  t.same(await session(memory), [2, 1], 'within a process')
+  if (process.platform !== 'linux') return
+  await session()
+  await cp(path('db'), path('backup'), { recursive: true })
+  t.same(await session(), [4, 2], 'for a directory')
+  t.same(await session(new ClassicLevel(path('backup'))), [5, 3], 'a clone')
+  await cp(path('db'), path('later backup'), { recursive: true })
+  await session()
+  await rm(path('db'), { recursive: true })
+  await cp(path('later backup'), path('db'), { recursive: true })
+  t.same(await session(), [7, 4], 'a restore in place')
+})
+
+test('many writers bring a warning and do not stop the exchange, and the manual has a way to begin anew', { timeout }, async t => {
+  const { start, path } = await setUp(t)
+  const warnings: string[] = []
+  const logger = { debug () {}, info () {}, error () {}, warn (text: string) { warnings.push(text) } }
+  const [a, b] = [start('a', { logger }), start('b', { logger: { ...logger, warn () {} } })]
+  await a.db.put('kept', 'v')
+  const old = runSite(a.replicator)
+  const vector = new Map(Array.from({ length: 100_001 }, (_, i) => [(i + 1).toString(16).padStart(16, '0'), 1]))
+  const header = { id: '1'.repeat(16), name: 'default', range: old.scope.range, schema: 1, site: 'crowd', since: new Map(), vector, horizon: new Map() }
+  await deliver(old, { header, pieces: [encodePiece({ id: header.id, number: 0, isLast: true, items: [] })] })
+  await old.stop()
+
+  const [first, second] = [exchange(a.replicator), exchange(b.replicator)]
+  second.addPeer({ host: '127.0.0.1', port: (await first.listen({ host: '127.0.0.1', port: 0 })).address.port })
+  await second.flush()
+  t.same([await b.db.get('kept'), second.stats().writers], ['v', 100_002])
+  t.same(warnings.filter(text => /writers/.test(text)).map(text => /had 100000 writers/.test(text)), [true])
+
+  await Promise.all([first.purge(), second.purge()])
+  const anew = [a, b].map(({ replicator }) => exchange(replicator, { name: 'second', folder: path('second') }))
+  await flush(...anew)
+  t.same([await b.db.get('kept'), anew[1]!.stats().writers, anew[1]!.stats().conflicts], ['v', 2, 0])
 })

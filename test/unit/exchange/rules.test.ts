@@ -14,7 +14,7 @@ import { SimCluster } from '../../../lib/sim/index.ts'
 import { crc32c } from '../../../lib/wire/crc32c.ts'
 import { hiddenKeys } from '../../support/hidden.ts'
 import type { Running } from '../../support/sites.ts'
-import { carry, deliver, exported, outrunLog, runSite } from '../../support/sites.ts'
+import { carry, carrySome, deliver, exported, outrunLog, runSite } from '../../support/sites.ts'
 
 type Place = Running & { machine: SimMachine, readonly db: SimMachine['db'], all (): Promise<Record<string, string>>, restart (options?: ExchangeOptions): Promise<void> }
 interface Scene { a: Place, b: Place, c: Place, wait (ms: number): Promise<void>, everywhere (): Promise<void> }
@@ -336,7 +336,7 @@ test('a large delta changes nothing before its last piece, and is finished after
   t.same([Object.keys(await c.all()).length, await c.db.get('k1000'), await c.conflicts()], [60, 'edited', []])
 })
 
-test('one large delta arrives at a time; one that stalls gives way, or is deleted', { batchKeys: 4 }, async (t, { a, b, c, wait }) => {
+test('one large delta arrives at a time; one that stalls gives way, or is deleted', { batchKeys: 4, replicator: { level: 3 } }, async (t, { a, b, c, wait }) => {
   await Promise.all([a.db.batch(puts(20)), b.db.batch(puts(20, 'b'))])
   const [one, other] = [(await exported(a, EMPTY))!, (await exported(b, EMPTY))!]
   t.equal(await c.site.receive(one.header, one.pieces[0]!), 'stored')
@@ -622,4 +622,51 @@ test('a clock that was ahead for one write wins nothing once it is corrected', {
   await b.db.put('a first', 'b')
   await everywhere()
   t.same(await b.db.getMany(['a first', 'b first']), ['b', 'a'])
+})
+
+for (const kind of ['first', 'later', 'full'] as const) {
+  test(`a ${kind} delta goes on across restarts of both sites, while its keys change`, { batchKeys: 4, exchange: { keepMs: kind === 'full' ? 100 : 1e9 } }, async (t, { a, b, c, wait }) => {
+    await c.db.batch(puts(3, 'c'))
+    await a.db.batch(puts(9, 'old'))
+    if (kind !== 'first') await carry(a, b)
+    await a.db.batch([{ type: 'del', key: 'old1004' }, ...puts(60)])
+    await wait(2500)
+    const before = await b.all()
+    let [sent, round] = [0, 0]
+    for (; round < 30; round++) {
+      const { pieces, receipt } = await carrySome(a, b, 3)
+      sent += pieces
+      if (receipt === 'applied') break
+      t.same(await b.all(), before, 'nothing appears early')
+      if (round < 4) await a.db.batch([{ type: 'put', key: `k${1000 + round}`, value: 'sent before' }, { type: 'put', key: `k${1059 - round}`, value: 'not yet sent' }])
+      // Both sites get a version that the earlier segments do not list.
+      if (round === 1) await c.db.put('k1005', 'c').then(() => carry(c, a))
+      const { machine, restart } = round % 2 === 0 ? a : b
+      machine.kill()
+      await restart()
+    }
+    t.same([await b.all(), await b.conflicts()], [await a.all(), await a.conflicts()])
+    t.ok(round > 4 && sent <= 24, `${sent} pieces in ${round + 1} rounds`)
+    t.same((await hiddenKeys(b.machine.replicator, 'exchange')).filter(key => /^s.{0,6}[gip]\0\0/s.test(key)), [], 'the inbox is empty')
+  })
+}
+
+test('senders that displace each other keep their progress, and what nobody continues is deleted', { batchKeys: 4 }, async (t, { a, b, c, wait }) => {
+  await Promise.all([a.db.batch(puts(40)), b.db.batch(puts(40, 'b'))])
+  let sent = 0
+  for (let round = 0; round < 8; round++) {
+    sent += (await carrySome(round % 2 === 0 ? a : b, c, 3)).pieces
+    await wait(round === 3 ? 4_000_000 : 100_000)
+  }
+  t.same([Object.keys(await c.all()).length, sent], [80, 20])
+  const before = await hiddenKeys(c.machine.replicator, 'exchange')
+  await a.db.batch(puts(40, 'more'))
+  for (let round = 0; round < 2; round++) await carrySome(a, c, 2)
+  await c.stop()
+  c.machine.kill()
+  c.machine.jumpClock(8 * 86_400_000)
+  await c.restart()
+  await c.db.del('absent')
+  await wait(3000)
+  t.same(await hiddenKeys(c.machine.replicator, 'exchange'), before)
 })

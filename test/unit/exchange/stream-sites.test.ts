@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import type { Duplex } from 'node:stream'
 import tls from 'node:tls'
 import { promisify } from 'node:util'
@@ -266,3 +266,30 @@ for (const [name, listen] of Object.entries(listeners)) {
     t.deepEqual(await keysOf(a, c), ['aghijkl', 'c'])
   })
 }
+
+test('stream sites: a backlog arrives although its sender restarts and writes after each third of it', { timeout: 2 * timeout }, async (t) => {
+  const server = await start(t, 'server')
+  const db = new MemoryLevel()
+  const replicator = new Replicator(db)
+  t.teardown(() => db.close())
+  await db.batch(Array.from({ length: 60 }, (_, i) => ({ type: 'put', key: `key ${i}`, value: 'x'.repeat(100_000) })))
+  let starts = 0
+  while (await server.db.get('key 59') === undefined && ++starts <= 10) {
+    await db.put('draft', `${starts}`)
+    let [bytes, isCut] = [0, false]
+    const line = createServer(near => {
+      if (isCut) return near.destroy()
+      const far = connect(server.address.port, '127.0.0.1').on('error', () => {}).on('close', () => near.destroy())
+      far.pipe(near).on('error', () => {}).on('data', chunk => { if ((bytes += chunk.length) <= 2_500_000) far.write(chunk) })
+      near.on('close', () => far.destroy())
+    }).listen(0, '127.0.0.1')
+    await once(line, 'listening')
+    const phone = exchange(replicator, { peers: [{ host: '127.0.0.1', port: (line.address() as AddressInfo).port }], onError () {} })
+    await until(async () => bytes > 2_500_000 || await server.db.get('key 59') !== undefined)
+    isCut = true
+    await phone.close()
+    line.close()
+  }
+  t.ok(starts > 2 && starts <= 10, `${starts} starts`)
+  t.deepEqual([(await server.db.keys().all()).length, await server.db.get('draft') !== '1'], [62, true])
+})
