@@ -1,5 +1,6 @@
 /** The decoders of an exchange over a stream. */
 import type { Vector } from '../../lib/exchange/model/vector.ts'
+import { union } from '../../lib/exchange/model/vector.ts'
 import type { Hello, Message } from '../../lib/exchange/stream/messages.ts'
 import { decodeFrame, decodeHello, encodeFrame, encodeHello, TASKS } from '../../lib/exchange/stream/messages.ts'
 import type { Generator } from './generate.ts'
@@ -34,6 +35,14 @@ function messageOf (generator: Generator): Message {
     horizon: () => ({ type: 'horizon', vector: vector() }),
     want: () => ({ type: 'want', request: generator.integer(), resume: generator.flag() ? { id: generator.hex(8), pieces: generator.integer() } : null }),
     delta: () => ({ type: 'delta', request: generator.integer(), header: generator.bytes() }),
+    continuation: () => ({ type: 'continuation', request: generator.integer(), header: generator.bytes() }),
+    remainder: () => {
+      const [since, sent] = [vector(), [...vector()].map(([writer, counter]) => ({ writer, counter }))]
+      const until = union(since, vector())
+      const rest = generator.flag() ? { until, key: generator.bytes(), sent } : null
+      const [id, end, needs] = [generator.hex(8), generator.integer(), union(until, vector())]
+      return { type: 'remainder', remainder: { id, end, needs, since, isFull: generator.flag(), rest } }
+    },
     piece: () => ({ type: 'piece', isLast: generator.flag(), bytes: generator.bytes() }),
     stored: () => ({ type: 'stored' }),
     stop: () => ({ type: 'stop', mayResume: generator.flag() }),

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutants.ts'
 
-const [MODEL, SIMULATOR, RULES] = ['property/exchange-model', 'sim/exchange', 'unit/exchange/rules']
+const [MODEL, SIMULATOR, RULES, API] = ['property/exchange-model', 'sim/exchange', 'unit/exchange/rules', 'unit/exchange/api']
 
 /** The rule in `spec/exchange.md`, what is wrong, the test that notices, and the edit in `lib/exchange`. */
 const bugs: Array<[rule: number, name: string, test: string, file: string, find: string, replace: string]> = [
@@ -27,6 +27,10 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [9, 'a local write replaces versions that were not shown', RULES, 'model/row.ts', 'filter(({ isShown }) => !isShown)', 'filter(() => false)'],
   [10, 'half a batch is exported', RULES, 'model/head.ts', 'place.done === 0 && ', ''],
   [10, 'half an import is exported', RULES, 'model/head.ts', ' && inbox?.next == null', ''],
+  [6, 'a ticket is believed without the stored counter', API, 'steps.ts', '(head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter', 'this.#lastDot.counter === -1'],
+  [11, 'a continued delta is applied without what has changed since', RULES, 'inbox.ts', '(phase === undefined || covers(', '(true || covers('],
+  [11, 'all segments are joined by the last header', RULES, 'inbox.ts', 'keys, head, next.piece)', 'keys, head, asParked(inbox).end - 1)'],
+  [12, 'a displaced delta is deleted', RULES, 'parked.ts', '!canPark && head.inbox.first === undefined', 'true'],
   [11, 'since is not checked', RULES, 'inbox.ts', "if (!covers(head.vector, header.since)) return 'stale'", ''],
   [12, 'a piece may be missing', RULES, 'inbox.ts', "if (number > (own?.pieces ?? 0)) return 'stale'", ''],
   [13, 'collection raises no horizon', SIMULATOR, 'upkeep.ts', 'head.horizon = union(head.horizon, horizon)', ''],

@@ -304,3 +304,13 @@ test('a node that is restored from its archive keeps its versions, so later edit
   await used.db.clear()
   t.equal((await failure(restore({ folder, into: used })))?.code, 'LEVEL_HAS_DATA', 'a node with versions is refused')
 })
+
+test('docs/exchange.md, "Starts": a purged node keeps its data, and forgets all writers', { timeout }, async (t) => {
+  const [server, page] = await pair(t)
+  await Promise.all([server, page].map(({ db, exchange }) => exchange.counters(db.sublevel('counters')).increment('visits')))
+  await page.exchange.flush()
+  await server.release({ purge: true })
+  const anew = start(t, {}, server.db)
+  await anew.exchange.flush()
+  t.deepEqual([await anew.exchange.counters(anew.db.sublevel('counters')).get('visits'), anew.exchange.stats().writers], [2, 1])
+})

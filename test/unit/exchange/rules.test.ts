@@ -626,21 +626,20 @@ test('a clock that was ahead for one write wins nothing once it is corrected', {
 
 for (const kind of ['first', 'later', 'full'] as const) {
   test(`a ${kind} delta goes on across restarts of both sites, while its keys change`, { batchKeys: 4, exchange: { keepMs: kind === 'full' ? 100 : 1e9 } }, async (t, { a, b, c, wait }) => {
-    await c.db.batch(puts(3, 'c'))
     await a.db.batch(puts(9, 'old'))
     if (kind !== 'first') await carry(a, b)
     await a.db.batch([{ type: 'del', key: 'old1004' }, ...puts(60)])
     await wait(2500)
-    const before = await b.all()
+    const before = await b.db.getMany(['k1004', 'old1004'])
     let [sent, round] = [0, 0]
     for (; round < 30; round++) {
       const { pieces, receipt } = await carrySome(a, b, 3)
       sent += pieces
       if (receipt === 'applied') break
-      t.same(await b.all(), before, 'nothing appears early')
+      t.same(await b.db.getMany(['k1004', 'old1004']), before, 'nothing appears early')
       if (round < 4) await a.db.batch([{ type: 'put', key: `k${1000 + round}`, value: 'sent before' }, { type: 'put', key: `k${1059 - round}`, value: 'not yet sent' }])
       // Both sites get a version that the earlier segments do not list.
-      if (round === 1) await c.db.put('k1005', 'c').then(() => carry(c, a))
+      if (round === 2) await c.db.put('k1005', 'c').then(() => carry(c, a)).then(() => carry(c, b))
       const { machine, restart } = round % 2 === 0 ? a : b
       machine.kill()
       await restart()

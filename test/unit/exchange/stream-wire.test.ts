@@ -169,7 +169,7 @@ test('stream: a damaged or newer header is refused, and the session goes on', { 
   for (const [code, bytes] of [
     [codes.exchangeDamaged, encodeHeader(header).map((byte, i) => i === 5 ? ~byte : byte)],
     [codes.upgrade, newer],
-    [codes.tooLarge, new Uint8Array(9 * MIB)]
+    [codes.tooLarge, new Uint8Array(25 * MIB)]
   ] as const) {
     const puppet = await new Puppet().hello()
     await puppet.say(have, delta(1, bytes), piece)
@@ -183,7 +183,7 @@ test('stream: a damaged or newer header is refused, and the session goes on', { 
 
 test('stream: a site that speaks only a later version is reported, and not listened to', { timeout }, async (t) => {
   const puppet = new Puppet()
-  await puppet.raw(encodeHello({ site: 'puppet', direction: 'both' }, { min: 2, max: 3 }))
+  await puppet.raw(encodeHello({ site: 'puppet', direction: 'both' }, { min: 3, max: 4 }))
   await puppet.say(have, delta(), piece)
   const { node, rig } = puppet
   t.deepEqual([codesOf(node), node.replica.receipts, puppet.closedWith], [[codes.upgrade], [], null])
