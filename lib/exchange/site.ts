@@ -8,7 +8,7 @@ import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
 import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { Draft } from './draft.ts'
 import { EditQueue } from './edits.ts'
-import { Export, exportLatest, spooled } from './export.ts'
+import { Export, exportLatest } from './export.ts'
 import { applyInbox, takePiece } from './inbox.ts'
 import type { Unfinished } from './local.ts'
 import { versionLocalWrites } from './local.ts'
@@ -116,12 +116,7 @@ export class Site implements Replica {
       const quick = isLatest ? exportLatest(latest, this.#headerOf(head, since, id)) : null
       if (quick !== null) return quick
       await this.#checks.beforeExport(since, head.vector)
-      const outgoing = this.#kernel.db.supports.explicitSnapshots === true
-        ? await this.#exportFromSnapshot(since, id)
-        : await this.steps.alone(() => this.steps.read(async snapshot => {
-          const source = await this.#exportAt(snapshot, since, id)
-          return source && await spooled(source)
-        }))
+      const outgoing = await this.steps.export(snapshot => this.#exportAt(snapshot, since, id))
       if (outgoing !== null) return outgoing
     }
   }
@@ -140,13 +135,11 @@ export class Site implements Replica {
   }
 
   async exportRemainder (remainder: Remainder): Promise<Outgoing | null> {
-    const { name, range, site, schema, env } = this.#scope
     const { since, rest } = remainder
     const open = async (snapshot: RawSnapshot): Promise<Outgoing | null> => {
       const { head } = await this.steps.heads.at(snapshot) ?? {}
       if (head === undefined || !isWhole(head) || !canContinue(remainder, head)) return null
-      const [id, { vector, horizon }] = [toHex(env.randomBytes(ID_BYTES)), head]
-      const header = { id, name, range, schema: schema.current, site, since, vector, horizon }
+      const header = this.#headerOf(head, since, toHex(this.env.randomBytes(ID_BYTES)))
       return new Export(snapshot, this.#scope, header, head.offset, rest)
     }
     for (let head = await this.settle(); canContinue(remainder, head); head = await this.settle()) {
@@ -273,17 +266,6 @@ export class Site implements Replica {
     if (draft.head.wiping === 'purge') return 'erase'
     Object.assign(draft.head, newHead(draft.snapshot, this.#scope))
     return undefined
-  }
-
-  async #exportFromSnapshot (since: Vector, id: string): Promise<Outgoing | null> {
-    const snapshot = await this.#kernel.snapshot(this.#signal)
-    let outgoing: Outgoing | null = null
-    try {
-      outgoing = await this.#exportAt(snapshot, since, id)
-      return outgoing
-    } finally {
-      if (outgoing === null) await snapshot.close()
-    }
   }
 
   /** Null if a step has come in between, and left no whole head. */

@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events'
 import test from 'tape'
-import { abortable, backoff, Conditions, Positions, retry, sleep } from '../../lib/base/wait.ts'
+import { ErrorReporter } from '../../lib/base/error-reporter.ts'
+import { abortable, backoff, Conditions, Positions, retry, sleep, withSignal } from '../../lib/base/wait.ts'
 import type { WaitOptions } from '../../lib/base/wait.ts'
 import { Random } from '../support/check/random.ts'
 import { scaled } from '../support/tier.ts'
@@ -130,4 +131,41 @@ test('sleep() and abortable() end with their signal', { timeout }, async (t) => 
   const waits = [sleep(clock, 10, signal), abortable(new Promise(() => {}), signal)].map(outcomeOf)
   controller.abort()
   t.deepEqual([await Promise.all(waits), clock.timers.size], [['LEVEL_ABORTED', 'LEVEL_ABORTED'], 0])
+})
+
+test('withSignal() aborts with a parent, at its timeout, and at the end, and leaves nothing behind', { timeout }, async (t) => {
+  const [parent, start] = [new AbortController(), new AbortController()]
+  const timers = new Set<() => void>()
+  const env = {
+    setTimer (fn: () => void) {
+      timers.add(fn)
+      return { cancel () { timers.delete(fn) } }
+    }
+  }
+  const forever = (signal: AbortSignal): Promise<never> => abortable(new Promise(() => {}), signal)
+
+  const ended = await withSignal([parent.signal, undefined], async signal => signal, { env, ms: 1 })
+  t.deepEqual([ended.aborted, timers.size, getEventListeners(parent.signal, 'abort').length], [true, 0, 0])
+
+  const late = withSignal([], forever, { env, ms: 1, after: start.signal, error: () => new Error('late') })
+  t.equal(timers.size, 0, 'the time counts from the signal')
+  start.abort()
+  for (const fire of timers) fire()
+  t.equal(await late.catch(error => error.message), 'late')
+
+  const aborted = withSignal([parent.signal], forever)
+  parent.abort('why')
+  t.equal(await aborted.catch(error => error.cause), 'why')
+})
+
+test('an ErrorReporter passes an error on again only when it was cleared, or long absent', { timeout }, async (t) => {
+  let now = 0
+  const reported: number[] = []
+  const errors = new ErrorReporter({ now: () => now }, () => { reported.push(now) })
+  for (now of [0, 200_000, 400_000, 800_000, 800_001, 800_002]) {
+    if (now === 800_002) errors.clear(new Error('away'))
+    errors.report(new Error('away'))
+    await null
+  }
+  t.deepEqual(reported, [0, 800_000, 800_002])
 })

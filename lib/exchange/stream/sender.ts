@@ -207,7 +207,8 @@ export class Sender {
     const { horizon } = header
     site.learn(header.vector)
     const bytes = encodeHeader(header, { vector: site.vector, horizon })
-    const delta: Message = { type: request.isContinuation ? 'continuation' : 'delta', request: request.number, header: bytes }
+    const type = request.isContinuation ? 'continuation' : 'delta'
+    const delta: Message = { type, request: request.number, header: bytes }
     return horizon === this.#line.told.horizon ? [delta] : [{ type: 'horizon', vector: horizon }, delta]
   }
 

@@ -290,9 +290,9 @@ test('a node that is restored from its archive keeps its versions, so later edit
 
   for (const hasBegun of [false, true]) {
     const restored = start(t).on('error', error => { t.fail(error.stack) })
-    if (hasBegun) await restored.exchange.flush()
+    if (hasBegun) await restored.exchange.conflicts().next()
     await restore({ folder, into: restored })
-    await restored.exchange.flush()
+    await restored.exchange.conflicts().next()
     t.deepEqual([restored.exchange.stats().keys, restored.exchange.stats().writers], [3, 1], 'nothing is adopted')
     restored.addPeer({ host, port: (await phone.listen({ host, port: 0 })).address.port })
     await restored.exchange.flush()
@@ -311,6 +311,6 @@ test('docs/exchange.md, "Starts": a purged node keeps its data, and forgets all 
   await page.exchange.flush()
   await server.release({ purge: true })
   const anew = start(t, {}, server.db)
-  await anew.exchange.flush()
+  await anew.exchange.conflicts().next()
   t.deepEqual([await anew.exchange.counters(anew.db.sublevel('counters')).get('visits'), anew.exchange.stats().writers], [2, 1])
 })
