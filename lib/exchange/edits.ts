@@ -3,10 +3,13 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Draft } from './draft.ts'
 import type { Scope } from './scope.ts'
-import type { Site } from './site.ts'
 
 /** Runs in a step, perhaps several times. It changes the draft only after all that may throw. */
 export type Edit<Result> = (draft: Draft) => Promise<Result>
+
+interface Performer {
+  perform<Result> (task: Edit<Result | null>): Promise<Result>
+}
 
 interface Queued {
   readonly edit: Edit<unknown>
@@ -18,12 +21,12 @@ const STEP_EDITS_MAX = 256
 
 /** Runs edits in the order of their calls. Those that wait share one step. */
 export class EditQueue {
-  readonly #site: Pick<Site, 'perform'>
+  readonly #site: Performer
   readonly #queued: Queued[] = []
   /** Resolves when the edits so far have settled. */
   drained: Promise<void> = Promise.resolve()
 
-  constructor (site: Pick<Site, 'perform'>) {
+  constructor (site: Performer) {
     this.#site = site
   }
 
