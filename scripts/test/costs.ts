@@ -7,6 +7,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'browser/board': 120,
   cluster: 30,
   'cluster/archive': 45,
+  'cluster/autopilot': 45,
   'cluster/catch-up': 60,
   'cluster/disks': 120,
   'cluster/faults': 60,

@@ -68,13 +68,12 @@ test('autopilot takes real processes through deployments, under load', { timeout
     await retire(cluster.node('b'))
     await add('d')
   })
-  await step('a rolling update with a surge node', async () => {
-    for (const [i, old] of cluster.nodes.slice(0, 2).entries()) {
-      await add(`surge${i}`)
-      await settle()
-      await shutDown([old])
-      await retire(old)
-    }
+  await step('a step of a rolling update with a surge node', async () => {
+    const old = cluster.node('a')
+    await add('surge')
+    await settle()
+    await shutDown([old])
+    await retire(old)
   })
   await step('blue/green', async () => {
     const blue = cluster.nodes

@@ -11,13 +11,6 @@ const membersAt = (machine: SimMachine): number => machine.replicator.stats().me
 const waitingAt = (machine: SimMachine): string => machine.replicator.stats().waitingFor
 const actionsOf = (fleet: Fleet): string[] => fleet.events.splice(0).map(({ action }) => action).sort()
 
-function separate (fleet: Fleet, side: readonly SimMachine[], others: readonly SimMachine[]): void {
-  for (const [a, b] of side.flatMap(a => others.map(b => [a, b] as const))) {
-    fleet.cluster.cut(a, b)
-    fleet.cluster.cut(b, a)
-  }
-}
-
 async function grown (seed: number, added: number): Promise<[Fleet, ...SimMachine[]]> {
   const [fleet] = await Fleet.founded(seed)
   fleet.add(added)
@@ -61,7 +54,10 @@ test('old nodes that are killed one by one do not use up the majority', { timeou
 
 test('a full shutdown removes nobody, and neither does a restart of one of three', { timeout }, async t => {
   const [fleet, a] = await grown(4, 1) as [Fleet, SimMachine]
-  await fleet.terminate(fleet.deployed, 200)
+  const closed = a.db.close()
+  await fleet.wait(150)
+  await fleet.terminate(fleet.deployed, 50)
+  await closed
   for (const machine of fleet.deployed) fleet.start(machine)
   t.ok(await fleet.settle(), 'four start again')
   t.deepEqual(fleet.takeActions(), [])
@@ -194,11 +190,12 @@ test('a failure that a copy would not cure is left to a person', { timeout }, as
 })
 
 test('a node that a person has removed stays out', { timeout }, async t => {
-  const [fleet, ...machines] = await grown(10, 2)
-  const [a, , , d, e] = machines as [SimMachine, SimMachine, SimMachine, SimMachine, SimMachine]
-  e.kill()
-  fleet.undeploy(d, e)
-  await fleet.cluster.until(Promise.all([a.removePeer('m4'), a.removePeer('m5')]))
+  const [fleet, ...machines] = await grown(10, 3)
+  const [a, , , d, e, f] = machines as [SimMachine, SimMachine, SimMachine, SimMachine, SimMachine, SimMachine]
+  for (const machine of [e, f]) machine.kill()
+  fleet.damage(f)
+  fleet.undeploy(d, e, f)
+  await fleet.cluster.until(Promise.all(['m4', 'm5', 'm6'].map(name => a.removePeer(name))))
   await fleet.wait(1000)
   t.equal(d.replicator.stats().failure?.code, 'LEVEL_REMOVED', 'one that was running')
   await fleet.terminate([d, ...fleet.deployed])
@@ -208,6 +205,7 @@ test('a node that a person has removed stays out', { timeout }, async t => {
     const { status, failure } = machine.replicator.stats()
     t.deepEqual([status, failure?.code], ['failed', 'LEVEL_REMOVED'], `${machine.name}, after a restart of all`)
   }
+  t.equal(f.replicator.stats().failure?.code, 'LEVEL_LOG_CORRUPT', 'also one that cannot read its store')
   t.equal(await fleet.cluster.until(errorCode(e.db.put('k', 'v'))), 'LEVEL_REMOVED')
   t.deepEqual(fleet.takeActions(), [])
 })
@@ -217,7 +215,7 @@ test('two nodes with one name do not replace each other in turn', { timeout }, a
   const [twin] = fleet.add(1, { name: 'm1' }) as [SimMachine]
   await fleet.wait(3000)
   t.match(waitingAt(twin), /another node with this name is a member, and answers/)
-  separate(fleet, [a], [b, c, twin])
+  fleet.separate([a], [b, c, twin])
   t.ok(await fleet.until(() => twin.replicator.status === 'ready'), 'the twin takes the place of a silent member')
   fleet.cluster.heal()
   await fleet.wait(DEAD_AFTER_MS + 2000)
@@ -240,7 +238,7 @@ test('empty nodes found no cluster while a listed address does not answer', { ti
       machine.peers = ['m1', ...green.map(({ name }) => name)]
       fleet.start(machine)
     }
-    separate(fleet, blue, green)
+    fleet.separate(blue, green)
     await fleet.wait(isListed ? 12_000 : 2000)
     fleet.cluster.heal()
     t.ok(await fleet.settle(10_000), isListed ? 'in peers' : 'in the DNS')
@@ -304,7 +302,7 @@ test('sublevels, feeds, tasks and locks go on when the node restarts', { timeout
   await fleet.until(() => turns === 1)
   const { id } = replicator.stats()
 
-  separate(fleet, [a], others)
+  fleet.separate([a], others)
   await fleet.until(() => membersAt(others[0] as SimMachine) === 3)
   fleet.cluster.heal()
   t.ok(await fleet.settle())

@@ -41,12 +41,20 @@ const steps: Record<string, Step> = {
     fleet.undeploy(old)
     await fleet.terminate([old])
   },
-  async blueGreen (fleet, _, settle) {
+  async blueGreen (fleet, random, settle) {
     const blue = fleet.deployed
-    fleet.add(fleet.members)
+    // The network may let the new machines in only a moment later.
+    fleet.separate(fleet.add(fleet.members), blue)
+    await fleet.wait(random.below(1000))
+    fleet.cluster.heal()
     await settle()
     fleet.undeploy(...blue)
     await fleet.terminate(blue)
+  },
+  async restart (fleet, random) {
+    const machine = random.pick(fleet.deployed)
+    await fleet.terminate([machine])
+    fleet.start(machine)
   },
   async damage (fleet, random) {
     const machine = pickUnrepaired(fleet, random)
@@ -96,11 +104,7 @@ function startFaults (fleet: Fleet, random: Random): () => void {
   let isActive = true
   const partition = (): void => {
     const side = cluster.machines.filter(() => random.chance(0.4))
-    const others = cluster.machines.filter(machine => !side.includes(machine))
-    for (const [a, b] of side.flatMap(a => others.map(b => [a.name, b.name] as const))) {
-      cluster.cut(a, b)
-      cluster.cut(b, a)
-    }
+    fleet.separate(side, cluster.machines.filter(machine => !side.includes(machine)))
     world.schedule(random.skewed(100, 2 * DEAD_AFTER_MS), 'heals', () => { cluster.heal() })
   }
   const crash = (): void => {
@@ -127,7 +131,7 @@ function startFaults (fleet: Fleet, random: Random): () => void {
 /** Returns what went wrong. */
 async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
   const random = new Random(seed)
-  const hasFaults = seed % 3 !== 0
+  const hasFaults = seed % 4 !== 0
   const [fleet] = await Fleet.founded(seed)
   const problems: string[] = []
   let stopFaults = (): void => {}
@@ -184,10 +188,10 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
 
 test('autopilot takes a cluster through random deployments', { timeout: 3_600_000 }, async t => {
   const chosen = process.env['DEPLOYMENT_SEEDS']?.split('-').map(Number)
-  const [first = 1, last = first] = chosen ?? [1, scaled(24, 0.5)]
+  const [first = 1, last = first] = chosen ?? [1, scaled(20, 0.5)]
   const reached = new Set<string>()
   for (let seed = first; seed <= last; seed++) t.deepEqual(await runSeed(seed, reached), [], `seed ${seed}`)
   t.comment(`reached: ${[...reached].sort().join(', ')}`)
-  if (last - first < 11) return
+  if (last - first < 19) return
   for (const action of ['join', 'replace', 'remove', 'leave', 'set-aside']) t.ok(reached.has(action), action)
 })

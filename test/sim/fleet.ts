@@ -91,6 +91,14 @@ export class Fleet {
     if (!await this.cluster.run(() => processes.every(({ alive }) => !alive))) throw new Error('A shutdown hangs')
   }
 
+  /** Nothing gets from one side to the other, until `cluster.heal()`. */
+  separate (side: readonly SimMachine[], others: readonly SimMachine[]): void {
+    for (const [a, b] of side.flatMap(a => others.map(b => [a, b] as const))) {
+      this.cluster.cut(a, b)
+      this.cluster.cut(b, a)
+    }
+  }
+
   /** Overwrites a record of the replicator, on a machine that is down. */
   damage (machine: SimMachine): void {
     const image = machine.image()
