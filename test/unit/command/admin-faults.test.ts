@@ -10,7 +10,9 @@ import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import { archive } from '../../../lib/archive/index.ts'
 import { commands } from '../../../bin/commands.ts'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../index.ts'
@@ -251,7 +253,11 @@ test('as a process: a closed pipe ends it quietly, and neither that nor a signal
   const [stderr, ended] = await Promise.all([text(head.stderr), once(head, 'exit')])
   t.deepEqual([ended, stderr.replace(/^.* newer ones\n/, ''), await readdir(temporary)], [[0, null], '', []])
 
-  const verify = start('verify', temporary)
+  const replicator = Replicator(new MemoryLevel())
+  const backup = archive(replicator, join(folder, 'backup'))
+  await backup.flush()
+  await replicator.close()
+  const verify = start('verify', join(folder, 'backup'))
   verify.stdout.destroy()
   t.deepEqual(await once(verify, 'exit'), [141, null], 'a verdict that nobody has read is no success')
 
