@@ -9,7 +9,7 @@ const bugs: Array<[guarantee: number, name: string, file: string, find: string, 
   [2, 'a replacement is not read', 'entry.ts', 'this.entry.verified.size > this.pieces && ', ''],
   [3, 'damage is never reported to the writer', 'cleaner.ts', 'isMarked || failure?.isDamage !== true', 'true'],
   [4, 'flush() ignores files that it cannot read', 'courier.ts', 'unread.length === 0 && ', ''],
-  [4, 'a folder that hangs is no error', 'courier.ts', 'hang === null ? this.#link :', 'true ? this.#link :']
+  [4, 'a folder that hangs is no error', 'encrypted-folder.ts', '}, hangMs)', '}, 1e15)']
 ]
 
 export const folderMutants: readonly Mutant[] = bugs.map(([guarantee, name, file, find, replace]) => ({

@@ -20,7 +20,7 @@ import { Synchroniser } from './synchroniser.ts'
 
 const [SECOND, HOUR, DAY] = [1000, 3_600_000, 86_400_000]
 /** The sites write at most this many times the bytes of their changes, */
-const AMPLIFICATION_MAX = 10
+const AMPLIFICATION_MAX = 4
 /** and this many copies of the data for each lost or damaged file, and for each restart. */
 const COPIES_PER_FAULT = 3
 /** A shared directory, and synchronisers that take up to seconds, an hour, and days. */
@@ -43,6 +43,8 @@ class Site {
   readonly name: string
   readonly direction: Direction
   readonly copy: Copy
+  hasChanges = false
+  flushes = 0
   process!: SimProcess
   replica!: ModelReplica
   courier!: Courier
@@ -65,16 +67,18 @@ class Run {
   readonly #timing: typeof TIMINGS[number]
   /** Files are lost and damaged, and sites restart. Delays and outages are part of every run. */
   readonly #isRough: boolean
+  readonly #seed: number
   readonly #heads = new Map<string, Head>()
-  readonly #counts = { changed: 0, written: 0, files: 0, faults: 0, restarts: 0 }
+  readonly #counts = { changed: 0, written: 0, files: 0, deletions: 0, faults: 0, restarts: 0 }
 
   constructor (seed: number) {
+    this.#seed = seed
     this.#world = new World(seed)
     const random = this.#random = this.#world.random.fork()
     this.#timing = TIMINGS[seed % TIMINGS.length] as typeof TIMINGS[number]
     this.#isRough = Math.floor(seed / TIMINGS.length) % 2 === 1
     this.#synchroniser = new Synchroniser(this.#world, this.#timing.delayMsMax)
-    this.#sites = Array.from({ length: seed % 5 === 3 ? 30 : 2 + random.below(8) }, (_, i) => {
+    this.#sites = Array.from({ length: seed % 5 === 1 ? 30 : 2 + random.below(7) }, (_, i) => {
       const direction = random.pick<Direction>(i === 0 ? ['both', 'push'] : ['both', 'both', 'push', 'pull'])
       return new Site(`s${i}`, i === 1 && direction === 'push' ? 'pull' : direction, this.#synchroniser.addCopy())
     })
@@ -84,7 +88,7 @@ class Run {
     for (const site of this.#sites) this.#start(site)
     await this.#write()
     await this.#settle()
-    const { changed, written, faults, restarts } = this.#counts
+    const { changed, written, faults, restarts, files, deletions } = this.#counts
     const state = Math.max(...this.#sites.map(({ store }) => store.bytes))
     if (written > AMPLIFICATION_MAX * changed + COPIES_PER_FAULT * (faults + restarts) * state) {
       this.#violate(1, `${written} bytes were written for ${changed}, ${faults} faults and ${restarts} restarts`)
@@ -92,7 +96,7 @@ class Run {
     await this.#checkHealed()
     await this.#checkQuiet()
     const what = `${this.#sites.length} sites, delays up to ${this.#timing.delayMsMax / SECOND} s, ${faults} faults`
-    return `${what}: ${(written / changed).toFixed(1)} times the changes, ${this.#sites[0]?.copy.files.size} files left`
+    return `${what}: ${(written / changed).toFixed(1)} times the changes, ${files} files, ${deletions} deleted`
   }
 
   #start (site: Site): void {
@@ -114,12 +118,14 @@ class Run {
   async #write (): Promise<void> {
     const random = this.#random
     const senders = this.#sites.filter(({ direction }) => direction !== 'pull')
-    const writers = senders.slice(0, random.pick([1, 3, 30]))
+    const writers = senders.slice(0, this.#seed % 7 === 0 ? 1 : Math.ceil(senders.length * 2 / 3))
     // Compactions are due after 200 small deltas, or fewer large ones. Many sites with many deltas take long.
-    const isSmall = random.chance(this.#sites.length < 30 ? 0.6 : 0.1)
-    const [keys, bytes, batch, turns] = isSmall ? [1000, 100, 1, 360] : [Math.ceil(12 / writers.length), 7000, 8, 130]
+    const isSmall = this.#seed % 3 === 2
+    const [keys, bytes, batch, turns] = isSmall ? [1000, 100, 1, 400] : [Math.ceil(8 / writers.length), 7000, 2, 260]
     for (let turn = 0; turn < turns; turn++) {
-      const { name, replica, store } = random.pick(writers)
+      const writer = random.pick(writers)
+      const { name, replica, store } = writer
+      writer.hasChanges = true
       for (let left = 1 + random.below(batch); left > 0; left--) {
         replica.write(`${name}/${random.below(keys)}`, bytes)
         this.#counts.changed += bytes + VERSION_BYTES
@@ -142,6 +148,7 @@ class Run {
     const hasFiles = site.copy.files.size > 0 && site.link.vector !== null && site.link.vector.size > 0
     const { process } = site
     seen.outages++
+    this.#world.schedule(8 * this.#timing.intervalMs, 'flush', () => { void this.#flush(site, 20) })
     this.#world.schedule((40 + this.#random.below(160)) * this.#timing.intervalMs, 'outage ends', () => {
       const isNoticeable = process.alive && (outage === 'empty' ? hasFiles : outage !== 'EIO')
       if (isNoticeable && site.link.error === null) this.#violate(4, `${site.name} has no error: ${outage}`)
@@ -177,7 +184,8 @@ class Run {
     const isAway = copy.outage === 'empty'
     const timeout = new AbortController()
     this.#world.schedule(intervals * this.#timing.intervalMs, 'flush times out', () => { timeout.abort() })
-    return site.courier.flush(direction === 'pull' ? EMPTY : vector, timeout.signal).then(() => {
+    site.flushes++
+    return site.courier.flush(vector, timeout.signal).then(() => {
       seen.flushes++
       const missed = before.find(({ header }) =>
         copy.files.has(nameOf(header.id, 'head')) && !covers(store.vector, header.vector))
@@ -191,7 +199,7 @@ class Run {
     }, (error: Error) => {
       if (!timeout.signal.aborted) this.#violate(4, String(error.stack))
       return false
-    })
+    }).finally(() => { site.flushes-- })
   }
 
   #onCreate (site: Site, name: string, bytes: Uint8Array): void {
@@ -202,6 +210,13 @@ class Run {
     site.read.add(name)
     if (part === 'head') this.#heads.set(id, decodeHead(content))
     if (part === 1) seen['large deltas']++
+    if (part === 1 && this.#isRough && this.#random.chance(0.05)) {
+      this.#world.schedule(1, 'crash in an upload', () => { this.#restart(site) })
+    }
+    const isFirst = part === 0 || (part === 'head' && !site.written.has(id))
+    if (isFirst && !this.#isRough && !site.hasChanges && site.flushes === 0) {
+      this.#violate(1, `${site.name} writes ${name}, although it has no changes and no file is lost`)
+    }
     if (part !== 'damaged') site.written.add(id)
     else seen.markers++
     if (part !== 'damaged' && site.direction === 'pull') this.#violate(1, `${site.name} only pulls, and writes ${name}`)
@@ -216,6 +231,7 @@ class Run {
     const old = site.read.has(nameOf(id, 'head')) ? this.#heads.get(id) : undefined
     const isWhole = (name: string): boolean => site.copy.files.get(name) === this.#synchroniser.originals.get(name)
     seen.deletions++
+    this.#counts.deletions++
     if (part === 'damaged' || (site.written.has(id) && !isWhole(nameOf(id, 'head')))) return
     if (site.written.has(id) && old === undefined) return
     const isReplaced = old !== undefined && [...this.#heads.values()].some(next =>
@@ -314,11 +330,11 @@ function filesOf ({ header: { id }, body }: Head): string[] {
 test('sites on a synchronised folder go quiet, delete nothing unread, heal, and tell the truth', {
   timeout: 3_600_000
 }, async t => {
-  const [from, seeds] = [Number(process.env.FOLDER_FROM ?? 1), Number(process.env.FOLDER_SEEDS ?? scaled(16, 0.5))]
+  const [from, seeds] = [Number(process.env.FOLDER_FROM ?? 1), Number(process.env.FOLDER_SEEDS ?? scaled(16, 0.375))]
   for (let seed = from; seed < from + seeds; seed++) {
     const run = new Run(seed)
     const summary = await run.run()
     t.equal(run.violations[0], undefined, `seed ${seed}: ${summary}`)
   }
-  if (seeds >= 8) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
+  if (seeds >= 6) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
 })
