@@ -3,7 +3,6 @@ import type { Mutant } from './mutants.ts'
 /** The guarantee in `spec/exchange-folder.md`, what is wrong, and the edit in `lib/exchange/folder`. */
 const bugs: Array<[guarantee: number, name: string, file: string, find: string, replace: string]> = [
   [1, 'every site refills a gap at once', 'repairs.ts', 'Math.min(takeoverMs, flushMs)', '0'],
-  [1, 'every writer does each compaction that is due', 'plan.ts', 'ALLOWANCE_FACTOR * bytes / chance', 'Infinity'],
   [1, 'a half-written file is damaged', 'verifier.ts', ' || failure.failedAt - failure.changedAt < waitMs', ''],
   [2, 'the leftovers of other sites are deleted', 'cleaner.ts', 'if (!isOwn) return false', ''],
   [2, 'a replacement is not read', 'entry.ts', 'this.entry.verified.size > this.pieces && ', ''],

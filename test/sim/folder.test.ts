@@ -255,11 +255,20 @@ class Run {
     for (let day = 0; day < 40 && !this.#isHealed() && this.#counts.restarts > 0; day++) await this.#sleep(DAY)
     if (!this.#isHealed()) return this.#violate(3, `not all sites have all data: ${this.#describe()}`)
     const [first] = this.#sites as [Site]
+    // The new site is the only one that needs these files, and it can only ask for them.
+    for (const { header } of this.#isRough ? this.#headsIn(first.copy) : []) {
+      const name = nameOf(header.id, 'head')
+      if (header.since.size === 0) first.copy.files.set(name, (first.copy.files.get(name) as Uint8Array).subarray(1))
+    }
     const newcomer = new Site('new', 'pull', first.copy)
     this.#sites.push(newcomer)
+    first.copy.outage = 'EIO'
     this.#start(newcomer)
+    void this.#flush(newcomer, 5)
+    await this.#pass(5)
+    first.copy.outage = null
     await this.#settle()
-    for (let day = 0; day < 40 && !this.#isHealed() && this.#counts.restarts > 0; day++) await this.#sleep(DAY)
+    for (let day = 0; day < 40 && !this.#isHealed() && this.#isRough; day++) await this.#sleep(DAY)
     if (!this.#isHealed()) this.#violate(3, `a new site does not get all data: ${this.#describe()}`)
   }
 
