@@ -6,6 +6,7 @@ import { live } from '../../lib/live/index.ts'
 import { acquire } from '../../lib/lock/index.ts'
 import type { DatabaseReplicator } from '../../lib/replicator.ts'
 import { MemoryFolder } from '../unit/archive/memory-folder.ts'
+import { eventually } from './toolkit.ts'
 
 export interface AddOn {
   /** Called when the database is open again and has taken a write. Rejects unless the add-on works. */
@@ -40,9 +41,10 @@ export const addOns: Record<string, (replicator: DatabaseReplicator<any>) => Add
     return {
       works: () => sites.flush(),
       async ended () {
-        const { status } = sites.stats()
+        // One that was started on a closed database is refused its task a turn later.
+        await eventually(() => sites.stats().status === 'stopped', 10_000)
         await sites.close()
-        return status === 'stopped' ? null : `the exchange is ${status}`
+        return null
       }
     }
   },
