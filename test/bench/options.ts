@@ -18,6 +18,7 @@ const presets = {
   readTurns: { full: 6, quick: 3, about: 'of each store' },
   kills: { full: 20, quick: 2, about: 'of a follower and of the coordinator, each in a new cluster' },
   freezes: { full: 3, quick: 1, about: 'likewise' },
+  slowMs: { full: 8000, quick: 1000, about: 'for which writes are measured beside a slow member, after its first 5 s' },
   loadAverage: { full: 4, quick: 4, about: 'to which busy processes raise the machine while short failure timeouts are tried' },
   timeoutsMs: { full: 90_000, quick: 3000, about: 'for which each of them is tried' },
   catchUpMegabytes: { full: 96, quick: 24, about: 'that a node lacks' },

@@ -16,8 +16,9 @@ import { memory } from './scenarios/memory.ts'
 import { reads } from './scenarios/reads.ts'
 import { scaling } from './scenarios/scaling.ts'
 import { scrub } from './scenarios/scrub.ts'
+import { slowMember } from './scenarios/slow-member.ts'
 import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]

@@ -14,7 +14,8 @@ import { outlive } from '../support/cluster/outlive.ts'
 
 const timeout = 150_000
 const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
-const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeoutMs: 60_000 }
+/** These tests count the live members, also on a busy machine. */
+const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeoutMs: 60_000, demotion: 'off' } as const
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 
 function loadOn (cluster: Cluster, clientsPerNode = 1): Load {

@@ -7,8 +7,8 @@ import type { FloodReport } from '../support/cluster/flood.ts'
 
 const timeout = 120_000
 const FULL = 'LEVEL_QUEUE_FULL aborted'
-/** Views change for no other reason than that somebody is excluded. */
-const replicator = { minConsensus: 1, coordinator: 'fixed' } as const
+/** Views change for no other reason than that somebody is taken for dead. */
+const replicator = { minConsensus: 1, coordinator: 'fixed', demotion: 'off' } as const
 
 /** Resolves when so many more writes have resolved, and so many more were refused. */
 async function flooded (node: ClusterNode, { ok = 0, refused = 0 }): Promise<void> {

@@ -27,10 +27,12 @@ tape('a killed process pauses writes for at most 0.8 s', { timeout }, async (t) 
   }
 })
 
-tape('a silent machine costs the failure time-out, and a graceful shutdown no wait at all', { timeout }, async (t) => {
+tape('a silent machine costs its lease, or without demotion the failure time-out, and a graceful shutdown no wait at all', { timeout }, async (t) => {
   for (const leads of [true, false]) {
     const setup = { seed: 1, nodes: 3, failureTimeoutMs: 2000 }
-    const silent = await pauseAfter(setup, leads, machine => { machine.cutPower() })
+    const demoted = await pauseAfter(setup, leads, machine => { machine.cutPower() })
+    t.ok(demoted > 450 && demoted <= 800, `${Math.round(demoted)} ms`)
+    const silent = await pauseAfter({ ...setup, demotion: 'off' }, leads, machine => { machine.cutPower() })
     t.ok(silent > 1800 && silent < 2500, `${Math.round(silent)} ms`)
     const graceful = await pauseAfter(setup, leads, machine => { machine.db.close().catch(t.error) })
     t.ok(graceful < 300, `${Math.round(graceful)} ms`)

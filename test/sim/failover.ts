@@ -13,13 +13,15 @@ export interface Setup {
   /** For a random part of the machines. */
   readonly downgrade?: Downgrade | undefined
   readonly delayMs?: number
+  readonly demotion?: 'auto' | 'off'
 }
 
-export async function readyCluster ({ seed, nodes, failureTimeoutMs, downgrade, delayMs }: Setup): Promise<SimCluster> {
+export async function readyCluster (setup: Setup): Promise<SimCluster> {
+  const { seed, nodes, failureTimeoutMs, downgrade, delayMs, demotion } = setup
   const cluster = new SimCluster({
     seed,
     names: [...'abcde'].slice(0, nodes),
-    replicator: { minConsensus: 1, failureTimeoutMs, failAfter: Infinity },
+    replicator: { minConsensus: 1, failureTimeoutMs, demotion, failAfter: Infinity },
     network: delayMs === undefined ? {} : { delayMinMs: delayMs, delayMaxMs: delayMs }
   })
   for (const machine of shuffled(cluster.machines, new Random(seed ^ 0x01d)).slice(0, 1 + seed % (nodes - 1))) downgrade?.(machine)

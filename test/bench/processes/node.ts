@@ -23,6 +23,8 @@ import type { ScalingMethods } from './scaling.ts'
 import { Scans } from './scans.ts'
 import { scrubMethods } from './scrubs.ts'
 import type { ScrubMethods } from './scrubs.ts'
+import { slowdownMethods } from './slowdowns.ts'
+import type { SlowdownMethods } from './slowdowns.ts'
 import { troubleMethods } from './troubles.ts'
 import type { TroubleMethods } from './troubles.ts'
 import { serve } from './serve.ts'
@@ -48,7 +50,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, SlowdownMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -110,6 +112,7 @@ function bareStore (): { db: Level, load: Load } {
 const methods: NodeMethods = {
   ...load.methods,
   ...footprint,
+  ...slowdownMethods,
   ...feedMethods(db, replicator),
   ...readerMethods(db),
   ...archiveMethods(replicator),

@@ -2,6 +2,7 @@
  * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
+import { slowCases } from '../scenarios/slow-member.ts'
 import type { Compute } from './figures.ts'
 
 export interface Target {
@@ -21,10 +22,6 @@ export function judge ({ atLeast = -Infinity, atMost = Infinity }: Pick<Target, 
   return median >= atLeast && median <= atMost ? 'met' : 'missed'
 }
 
-/** The longest that a node that is silent may go on answering reads. */
-const leaseMs = 600
-/** The default. */
-const failureTimeoutMs = 5000
 const kilobyte = 1024
 
 function ratio (name: string, compute: Compute, bound: Pick<Target, 'atLeast' | 'atMost'>): Target {
@@ -65,11 +62,20 @@ const changing: Target[] = [
   ...['follower', 'coordinator'].flatMap((role) => ([
     ['killed', 'median', 'medianMs', 800],
     ['killed', '19 of 20', 'p95Ms', 1000],
-    ['frozen', 'median', 'medianMs', failureTimeoutMs + leaseMs + 200]
+    ['frozen', 'median', 'medianMs', 1000]
   ] as const).map(([fault, figure, key, atMost]): Target => ({
     name: `writes pause: ${role} ${fault}, ${figure}`, unit: 'ms', digits: 0, atMost, compute: (find) => find('failover', `${role} ${fault}`, key)
   })))
 ]
+
+const slow: Target[] = slowCases.flatMap(({ name, fault, judged }) => {
+  const target = (figure: string, key: string, atMost: number): Target =>
+    ({ name: `${name}: ${figure}`, unit: 'ms', digits: 0, atMost, compute: (find) => find('slow-member', name, key) })
+  return [
+    judged === 'maxMs' ? target('longest write', judged, 1000) : target('p90 after 5 s', judged, 40),
+    ...fault === 'frozen' ? [] : [target('its own median write', 'ownMs', 500)]
+  ]
+})
 
 const exchanging: Target[] = [
   ...([
@@ -83,4 +89,4 @@ const exchanging: Target[] = [
     ratio(`exchange, peak ${what} of a first copy / of a tenth of it`, (find) => find('exchange-memory', 'all', key) / find('exchange-memory', 'a tenth', key), { atMost: 2 }))
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...exchanging]
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...exchanging]

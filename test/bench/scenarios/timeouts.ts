@@ -56,7 +56,7 @@ export const timeouts: Scenario = {
       for (const failureTimeoutMs of candidatesMs) {
         const name = `failureTimeoutMs ${failureTimeoutMs}`
         bench.note(name)
-        rows.push({ name, values: await Cluster.use(bench, { replicator: { failureTimeoutMs } }, (cluster) => watch(cluster, timeoutsMs)) })
+        rows.push({ name, values: await Cluster.use(bench, { replicator: { failureTimeoutMs, demotion: 'off' } }, (cluster) => watch(cluster, timeoutsMs)) })
       }
       return rows
     } finally {

@@ -229,7 +229,7 @@ test('a node that closes says so: the others do not wait for its silence', { tim
   // Silence would be noticed after a minute only, and no write waits for so long.
   for (const closing of ['replicator', 'db'] as const) {
     for (const first of [true, false]) {
-      const trio = createTrio(t, { minConsensus: 1, failureTimeoutMs: 60_000, writeTimeoutMs: 20_000 })
+      const trio = createTrio(t, { minConsensus: 1, failureTimeoutMs: 60_000, writeTimeoutMs: 20_000, demotion: 'off' })
       await allReady(trio)
       const coordinator = trio.findIndex(({ replicator }) => replicator.stats().coordinator?.id === replicator.stats().id)
       const leaver = trio[first ? coordinator : (coordinator + 1) % 3]
