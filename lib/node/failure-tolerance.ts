@@ -15,6 +15,8 @@ export function failureToleranceOf (core: Core | null, isReady: boolean): number
   const reached = new Set([self, ...connected, ...viaCoordinator?.connected ?? []])
   const voters = view.members.filter(id => reached.has(id))
   // A learner is admitted as soon as it is needed.
-  const livePeers = voters.filter(id => id !== self && (isLive(view, id) || core.slowness.isLearner(id)))
+  const { slowness } = core
+  const isStandingBy = (id: string): boolean => slowness.isLearner(id) && slowness.causeOf(id) !== 'silent'
+  const livePeers = voters.filter(id => id !== self && (isLive(view, id) || isStandingBy(id)))
   return Math.max(0, Math.min(voters.length - majority(view.members), livePeers.length - core.minConsensus))
 }

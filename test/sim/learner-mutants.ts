@@ -56,14 +56,15 @@ export const learnerMutants: readonly Mutant[] = [
     file: learner,
     find: ' && applied >= first.position',
     replace: '',
-    focus: slowMembers
+    focus: slowMembers,
+    slow: true
   },
   {
     name: 'learners: an index confirms the reads that were called after it was asked for',
     file: learner,
     find: 'this.#answers.push({ number, position })',
     replace: 'this.#answers.push({ number: this.#called, position })',
-    focus: slowMembers
+    test: moments
   },
   {
     name: 'learners: a late answer counts for the next question',
@@ -77,7 +78,8 @@ export const learnerMutants: readonly Mutant[] = [
     file: 'lib/node/learner-reads.ts',
     find: 'number <= confirmed ? 0 : Infinity',
     replace: '0',
-    focus: slowMembers
+    focus: slowMembers,
+    slow: true
   },
   {
     name: 'learners: writes are submitted before the log is cut',

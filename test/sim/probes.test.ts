@@ -106,7 +106,8 @@ for (const [victim, role] of ['the coordinator', 'a follower'].entries()) {
 
   for (const isWriting of [false, true]) {
     tape(`${role} of three freezes, ${isWriting ? 'with' : 'without'} writes: the others stay ready, and show the pause`, { timeout }, async (t) => {
-      const scene = await Scene.start()
+      // A silent member is demoted only while writes wait.
+      const scene = await Scene.start({ replicator: { minConsensus: 1, demotion: isWriting ? 'off' : 'auto' } })
       const { machine } = scene.probes[victim]!
       const others = scene.probes.filter((_, i) => i !== victim)
       machine.pause()
@@ -126,6 +127,21 @@ for (const [victim, role] of ['the coordinator', 'a follower'].entries()) {
       t.equal(isWritten, isWriting)
     })
   }
+
+  tape(`${role} of three freezes, and is demoted: the others stay ready`, { timeout }, async (t) => {
+    const scene = await Scene.start()
+    const { machine } = scene.probes[victim]!
+    const others = scene.probes.filter((_, i) => i !== victim)
+    machine.pause()
+    const written = others[0]!.machine.db.put('x', '1')
+    await scene.watch(others, 1000)
+    await scene.cluster.until(written, 1)
+    for (const probe of others) {
+      const { summary, nodes } = await probe.page()
+      t.deepEqual([probe.events, summary.text], [[], '2 of 3 members are live; writes go on'])
+      t.equal(nodes.find(({ name }) => name === machine.name)!.state, 'silent')
+    }
+  })
 
   tape(`${role} is cut off: only that node is not ready`, { timeout }, async (t) => {
     const scene = await Scene.start()
@@ -181,7 +197,7 @@ tape('two followers lose each other while writes commit: no pause is shown', { t
 
 tape('an observer stays ready when a member freezes, and shows that its write waits', { timeout }, async (t) => {
   const scene = await Scene.start({
-    names: ['a', 'b', 'c', 'o'], replicator: { minConsensus: 1 }, replicators: { o: { role: 'observer' } }
+    names: ['a', 'b', 'c', 'o'], replicator: { minConsensus: 1, demotion: 'off' }, replicators: { o: { role: 'observer' } }
   })
   const observer = scene.probes[3]!
   await scene.watch([observer], 2000)

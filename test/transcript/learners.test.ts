@@ -104,6 +104,20 @@ tape('a read on a learner waits for all that was acknowledged before its call', 
   t.equal(coreOf(cluster, 'c').confirmedRead, number)
 })
 
+tape('an index does not confirm a read that was called while it was on its way', { timeout }, async (t) => {
+  const cluster = withLearner('abc', 'c')
+  cluster.frozen.add('b>c')
+  const first = cluster.read('c')
+  cluster.run()
+  cluster.node('c').stalled = true
+  cluster.write('a', 'x', 'new')
+  cluster.run()
+  cluster.read('c')
+  cluster.frozen.clear()
+  cluster.run()
+  t.equal(coreOf(cluster, 'c').confirmedRead, first)
+})
+
 tape('the answer to an earlier question does not confirm a later read', { timeout }, async (t) => {
   const cluster = withLearner('abc', 'c')
   // The answer of b is held up, so c asks a, too.
@@ -137,16 +151,17 @@ tape('a demoted coordinator submits again what was cut from its log, before its 
 
 tape('a learner acknowledges no write that was committed among too few members', { timeout }, async (t) => {
   const cluster = withLearner('abcde', 'e', { minConsensus: 3 })
-  cluster.crash('d')
+  cluster.node('d').stalled = true
   const write = cluster.write('e', 'x', 'new')
   cluster.run()
+  cluster.crash('d')
   cutOff(cluster, 'e')
   const { end } = coreOf(cluster, 'a')
   passUntil(cluster, () => liveOf(cluster) === 'abc' && coreOf(cluster, 'a').committed >= end)
   // It fetches from the others, and cannot be admitted.
   for (const line of ['b>e', 'e>b', 'c>e', 'e>c']) cluster.frozen.delete(line)
   passUntil(cluster, () => coreOf(cluster, 'e').applied >= end)
-  t.ok(coreOf(cluster, 'e').isLearner)
+  t.ok(coreOf(cluster, 'e').isLearner && coreOf(cluster, 'e').table.fate(coreOf(cluster, 'e').submissions.id, 2) === 'committed')
   t.equal(write.settlement, null, 'the write is applied there, and waits')
   cutOff(cluster, 'e', false)
   t.same(cluster.settleAmong('abce'), [])

@@ -4,6 +4,7 @@ import { CopyCheck } from './copy-check.ts'
 import type { Copying } from './copying.ts'
 import type { MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
@@ -14,7 +15,6 @@ import type { Part } from '../model/part.ts'
 import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
 import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
-import { isLive } from '../model/view.ts'
 
 /** How far a member that catches up has come: positions of the log, or bytes of a copy (`total` 0: not known). */
 export interface Progress {
@@ -27,6 +27,7 @@ export interface Progress {
 type CatchUpParts = Readonly<{
   ownViews: OwnViews
   peers: Peers
+  health: Health
   paceReports: PaceReports
   log: Log
   application: Application
@@ -63,6 +64,7 @@ export class CatchUp {
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
+  readonly #health: Health
   readonly #paceReports: PaceReports
   readonly #log: Log
   readonly #application: Application
@@ -99,7 +101,7 @@ export class CatchUp {
    */
   constructor (
     host: Host,
-    { ownViews, peers, paceReports, log, application, copying }: CatchUpParts,
+    { ownViews, peers, health, paceReports, log, application, copying }: CatchUpParts,
     patienceMs: number,
     { tailBytesMax, observer, part, compares }: Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares'>,
     announce: () => void
@@ -107,6 +109,7 @@ export class CatchUp {
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
+    this.#health = health
     this.#paceReports = paceReports
     this.#log = log
     this.#application = application
@@ -189,10 +192,7 @@ export class CatchUp {
       this.#verifying = null
       this.#giveUp()
     }
-    // A source that was excluded may be frozen. A learner has callers waiting.
-    const { knownView } = this.#ownViews
-    const isFollowing = this.#waiting === 'fetch' && this.#paceReports.isLearner && knownView !== null
-    if (isFollowing && !isLive(knownView, this.#source ?? '')) this.#giveUp()
+    if (this.#waiting === 'fetch' && this.#paceReports.isLearner) this.#leaveSilentSource(sources)
     if (this.#waiting !== null) return
     if (this.#source === null || !sources.includes(this.#source)) {
       // Prefer another source to one that has just not answered.
@@ -344,6 +344,15 @@ export class CatchUp {
       this.#host.emit({ type: 'digest', position: verifying.position })
     }
     if (this.#source !== null) this.go()
+  }
+
+  /** A learner has callers waiting, so it does not wait for a silent source if another one answers. */
+  #leaveSilentSource (sources: readonly MemberId[]): void {
+    const { slowness } = this.#health
+    const other = sources.find(id => !slowness.isQuiet(id))
+    if (other === undefined || !slowness.isQuiet(this.#source ?? '')) return
+    this.#source = other
+    this.#waiting = null
   }
 
   /** Null unless this node is a learner: other members settle their callers once they are admitted. */

@@ -106,6 +106,7 @@ export class Agreement {
     const { knownView } = this.#ownViews
     if (knownView === null || isLive(knownView, id)) return ''
     if (knownView.witnesses.includes(id)) return 'a witness'
+    if (this.#parts.health.slowness.causeOf(id) === 'silent') return 'silent'
     if (this.#parts.health.slowness.isLearner(id)) return 'demoted for being slow'
     if (id === this.#host.self) return this.#parts.catchUp.caughtUp ? 'about to be admitted' : 'catching up'
     const status = this.#peers.status(id)

@@ -22,6 +22,7 @@ test('the monitor names a member that blocks, the cause and its demotions', { ti
   slow.pause()
   await cluster.until(other.db.put('key', 'value'))
   await cluster.run(() => false, 1400)
+  t.equal((await lookAt(other)).nodes.find(node => node.name === name)?.state, 'silent')
   slow.resume()
   await cluster.run(() => false, 500)
 
