@@ -9,7 +9,8 @@ import { outlive } from '../support/cluster/outlive.ts'
 
 const timeout = 150_000
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
-const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 5000 }
+/** Each round waits until its victims are live again, which a repeated demotion delays. */
+const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 5000, demotion: 'off' } as const
 
 test('faults: three nodes, each is killed, stopped and cut off', { timeout }, async function (t) {
   t.comment(`TEST_SEED=${seed}`)

@@ -13,7 +13,9 @@ import { EVERYTHING, Load } from '../support/cluster/load.ts'
 
 const timeout = 90_000
 const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
-const replicator = { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 300 }
+/** Each round waits until its victim is live again, which a repeated demotion delays. */
+const replicator =
+  { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 300, demotion: 'off' } as const
 let last = 0
 
 test('stale reads: a node that is left behind rejects them, or waits', { timeout }, async function (t) {
