@@ -12,7 +12,7 @@ import { percentile } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
 /** Writes begin at this rate, whether or not the earlier ones have ended. */
-const steady = { concurrency: 100, perSecond: 50, valueBytes: 100 }
+const steady = { concurrency: 25, perSecond: 50, valueBytes: 100 }
 const lone = { concurrency: 1, restMs: 20, valueBytes: 100 }
 const DELAY_MS = 50
 const FROZEN_MS = 3000
