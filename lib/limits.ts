@@ -195,7 +195,7 @@ export const fixedLimits = {
   unreadReplies: { value: 1000 },
   /** messages that wait for a peer, beside those that have a window | LEVEL_QUEUE_FULL, the peer is disconnected */
   unreadMessages: { value: 10_000 },
-  /** data that are sent on a connection and not confirmed yet; less on a slow line | the sender waits */
+  /** data that are sent on a connection and not confirmed yet; less on a slow link | the sender waits */
   sendWindowBytes: { value: 16 * MIB },
   /** what a node that is behind gets of the log or of a copy at once, or one larger write | the next round trip */
   portionBytes: { value: PORTION_BYTES_MAX },

@@ -31,3 +31,27 @@ test('every file that the documentation names is there', { timeout }, async (t) 
   t.ok(names.length > 50, 'there are names')
   for (const { page, path } of names) if (!existsSync(path)) t.fail(`${page} names ${path}`)
 })
+
+test('the links of the manual and the spec work in the npm package', { timeout }, async (t) => {
+  const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] }
+  const isPacked = (path: string): boolean => ['README.md', 'LICENSE', ...files].includes(path.split('/')[0] ?? '')
+  // These two also point at what only the repository has: its guide for contributors, and the benchmarks' results.
+  const exempt = ['README.md', 'docs/performance.md']
+  const pages = listFiles('.').filter((path) => path.endsWith('.md') && isPacked(path) && !exempt.includes(path))
+  t.ok(pages.includes('docs/api.md') && pages.includes('spec/wire.md'), 'there are pages')
+  for (const page of pages) {
+    const text = readFileSync(page, 'utf8').replace(/```.*?```/gs, '')
+    for (const [, path = ''] of text.matchAll(/\]\((?!\w+:)([^)#]+)/g)) {
+      if (!isPacked(join(dirname(page), path))) t.fail(`${page} links to ${path}, which is not in the package`)
+    }
+  }
+})
+
+test('docs/api.md lists every entry point', { timeout }, async (t) => {
+  const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as { exports: Record<string, unknown> }
+  const listed = [...readFileSync('docs/api.md', 'utf8').matchAll(/^\| `quorum-level([\w/-]*)` \|/gm)]
+  t.deepEqual(
+    listed.map(([, subpath = '']) => `.${subpath}`).sort(),
+    Object.keys(exports).filter((subpath) => subpath !== './package.json').sort()
+  )
+})
