@@ -53,7 +53,7 @@ test('what was not submitted has a name, too', { timeout }, async (t) => {
 })
 
 test('a write of a node that is gone is settled by the question', { timeout }, async (t) => {
-  const trio = createTrio(t, { minConsensus: 1, writeTimeoutMs: 500, failureTimeoutMs: 5000 })
+  const trio = createTrio(t, { minConsensus: 1, writeTimeoutMs: 500, failureTimeoutMs: 5000, demotion: 'off' })
   await allReady(trio)
   const [a, b, c] = inOrder(trio)
   const { transaction } = await doubtful(trio, 'x')
