@@ -39,6 +39,7 @@ export const seconds: Readonly<Record<string, number>> = {
   transcript: 5,
   'transcript/admission': 35,
   'transcript/crash-matrix': 55,
+  'transcript/learners': 10,
   'transcript/membership': 75,
   'transcript/observers': 25,
   'transcript/survivors': 35,

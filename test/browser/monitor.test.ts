@@ -23,7 +23,7 @@ class Watched {
   readonly cluster = new SimCluster({
     seed: 2,
     names: ['berlin', 'lisbon', 'oslo'],
-    replicator: { minConsensus: 0, consistency: 'strong', coordinator: 'fixed' },
+    replicator: { minConsensus: 0, consistency: 'strong', coordinator: 'fixed', demotion: 'off' },
     network: { delayMinMs: 0.5, delayMaxMs: 4, bandwidth: 1000 }
   })
 
