@@ -13,6 +13,7 @@ export interface Setup {
   /** For a random part of the machines. */
   readonly downgrade?: Downgrade | undefined
   readonly delayMs?: number
+  /** Not with a `downgrade` to a release, which refuses the option. */
   readonly demotion?: 'auto' | 'off'
 }
 
@@ -21,7 +22,7 @@ export async function readyCluster (setup: Setup): Promise<SimCluster> {
   const cluster = new SimCluster({
     seed,
     names: [...'abcde'].slice(0, nodes),
-    replicator: { minConsensus: 1, failureTimeoutMs, demotion, failAfter: Infinity },
+    replicator: { minConsensus: 1, failureTimeoutMs, failAfter: Infinity, ...demotion && { demotion } },
     network: delayMs === undefined ? {} : { delayMinMs: delayMs, delayMaxMs: delayMs }
   })
   for (const machine of shuffled(cluster.machines, new Random(seed ^ 0x01d)).slice(0, 1 + seed % (nodes - 1))) downgrade?.(machine)
