@@ -13,7 +13,7 @@ import { damagedError, decodeHeader, encodeHeader, HEADER_BYTES_MAX, PIECE_BYTES
 const FORMAT = 1
 const CONTENT_BYTES_MAX = HEADER_BYTES_MAX + PIECE_BYTES_MAX + 32
 /** Sealing adds a little to what cannot be compressed. */
-export const FILE_BYTES_MAX = 36 * 2 ** 20
+export const FILE_BYTES_MAX = HEADER_BYTES_MAX + PIECE_BYTES_MAX + 2 ** 20
 const RANDOM_DIGITS = 12
 const NAME = /^([0-9a-f]{16})(?:-(0|[1-9]\d{0,8}|damaged))?\.qlx$/
 
