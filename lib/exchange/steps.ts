@@ -85,8 +85,9 @@ export class Steps {
     try {
       const before = snapshot.isIsolated ? null : await this.heads.bytesAt(snapshot)
       const [outcome] = await Promise.allSettled([fn(snapshot)])
-      // A step that has committed was validated by the coordinator.
-      const isValid = before === null || (outcome.status === 'fulfilled' && snapshot.hasCommitted)
+      // A step that has committed was validated by the coordinator. One that may have must not run a second time.
+      const isValid = before === null ||
+        (outcome.status === 'fulfilled' ? snapshot.hasCommitted : outcome.reason?.outcome === 'unknown')
       if (!isValid && compareBytes(before, await this.heads.bytesAt(snapshot)) !== 0) return null
       if (outcome.status === 'fulfilled') return outcome.value
       throw outcome.reason instanceof WireError ? corruptError(outcome.reason) : outcome.reason
