@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { constants } from 'node:fs'
-import { mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, rename, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { untilFree } from '../store/system-files.ts'
@@ -141,13 +141,29 @@ export class DirectoryFolder implements Folder {
     await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
       if (!['EACCES', 'EPERM', 'EROFS'].includes(error.code ?? '')) throw error
     })
-    for (const name of await this.#list()) {
-      if (!UNFINISHED.test(name)) continue
+    const unfinished = (await this.#list()).filter(name => UNFINISHED.test(name))
+    const now = unfinished.length === 0 ? 0 : await this.#fileSystemTime()
+    for (const name of unfinished) {
       const path = join(this.#path, name)
       const file = await stat(path).catch(unlessMissing)
-      if (file !== undefined && Date.now() - file.mtimeMs > DAY_MS) await unlink(path).catch(unlessMissing)
+      if (file !== undefined && now - file.mtimeMs > DAY_MS) await unlink(path).catch(unlessMissing)
     }
     this.#isReady = true
+  }
+
+  /** The time that a new file gets. The clock of a share may be far from that of this process. */
+  async #fileSystemTime (): Promise<number> {
+    const probe = join(this.#path, `.${randomBytes(4).toString('hex')}.clock.qla.part`)
+    try {
+      await writeFile(probe, '')
+    } catch (error) {
+      // The unfinished files may be what fills the disk.
+      if (['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) return Date.now()
+      throw error
+    }
+    const { mtimeMs } = await stat(probe)
+    await untilFree(() => unlink(probe))
+    return mtimeMs
   }
 
   #withoutParent (error: NodeJS.ErrnoException): Error {

@@ -99,3 +99,16 @@ test('a new folder is flushed in its parent, and made again if it is removed', {
   t.deepEqual(await readdir(path), ['a.qla'])
   t.deepEqual([await folder.listFrom('a.qla'), await folder.listFrom('b')], [['a.qla'], []])
 })
+
+test('unfinished files are aged by the clock of the file system', { timeout }, async (t) => {
+  const path = await scratch(t)
+  const [running, abandoned] = ['.1.b.qlx.part', '.2.c.qlx.part']
+  for (const name of [running, abandoned]) fs.writeFileSync(join(path, name), '')
+  const { now } = Date
+  const earlier = new Date(now() - 2 * 86_400_000)
+  fs.utimesSync(join(path, abandoned), earlier, earlier)
+  Date.now = () => now() + 400 * 86_400_000
+  t.teardown(() => { Date.now = now })
+  await new DirectoryFolder(path).create('a.qlx', new Uint8Array(1))
+  t.deepEqual((await readdir(path)).sort(), [running, 'a.qlx'])
+})
