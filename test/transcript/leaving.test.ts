@@ -209,12 +209,14 @@ tape('of two members with data one leaves while another joins, and the disk of t
   until(cluster, () => (cluster.coordinator?.core?.knownView?.epoch ?? 0) > 1 && cluster.coordinator?.core?.stable === false)
   const leader = cluster.coordinator as CoreNode
   const [coordinator, other] = leader.name === stays ? [stays, leaver] : [leaver, stays]
-  cluster.frozen.clear()
   cluster.join('c')
   cluster.remove(other, other)
-  cluster.run()
+  // The joiner finds the second member for the check of its copy at a tick.
+  cluster.pass(50)
   t.equal(leader.core?.agreement.statusOf(cluster.node('c').id)?.caughtUp, true)
   t.equal(leader.core?.stable, false)
+  // The promise of the witness ends the wait.
+  cluster.frozen.clear()
   t.ok(until(cluster, () => membersOf(cluster, coordinator).includes('c')))
   t.equal(membersOf(cluster, coordinator), 'abcw', 'both stay')
   // The one that joins hears no more before that disk is lost.
