@@ -14,9 +14,10 @@ export function failureToleranceOf (core: Core | null, isReady: boolean): number
   const viaCoordinator = connected.includes(view.coordinator) ? core.agreement.statusOf(view.coordinator) : null
   const reached = new Set([self, ...connected, ...viaCoordinator?.connected ?? []])
   const voters = view.members.filter(id => reached.has(id))
-  // A learner is admitted as soon as it is needed.
-  const { slowness } = core
-  const isStandingBy = (id: string): boolean => slowness.isLearner(id) && slowness.causeOf(id) !== 'silent'
+  // A learner is admitted as soon as it is needed, but only if it has caught up.
+  const { slowness, agreement } = core
+  const isStandingBy = (id: string): boolean =>
+    slowness.isLearner(id) && slowness.causeOf(id) !== 'silent' && agreement.statusOf(id)?.caughtUp === true
   const livePeers = voters.filter(id => id !== self && (isLive(view, id) || isStandingBy(id)))
   return Math.max(0, Math.min(voters.length - majority(view.members), livePeers.length - core.minConsensus))
 }

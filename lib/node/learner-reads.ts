@@ -26,6 +26,15 @@ export class LearnerReads<Read extends { readonly number: number }> {
 
   nextNumber (): number { return ++this.#called }
 
+  /** Returns a function that tells whether a learner is still getting the answer for a read that waits now. */
+  watchCalled (): () => boolean {
+    const called = this.#called
+    return () => {
+      const { core } = this.#host
+      return core?.isLearner === true && !core.isDamaged && this.#queue.size > 0 && this.#confirmed < called
+    }
+  }
+
   /** Wakes the reads that are confirmed. Returns true if that has discarded the positions of the others. */
   wake (): boolean {
     const confirmed = this.#host.core?.confirmedRead ?? 0

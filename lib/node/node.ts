@@ -227,11 +227,13 @@ export class Node {
   }
 
   /**
-   * While the node is ready, waits until earlier writes have settled and the log is applied, for as long as a write may
-   * take. `isBusy`: more to wait for.
+   * While the node is ready, waits until earlier writes have settled, earlier reads have reached the store and the log
+   * is applied, for as long as a write may take. `isBusy`: more to wait for.
    */
   settle (isBusy = (): boolean => false): Promise<unknown> {
-    const isDone = (): boolean => this.stopped || this.core?.ready !== true || (this.#isAtRest && !isBusy())
+    const isReading = this.requests.reads.watchCalled()
+    const isDone = (): boolean =>
+      this.stopped || this.core?.ready !== true || (this.#isAtRest && !isReading() && !isBusy())
     return this.#settling.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 

@@ -68,6 +68,9 @@ export class Reads {
     })
   }
 
+  /** See `LearnerReads.watchCalled()`. */
+  watchCalled (): () => boolean { return this.#learner.watchCalled() }
+
   /** Something may have been applied, or have become readable. */
   onChange (): void {
     if (this.queue.size === 0) return

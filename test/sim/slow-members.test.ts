@@ -160,6 +160,31 @@ tape('a learner is admitted at once when it is needed', { timeout }, async (t) =
   }
 })
 
+tape('a learner answers the reads that were called before it closes', { timeout }, async (t) => {
+  const { cluster, learner, coordinator, endSlowdown } = await withLearner()
+  endSlowdown()
+  await cluster.until(coordinator.db.put('key', 'value'))
+  await pass(cluster, 300)
+  t.ok(isLearner(learner))
+  const reading = learner.db.get('key').catch(({ code }: { code: string }) => code)
+  t.equal((await cluster.until(Promise.all([reading, learner.db.close()])))[0], 'value')
+})
+
+tape('a learner that falls behind adds no failure tolerance', { timeout }, async (t) => {
+  const { cluster, learner, coordinator, endSlowdown } = await withLearner()
+  const tolerance = (): number | null => coordinator.replicator.stats().failureTolerance
+  endSlowdown()
+  await pass(cluster, 300)
+  t.same([isLearner(learner), tolerance()], [true, 1], 'while it follows the log')
+  const endSlowDisk = hasSlowDisk(1000)(learner, cluster)
+  for (let i = 0; i < 8; i++) await cluster.until(coordinator.db.put(`key ${i}`, 'x'.repeat(600_000)))
+  t.ok(await cluster.run(() => learner.replicator.stats().sync !== null, 3000), 'it falls behind')
+  await pass(cluster, 5)
+  t.same([isLearner(learner), tolerance()], [true, 0])
+  endSlowDisk()
+  t.ok(await cluster.run(() => tolerance() === 1, 10_000), 'until it has caught up')
+})
+
 tape('members join and leave, and the level rises, beside a learner', { timeout }, async (t) => {
   const joining = await withLearner()
   joining.cluster.addMachine('d', [joining.coordinator.name]).start()
