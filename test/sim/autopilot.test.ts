@@ -4,6 +4,7 @@ import { runOnOne } from '../../lib/lock/index.ts'
 import type { SimMachine } from '../../lib/sim/index.ts'
 import { errorCode } from '../support/toolkit.ts'
 import { DEAD_AFTER_MS, FAILURE_MS, Fleet } from './fleet.ts'
+import { stutters } from './slowdowns.ts'
 
 const timeout = 300_000
 
@@ -50,6 +51,19 @@ test('old nodes that are killed one by one do not use up the majority', { timeou
   await fleet.wait(4.5 * FAILURE_MS)
   blue[2]?.kill()
   t.ok(await fleet.settle(6000), fleet.describe())
+})
+
+test('old nodes leave although most of the new ones are learners', { timeout }, async t => {
+  const [fleet, ...machines] = await grown(3, 3)
+  const [blue, slow] = [machines.slice(0, 3), machines.slice(4)]
+  const ends = slow.map(machine => stutters(300, 600)(machine, fleet.cluster))
+  const learners = (): number => blue[0]?.replicator.stats().slowMembers.filter(({ learner }) => learner).length ?? 0
+  t.ok(await fleet.until(() => learners() === 2, 20_000), 'two new nodes are demoted')
+  for (const end of ends) end()
+  fleet.undeploy(...blue)
+  await fleet.terminate(blue)
+  t.ok(await fleet.settle(6000), fleet.describe())
+  t.deepEqual(await fleet.lost(), [])
 })
 
 test('a full shutdown removes nobody, and neither does a restart of one of three', { timeout }, async t => {

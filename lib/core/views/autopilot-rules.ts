@@ -11,6 +11,8 @@ export interface MemberState {
   readonly id: MemberId
   readonly isWitness: boolean
   readonly isLive: boolean
+  /** It is demoted, and is admitted again as soon as the cluster needs it. */
+  readonly isLearner: boolean
   readonly isReachable: boolean
   readonly isClosing: boolean
   /** Its option `members`; 0 if it has no autopilot, or is not connected. */
@@ -42,8 +44,10 @@ export function deadMembers (members: readonly MemberState[], deadAfterMs: numbe
 /** The closing members that the cluster can spare. */
 export function leavingMembers (members: readonly MemberState[]): MemberId[] {
   const target = targetOf(members)
+  const running = members
+    .filter(({ isLive, isLearner, isReachable, isClosing }) => (isLive || isLearner) && isReachable && !isClosing)
   // In a full shutdown, the members stay what they are.
-  if (target === 0 || staying(members).length <= target / 2) return []
+  if (target === 0 || running.length <= target / 2) return []
   const holders = members.filter(member => !member.isWitness)
   const closing = holders.filter(member => member.isClosing && member.isReachable)
   return closing.slice(0, Math.max(0, holders.length - target)).map(({ id }) => id)

@@ -167,6 +167,7 @@ export class CoreAutopilot {
       id,
       isWitness: view.witnesses.includes(id),
       isLive: isLive(view, id),
+      isLearner: this.#parts.health.slowness.isLearner(id),
       isReachable: id === self || (this.#parts.peers.isUp(id) && this.#parts.health.isReachable(id)),
       isClosing: this.#closing.has(id),
       wanted: id === self ? this.#config.members : this.#wanted.get(id) ?? 0,
