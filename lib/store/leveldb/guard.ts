@@ -136,6 +136,8 @@ export class LevelDbGuard implements StoreGuard {
 
   async #reviewOpening (wasInspected: boolean): Promise<void> {
     const { deletedOlderTables, lostTables, droppedBytes } = await readOpening(this.#location)
+    // The database may have been opened again since the survey, and is not new then.
+    await this.#checker.tables()
     const isNew = this.#checker.manifestName === FIRST_MANIFEST
     if (!wasInspected && (isNew ? deletedOlderTables : lostTables)) {
       const what = isNew

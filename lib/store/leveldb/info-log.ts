@@ -18,11 +18,15 @@ export interface Opening {
 
 /** Reads LevelDB's text file `LOG`, which each opening begins anew, and its predecessor `LOG.old`. */
 export async function readOpening (location: string): Promise<Opening> {
+  const log = await readPart(join(location, 'LOG'), 'beginning')
+  const oldLog = await readPart(join(location, 'LOG.old'), 'end')
+  // Any attempt to open the database, by any process, renames LOG to LOG.old: then the two do not belong together.
+  const isSameOpening = (await readPart(join(location, 'LOG'), 'beginning')).startsWith(log)
   // Compactions delete tables too.
-  const [text = ''] = (await readPart(join(location, 'LOG'), 'beginning')).split(' Compacting ', 1)
+  const [text = ''] = log.split(' Compacting ', 1)
   const written = numbersIn(text, / Level-0 table #(\d+): started/g)
   const deleted = numbersIn(text, / Delete type=2 #(\d+)\r?\n/g)
-  const kept = keptTables(await readPart(join(location, 'LOG.old'), 'end'))
+  const kept = isSameOpening ? keptTables(oldLog) : []
   return {
     deletedOlderTables: deleted.some(table => !written.includes(table)),
     lostTables: kept.some(table => deleted.includes(table) || written.includes(table)),

@@ -51,9 +51,7 @@ export class Manifest {
   }
 
   async #update (): Promise<void> {
-    const current = await unless(['ENOENT'], untilFree(() => readFile(join(this.#location, 'CURRENT'), 'latin1')))
-    if (current !== undefined && !/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT names no MANIFEST')
-    const name = current?.trimEnd() ?? ''
+    const name = await this.#readCurrent()
     if (name !== this.name) {
       this.tables.clear()
       Object.assign(this, { name, log: 0, isKnown: true })
@@ -61,7 +59,11 @@ export class Manifest {
     }
     if (name === '' || !this.isKnown) return
     const file = await unless(['ENOENT'], untilFree(() => open(join(this.#location, name))))
-    if (file === undefined) throw new Damage(`${name} is missing`)
+    if (file === undefined) {
+      // Each opening of the database names a new MANIFEST in CURRENT, and then deletes the old one.
+      if (await this.#readCurrent() !== name) return await this.#update()
+      throw new Damage(`${name} is missing`)
+    }
     try {
       for await (const { record, end } of readRecords(file, this.#end)) {
         if (!(this.isKnown = this.#apply(new Cursor(record)))) return
@@ -73,6 +75,12 @@ export class Manifest {
     } finally {
       await file.close()
     }
+  }
+
+  async #readCurrent (): Promise<string> {
+    const current = await unless(['ENOENT'], untilFree(() => readFile(join(this.#location, 'CURRENT'), 'latin1')))
+    if (current !== undefined && !/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT names no MANIFEST')
+    return current?.trimEnd() ?? ''
   }
 
   /** Returns false if the record has something that LevelDB does not write. */
