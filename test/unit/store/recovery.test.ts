@@ -1,4 +1,5 @@
 import { noLineage } from '../../../lib/core/model/lineage.ts'
+import { NEWEST_LEVEL } from '../../../lib/core/model/level.ts'
 import tape from 'tape'
 import { MemoryLevel } from 'memory-level'
 import type { AbstractLevel } from 'abstract-level'
@@ -122,7 +123,7 @@ for (const [name, key] of Object.entries({ identity: identityKey, view: viewKey,
   tape(`an ${name} record of a newer format is refused`, { timeout: 30_000 }, async (t) => {
     const db = await used()
     const record = (await db.get(key) as Uint8Array).slice()
-    record[0] = 4
+    record[0] = NEWEST_LEVEL + 1
     await db.put(key, record)
     await refuses(t, db, 'LEVEL_LOG_FORMAT', `in its record '${name}'`)
   })
@@ -313,7 +314,7 @@ for (const [name, key, record] of [
     const damaged = record.slice()
     damaged[4] = (damaged[4] as number) ^ 0x40
     const newer = record.slice()
-    newer[0] = 4
+    newer[0] = NEWEST_LEVEL + 1
     for (const [value, code] of [[record, 'none'], [damaged, 'LEVEL_LOG_CORRUPT'], [newer, 'LEVEL_LOG_FORMAT']] as const) {
       const store = await openStore()
       await store.batch([...startBatch(identity, false), { type: 'put', key, value }], { sync: true })
