@@ -3,12 +3,17 @@ import type { ScrubStats } from '../../index.ts'
 import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
 
+/** From this protocol level on, a scrub compares the members. */
+export const COMPARING_LEVEL = 4
+
 /** The scrubs of one node, as monitors exchange them. */
 export interface OwnScrub {
   /** How long ago the last complete scrub ended; -1 if there was none since the start. */
   agoMs: number
   /** What that scrub has found, on any member. */
   damagedKeys: number
+  /** The cluster's level is too low for members to compare their data, so a scrub checks only files. */
+  onlyFiles: boolean
   /** As in `stats().scrub`. */
   overdue: boolean
   repairedKeys: number
@@ -23,9 +28,11 @@ interface ScrubbedNode {
 export const noScrub: ScrubStats =
   { last: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
 
-export function describeScrub ({ last, overdue, repairedKeys, disputedKeys }: ScrubStats): OwnScrub {
+export function describeScrub (
+  { last, overdue, repairedKeys, disputedKeys }: ScrubStats, onlyFiles = false
+): OwnScrub {
   const agoMs = last === null ? -1 : Math.max(0, Date.now() - last.endedAt)
-  return { agoMs, damagedKeys: last?.damagedKeys ?? 0, overdue, repairedKeys, disputedKeys }
+  return { agoMs, damagedKeys: last?.damagedKeys ?? 0, onlyFiles, overdue, repairedKeys, disputedKeys }
 }
 
 /** Only what needs a person. */
@@ -53,7 +60,8 @@ export function remarksOnScrubs (nodes: readonly ScrubbedNode[]): Remark[] {
 export function describeLastScrub (scrub: OwnScrub | undefined): string {
   if (scrub === undefined || scrub.agoMs < 0) return 'none yet'
   const found = scrub.damagedKeys + scrub.disputedKeys
-  return `${duration(scrub.agoMs)} ago, ${found === 0 ? 'clean' : counted(found, 'bad key')}`
+  const clean = scrub.onlyFiles ? 'files clean, not compared' : 'clean'
+  return `${duration(scrub.agoMs)} ago, ${found === 0 ? clean : counted(found, 'bad key')}`
 }
 
 function scrubsOf (nodes: readonly ScrubbedNode[]): Array<OwnScrub & { name: string }> {

@@ -5,7 +5,7 @@ import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
 import { like } from './like.ts'
 import type { OwnScrub } from './scrub.ts'
-import { describeScrub, noScrub } from './scrub.ts'
+import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
 
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
@@ -129,7 +129,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
       ? nobody.archive
       : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
-    scrub: describeScrub(stats.scrub)
+    scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1)
   }
 }
 

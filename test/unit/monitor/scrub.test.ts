@@ -60,3 +60,10 @@ tape('the monitor warns of a scrub that is overdue, and bears with nodes that kn
     { health: 'fair', text: 'A scrub of a is overdue: the last one ended 72 h ago' }
   ])
 })
+
+tape('below level 4, the monitor does not call data clean that were not compared', { timeout }, async t => {
+  const { a } = await cluster(t, { ...options, level: 3 })
+  const node = await serve(t, monitor(a.replicator))
+  await a.replicator.scrub()
+  t.match((await runCommand(['status', node])).stdout, /ago, files clean, not compared/)
+})
