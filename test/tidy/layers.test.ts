@@ -9,9 +9,9 @@ const timeout = 30_000
 const coreLayers = ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/'].map(name => `lib/core/${name}`)
 
 /** The folders between the API and the core, from the top. Each imports only those below it, and the core. */
-const kernel = ['transactions', 'feeds', 'node', 'scrub', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
+const middleLayers = ['transactions', 'feeds', 'node', 'scrub', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
 
-/** Limits, trace events and settings: any folder of the kernel but `wire` may import them. */
+/** Limits, trace events and settings: any of these folders but `wire` may import them. */
 const shared = ['lib/limits.ts', 'lib/trace.ts', 'lib/options/options.ts']
 
 const packages: Record<string, string[]> = {
@@ -40,22 +40,22 @@ const rooms: Record<string, string[]> = {
   'lib/adapters/': ['index.ts', 'lib/kernel.ts', 'events'],
   'lib/archive/': ['lib/lock/', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
   'lib/lock/': ['lib/kernel.ts', 'lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
-  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/raw-snapshot.ts', 'lib/life/ports.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...kernel, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
+  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/raw-snapshot.ts', 'lib/life/ports.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...middleLayers, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
   'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
   'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
   'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
   'lib/factory.ts': ['lib/eventual/', 'lib/replicator.ts', 'lib/options/'],
-  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/exchange/data-types.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...kernel, 'lib/core/model/', 'node:'],
+  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/exchange/data-types.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...middleLayers, 'lib/core/model/', 'node:'],
   'lib/sim/': ['lib/autopilot/volume.ts', 'lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
   'lib/transport/': ['lib/net/', 'node:'],
   'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
   'lib/browser/': ['lib/scrub/', 'lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
-  'lib/autopilot/': ['lib/life/', 'lib/internals.ts', 'lib/events.ts', 'lib/stats.ts', ...shared, ...kernel, 'lib/core/', 'node:', 'abstract-level'],
+  'lib/autopilot/': ['lib/life/', 'lib/internals.ts', 'lib/events.ts', 'lib/stats.ts', ...shared, ...middleLayers, 'lib/core/', 'node:', 'abstract-level'],
   'lib/life/': [...shared, 'lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
-  'lib/': ['lib/autopilot/', 'lib/life/', 'lib/options/', ...kernel, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
+  'lib/': ['lib/autopilot/', 'lib/life/', 'lib/options/', ...middleLayers, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
   'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
-  ...Object.fromEntries(kernel.map((room, i) => [
-    room, [...kernel.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]
+  ...Object.fromEntries(middleLayers.map((room, i) => [
+    room, [...middleLayers.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]
   ])),
   ...Object.fromEntries(coreLayers.map((layer, i) => [layer, coreLayers.slice(i + 1)])),
   'lib/base/': ['abstract-level']
