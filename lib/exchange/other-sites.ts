@@ -11,8 +11,10 @@ export class OtherSites {
   readonly #departed = new Map<string, number | null>()
   #vector: Vector = EMPTY
 
+  onConfirmed (vector: Vector): void { this.#vector = union(this.#vector, vector) }
+
   onDeparted ({ site, lastContact, vector }: Pick<Link, 'site' | 'lastContact' | 'vector'>): void {
-    this.#vector = union(this.#vector, vector ?? EMPTY)
+    this.onConfirmed(vector ?? EMPTY)
     if (site === null) return
     this.#departed.delete(site)
     this.#departed.set(site, lastContact)
@@ -20,8 +22,11 @@ export class OtherSites {
   }
 
   /** The writes that at least one other side has confirmed to have. */
-  copied (couriers: readonly Courier[]): Vector {
-    return couriers.flatMap(({ links }) => links).reduce((all, { vector }) => union(all, vector ?? EMPTY), this.#vector)
+  copied (couriers: readonly Courier[]): Vector { return this.vectors(couriers).reduce(union) }
+
+  /** What the other sides have confirmed: those that have gone, and each link. */
+  vectors (couriers: readonly Courier[]): Vector[] {
+    return [this.#vector, ...couriers.flatMap(({ links }) => links).map(({ vector }) => vector ?? EMPTY)]
   }
 
   /** The sites that were heard most recently, by name. */

@@ -5,6 +5,7 @@ import { abortable, backgroundTimers, Conditions, sleep, withSignal } from '../b
 import type { ErrorReporter } from '../base/error-reporter.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
+import { ConfirmedVersions } from './confirmed.ts'
 import type { Courier, CourierHost } from './courier.ts'
 import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
@@ -50,6 +51,8 @@ export class ExchangeRun {
   readonly #pauses: Conditions
   readonly #sessions: Conditions
   readonly #courierHost: CourierHost
+  /** Only an eventual node needs them. */
+  readonly #confirmed: ConfirmedVersions | null
   #stream: StreamCourier | null = null
 
   /** Throws on a wrong option of a courier. */
@@ -60,6 +63,7 @@ export class ExchangeRun {
     this.#pauses = new Conditions(this.#timers)
     this.#sessions = new Conditions(this.#timers)
     this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
+    this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
     this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
     try {
@@ -109,7 +113,6 @@ export class ExchangeRun {
     for (;;) {
       await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
       if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
-      const isReached = ({ links }: Courier): boolean => links.some(({ connected, sends }) => connected && sends)
       await this.#sessions.until(() => couriers.some(isReached), { signal })
     }
     // So that stats() and conflicts() tell what other nodes of this site have imported.
@@ -127,8 +130,17 @@ export class ExchangeRun {
   /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */
   async #isCopied (vector: Vector): Promise<boolean> {
     const { others, scope } = this.#host
+    await this.#loadConfirmed()
     const copied = others.copied(this.couriers)
     return covers(copied, vector) || !await hasOwnWritesBeyond(this.site, scope, copied)
+  }
+
+  async #loadConfirmed (): Promise<void> {
+    if (this.#confirmed !== null) this.#host.others.onConfirmed(await this.#confirmed.load())
+  }
+
+  async #saveConfirmed (): Promise<void> {
+    if (this.#confirmed?.isBehind === true) await this.#confirmed.save(this.#host.others.vectors(this.couriers))
   }
 
   async #watch (range: KeyRange): Promise<void> {
@@ -150,6 +162,8 @@ export class ExchangeRun {
       let waitMs = 0
       const turn = async (): Promise<void> => {
         const dueMs = await site.upkeep()
+        if (merged === 0) await this.#loadConfirmed()
+        await this.#saveConfirmed()
         const schema = this.#host.scope.schema.current
         if (merged !== schema && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
         merged = schema
@@ -166,7 +180,10 @@ export class ExchangeRun {
       // These reject only when they are aborted.
       await Promise.allSettled([
         withSignal([signal], signal => Promise.race([
-          sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal), site.changed(revision, { signal })
+          sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal),
+          site.changed(revision, { signal }),
+          // A connected node is about to confirm what it gets.
+          this.#sessions.until(() => this.#confirmed?.isBehind === true && this.couriers.some(isReached), { signal })
         ])),
         this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
       ])
@@ -190,8 +207,15 @@ export class ExchangeRun {
       await abortable(this.site.edits.drained, late)
       await this.flush(late, false, this.couriers.filter(isReachable))
     }
-    await withSignal([], late => flush(late).catch((error: ReplicatorError) => {
-      if (!late.aborted && error.code !== codes.closed) errors.report(error)
-    }), { env: kernel.env, ms: LAST_FLUSH_MS })
+    const attempt = (work: typeof flush): Promise<void> =>
+      withSignal([], late => work(late).catch((error: ReplicatorError) => {
+        if (!late.aborted && error.code !== codes.closed) errors.report(error)
+      }), { env: kernel.env, ms: LAST_FLUSH_MS })
+    await attempt(flush)
+    if (this.#confirmed !== null) await attempt(late => abortable(this.#saveConfirmed(), late))
   }
+}
+
+function isReached ({ links }: Courier): boolean {
+  return links.some(({ connected, sends }) => connected && sends)
 }

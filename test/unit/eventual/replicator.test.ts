@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -151,6 +152,32 @@ test('flush() waits until another node has the writes, and no longer', { timeout
   const restarted = start(t, { name: 'office' }, office.db)
   await restarted.ready()
   t.equal((await failure(restarted.exchange.flush({ timeoutMs: 500 })))?.code, 'LEVEL_TIMEOUT', 'also after a restart')
+})
+
+test('flush() remembers across a restart what another node has confirmed', { timeout }, async (t) => {
+  const office = start(t, { name: 'office' })
+  const { address } = await office.listen({ host, port: 0 })
+  const laptop = start(t, { name: 'laptop', peers: [address] })
+  await Promise.all([laptop.db.put('monday', 'dentist'), office.db.put('sunday', 'rest')])
+  await laptop.exchange.flush()
+  await laptop.release()
+  const closed = start(t, { name: 'laptop' }, laptop.db)
+  await closed.exchange.flush({ timeoutMs: 10_000 })
+  t.equal(closed.exchange.stats().lagMs, 0, 'after a clean close')
+  await closed.db.put('tuesday', 'audit')
+  t.equal((await failure(closed.exchange.flush({ timeoutMs: 100 })))?.code, 'LEVEL_TIMEOUT', 'not for a later write')
+})
+
+test('confirmations are stored without flush() or close(), and then nothing is written', { timeout }, async (t) => {
+  const office = start(t, { name: 'office' })
+  const { address } = await office.listen({ host, port: 0 })
+  await office.db.put('sunday', 'rest')
+  await office.exchange.conflicts().next()
+  const before = office.stats().end
+  start(t, { name: 'laptop', peers: [address] })
+  await eventually(() => office.stats().end > before)
+  await sleep(1500)
+  t.equal(office.stats().end, before + 1)
 })
 
 test('transactions and idempotency keys hold per node; merge and conflicts() settle the rest', { timeout }, async (t) => {
