@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { ReplicaDigest, ReplicatorOptions } from '../../index.ts'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Child } from './child.ts'
@@ -82,9 +83,19 @@ export class Cluster {
     this.#nodes = ports.map((port) => this.#makeNode(port, ports.filter((other) => other !== port)))
     await Promise.all(this.#nodes.map((node) => node.start()))
     await Promise.all(this.#nodes.map((node) => node.call('ready')))
+    await this.findCoordinator()
+  }
+
+  /** Puts the coordinator first. */
+  async findCoordinator (): Promise<void> {
     const stats = await Promise.all(this.#nodes.map((node) => node.call('stats')))
     const coordinates = (_node: ClusterNode, i: number): boolean => stats[i]!.isCoordinator
     this.#nodes = [...this.#nodes.filter(coordinates), ...this.#nodes.filter((node, i) => !coordinates(node, i))]
+  }
+
+  /** A demoted member would make writes look cheaper than they are. */
+  async untilAllLive (): Promise<void> {
+    while ((await this.coordinator.call('stats')).live.length < this.#nodes.length) await delay(100)
   }
 
   #makeNode (port: number, peers: readonly number[]): ClusterNode {

@@ -32,7 +32,7 @@ export interface Contender {
   cluster: Cluster | null
   /** So many new entries were acknowledged. */
   wrote (entries: number): void
-  /** Throws unless it holds what was acknowledged, and the first node still leads. */
+  /** Throws unless it holds what was acknowledged. */
   verify (): Promise<void>
 }
 
@@ -50,15 +50,16 @@ function ours (name: string, options: ClusterOptions): Entrant {
   return {
     name,
     system,
-    use: (bench, use) => Cluster.use(bench, options, (cluster) => {
-      const clients = cluster.nodes.map(({ child }) => child)
-      const pids = clients.map(({ pid }) => pid)
-      const verify = async (): Promise<void> => {
-        if (!(await cluster.coordinator.call('stats')).isCoordinator) throw new Error(`${name} has changed its coordinator`)
-        await cluster.verify()
-      }
-      return use({ name, system, clients, nodePids: pids, pids, cluster, wrote: (entries) => { cluster.wrote(entries) }, verify })
-    })
+    use: (bench, use) => Cluster.use(bench, options, (cluster) => use({
+      name,
+      system,
+      cluster,
+      get clients () { return cluster.nodes.map(({ child }) => child) },
+      get nodePids () { return cluster.nodes.map(({ child }) => child.pid) },
+      get pids () { return this.nodePids },
+      wrote: (entries) => { cluster.wrote(entries) },
+      verify: () => cluster.verify()
+    }))
   }
 }
 

@@ -52,7 +52,7 @@ export interface CatchUp {
 
 export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, SlowdownMethods, TroubleMethods {
   ready (): Promise<void>
-  stats (): Pick<ReplicatorStats, 'isCoordinator' | 'end' | 'committed' | 'pendingWrites'>
+  stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
   /** Counts up the counter, which then is there. */
   countOnce (): Promise<void>
@@ -121,8 +121,8 @@ const methods: NodeMethods = {
   ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {
-    const { isCoordinator, end, committed, pendingWrites } = replicator.stats()
-    return { isCoordinator, end, committed, pendingWrites }
+    const { isCoordinator, epoch, live, slowMembers, end, committed, pendingWrites } = replicator.stats()
+    return { isCoordinator, epoch, live, slowMembers, end, committed, pendingWrites }
   },
   digest: () => replicator.digest(),
   countOnce: async () => { await db.put(counterKey, '1') },

@@ -14,9 +14,17 @@ const pidsOf = (contenders: readonly Contender[]): number[] => contenders.flatMa
 /** The others keep running, since they would take a freeze for a failure. What they use meanwhile is recorded. */
 async function roundAlone (bench: Bench, workload: Workload, contender: Contender, running: readonly Contender[]): Promise<Figures> {
   if (!await untilQuiet(pidsOf(running))) bench.note(`${workload.name}, ${contender.name}: a process is still busy as the round begins`)
+  const { cluster } = contender
+  await cluster?.untilAllLive()
+  const epoch = (await cluster?.coordinator.call('stats'))?.epoch
   const used = watchCpu(pidsOf(running.filter((other) => other !== contender)))
   const figures = await workload.round(contender, bench)
-  return hasCpuTimes ? { ...figures, waitingPercent: 100 * sum([...used().values()]) } : figures
+  const waitingPercent = 100 * sum([...used().values()])
+  const after = await cluster?.coordinator.call('stats')
+  if (after !== undefined && (after.epoch !== epoch || !after.isCoordinator)) {
+    bench.note(`${workload.name}, ${contender.name}: the view has changed: ${JSON.stringify(after)}`)
+  }
+  return hasCpuTimes ? { ...figures, waitingPercent } : figures
 }
 
 async function measureRow (bench: Bench, workload: Workload, running: readonly Contender[]): Promise<Row[]> {
@@ -25,6 +33,7 @@ async function measureRow (bench: Bench, workload: Workload, running: readonly C
     if (await workload.suits?.(contender) ?? true) series.push({ contender, rounds: [] })
     else bench.note(`${workload.name}: ${contender.name} is LEFT OUT: it lacks the feature`)
   }
+  for (const { contender } of series) await contender.cluster?.findCoordinator()
   await Promise.all(series.map(({ contender }) => workload.prepare?.(contender, bench.settings)))
   for (let round = 0; round < Math.min(bench.settings.rounds, workload.roundsMax ?? Infinity); round++) {
     if (workload.isSimultaneous === true) {
