@@ -144,14 +144,15 @@ export const mutants: readonly Mutant[] = [
     file: 'lib/core/views/acceptor.ts',
     find: 'message.epoch > vow.epoch &&\n      message.epoch <= this',
     replace: 'message.epoch >= vow.epoch && message.epoch <= this',
-    from: 50
+    test: 'test/unit/core/agreement.test.ts'
   },
   {
     name: "a view without a survivor's promise",
     file: 'lib/core/views/succession.ts',
     find: 'return from !== null && intact && complete && installed >= from',
     replace: 'return intact && complete && installed >= 0',
-    with: [worstSurvivor]
+    with: [worstSurvivor],
+    test: 'test/unit/core/succession.test.ts'
   },
   {
     name: 'live in the last view taken for a survivor',

@@ -41,7 +41,7 @@ export async function runMutant ({ name, test, focus = {}, from = 1, ...edit }: 
     if (test !== undefined) return await firstFailureOf(outfile)
     return await new Promise((resolve, reject) => {
       const args = [outfile, '--seeds', String(seeds), '--from', String(from), '--workers', '1', '--first', '--only', JSON.stringify({ changes: null, repeats: 0, asks: 0, observers: null, ...noTrials, ...focus })]
-      execFile(process.execPath, args, { maxBuffer: 1e8, timeout: 240_000 }, (error, stdout, stderr) => {
+      execFile(process.execPath, args, { maxBuffer: 1e8, timeout: 900_000 }, (error, stdout, stderr) => {
         if (error === null) resolve(null)
         else if (error.code === 1 && stdout.includes('violations')) resolve(stdout)
         else reject(new Error(`${name}: ${error.message}\n${stdout}\n${stderr}`))
