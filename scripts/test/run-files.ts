@@ -27,6 +27,11 @@ for (const name of ['deepEqual', 'deepEquals', 'isEquivalent', 'same'] as const)
   }
 }
 
+// A test's timeout is there to end a hang. In the pool, a test may get a quarter of a slow CPU.
+const TIMEOUT_FACTOR = 3
+const { timeoutAfter } = Test.prototype
+Test.prototype.timeoutAfter = function (this: tape.Test, ms) { timeoutAfter.call(this, TIMEOUT_FACTOR * ms) }
+
 function enqueue ([first, ...others]: readonly string[]): void {
   if (first === undefined) return
   const [file = '', module = file] = first.split('=')
