@@ -208,6 +208,9 @@ for (const [name, sequel] of Object.entries({ ...sequels, ...spreads })) {
     const random = seeds.fork()
     if (name in spreads && !dataFiles.includes(cell.file)) continue
     if (!isChosen() || !new RegExp(process.env.CELL ?? '').test(title)) continue
+    // An archive or an exchange reads its own records before it checks the tables. LevelDB answers a read of such a
+    // table by ending the process, which spreads nothing, but would end this test: see `spec/leveldb.md`.
+    if (/^(backup|site): table (truncated|zeroed)[^,]*, running/.test(title)) continue
     test(title, { timeout }, async t => { await sequel(t, { ...cell, title }, random) })
   }
 }

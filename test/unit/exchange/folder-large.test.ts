@@ -98,7 +98,8 @@ test('an interrupted import goes on with its next piece', { timeout }, async (t)
   t.deepEqual(await b.db.keys().all(), [])
   folder.before = () => {}
   folder.calls.length = 0
-  await b.join(folder).flush()
+  // With a short interval, the site would also read pieces to scrub them.
+  await b.join(folder, { intervalMs: 60_000 }).flush()
   t.deepEqual(folder.namesOf('read').filter(name => name.includes('-')), folder.all.slice(2, -1))
   t.ok(await b.hasAll())
 })

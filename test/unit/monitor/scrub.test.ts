@@ -55,7 +55,7 @@ tape('the command, the monitor and the metrics show a repair and a dispute', { t
 })
 
 tape('the monitor warns of a scrub that is overdue, and bears with nodes that know none', { timeout }, async t => {
-  const scrub = { agoMs: 3 * 86_400_000, damagedKeys: 0, overdue: true, repairedKeys: 0, disputedKeys: 0 }
+  const scrub = { agoMs: 3 * 86_400_000, damagedKeys: 0, onlyFiles: false, overdue: true, repairedKeys: 0, disputedKeys: 0 }
   t.same(remarksOnScrubs([{ name: 'a', self: { scrub } }, { name: 'b', self: {} }, { name: 'c', self: null }]), [
     { health: 'fair', text: 'A scrub of a is overdue: the last one ended 72 h ago' }
   ])
