@@ -13,6 +13,8 @@ const places = [['/mnt/disk/backup/shop', 'backup'], ['db1:3000 db2:3000', 'loca
 
 /** What differs from run to run. */
 const different = [
+  // The first scrub may not have ended yet.
+  [/\S+ \S+ ago, clean|none yet/g, 'SCRUB'],
   // Who coordinates, and in which order the three were written.
   [/, coordinates|(?<=greeting) \d/g, ''],
   [/(db\d|^) +\d+(?= )/gm, '$1 POSITION'],
@@ -20,6 +22,8 @@ const different = [
   [/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME'],
   [/\b[0-9a-f]{8,}\b/g, 'ID'],
   [/\d[\d.,]* (m?s|[kMGT]?B)\b/g, 'SIZE'],
+  // A latency is shown only after a slow start.
+  [/ - /g, ' SIZE '],
   // Columns are as wide as what is in them.
   [/ +/g, ' '],
   [/^ | $/gm, '']
