@@ -112,8 +112,11 @@ export class Writer {
   /** Stores a snapshot of all data. `signal` abandons it. */
   async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
     const kernel = requireKernel(this.#replicator)
-    // These checks take time in proportion to the data, and give up on a silent member by themselves.
-    await withSignal([signal], signal => kernel.verify(null, signal))
+    // A check takes time in proportion to the data, and gives up on a silent member by itself. But it first waits for
+    // a database that is not open, whose closing may in turn wait for this archive.
+    const check = (run: (signal: AbortSignal) => Promise<void>): Promise<void> => withSignal([signal], signal =>
+      kernel.db.status === 'open' ? run(signal) : this.#uploader.inTime(run(signal), ending, 'The cluster'))
+    await check(signal => kernel.verify(null, signal))
     const assertUndamaged = kernel.watchDamage()
     const feed: AsyncIterable<Item> = kernel.follow([new Uint8Array(0), HIDDEN_END], signal)
     const items = feed[Symbol.asyncIterator]()
@@ -128,7 +131,7 @@ export class Writer {
         const isLast = range !== null && range.lt === undefined
         if (!isLast && content.length < FILE_BYTES) continue
         // A large snapshot takes long, and counts only with its last part.
-        if (isLast && part > 0) await withSignal([signal], signal => kernel.checkTables(null, signal))
+        if (isLast && part > 0) await check(signal => kernel.checkTables(null, signal))
         assertUndamaged()
         const end = { line: item.line, number: item.number }
         const file = { kind: 'state', time: item.time, end, id, part, isLast } as const
