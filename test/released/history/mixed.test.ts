@@ -99,7 +99,8 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
     }
     for (const [asked, other] of [[old, current], [current, old]] as const) {
       const { stdout } = await runCommand(['status', await monitorOf(asked, [await monitorOf(other, [])])])
-      const versions = [...stdout.matchAll(/^([abc]) {2}.* (\S+)$/gm)].map(([, name, shown]) => [name, shown])
+      const rows = stdout.matchAll(/^([abc]) {2}.*?(?: (\d+\.\d+\.\d+) .*)?$/gm)
+      const versions = [...rows].map(([, name, shown = '-']) => [name, shown])
       t.deepEqual(versions, [['a', release.version], ['b', version], ['c', '-']], `status, from the monitor of ${asked.name}`)
     }
   })
