@@ -114,7 +114,7 @@ const redis: Entrant = {
   use: ({ folder }, use) => withRedis(folder, (nodes) => withClients('redis', nodes.map(({ server }) => server), [{ port: nodes[0]!.port }], use))
 }
 
-/** The limit for three replicas on this machine: three unwrapped stores get the same load, without a log or a sync. */
+/** Three unwrapped stores get the same load, without a log or a sync. */
 const bare: Entrant = {
   name: 'bare',
   system: 'bare',
