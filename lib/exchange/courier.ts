@@ -37,6 +37,8 @@ export interface Standing {
   readonly bytes: number
   /** The delta that is arriving, and how many of its pieces are stored. */
   readonly inbox: { readonly id: string, readonly pieces: number } | null
+  /** The ids of the deltas that have arrived in part, and have left the inbox. */
+  readonly parked?: readonly string[]
 }
 
 /**
@@ -68,6 +70,8 @@ export interface Replica {
    * LEVEL_TOO_LARGE or LEVEL_UPGRADE_NEEDED for a piece that it cannot take; then no data have changed.
    */
   receive (header: Header, piece: Uint8Array, continues?: Remainder): Promise<Receipt>
+  /** Moves a parked delta back to the inbox, if that is empty. Resolves with how many of its pieces are there. */
+  unpark? (id: string): Promise<number>
   /** False if `remainder()` would find nothing, as of the last `standing()`. */
   readonly hasInterrupted?: boolean
   /** What this site lacks of an interrupted delta that a site with this vector may be able to continue. */

@@ -82,6 +82,22 @@ async function storePiece (
   return isWhole ? 'applied' : isLast ? 'stale' : 'stored'
 }
 
+/** Moves a parked delta of one segment back to an empty inbox. Returns how many of its pieces the inbox has then. */
+export async function restoreInbox (draft: Draft, id: string): Promise<number> {
+  const { head, snapshot, author: { now }, scope: { keys } } = draft
+  const entry = head.parked?.find(entry => entry.id === id)
+  if (entry !== undefined && head.inbox === null) {
+    const { key, end } = entry
+    const first = startOf(end)
+    draft.store(keys.inbox, needed((await snapshot.getMany([keys.segment(end)]))[0]))
+    draft.store(keys.segment(end), null)
+    unpark(head, entry)
+    const segment = first > 0 && { first, phase: first }
+    head.inbox = { id, key, pieces: end - first, at: now, patienceMs: PATIENCE_MS, next: null, ...segment }
+  }
+  return head.inbox?.id === id ? head.inbox.pieces : 0
+}
+
 /** The interrupted delta that this one continues; null if that has gone, or has got further meanwhile. */
 function continuedBy ({ head }: Draft, header: Header, remainder: Remainder): Parked | null {
   const { since, id, end } = remainder

@@ -7,7 +7,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
 import { ConfirmedVersions } from './confirmed.ts'
 import type { Courier, CourierHost } from './courier.ts'
-import type { FolderOptions } from './folder/index.ts'
+import type { FolderHost, FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
@@ -35,7 +35,7 @@ export interface RunHost extends Omit<CourierHost, 'replica'> {
   /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
   readonly errors: ErrorReporter
   /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
-  readonly folderCourier?: ((host: CourierHost, options: FolderOptions) => Courier) | undefined
+  readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => Courier) | undefined
   onHead (head: Head): void
 }
 
@@ -70,7 +70,7 @@ export class ExchangeRun {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
       if (folder === undefined) return
       assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
-      this.couriers.push(folderCourier(this.#courierHost, { folder, key, intervalMs }))
+      this.couriers.push(folderCourier({ replica: this.site, scope, direction, onError }, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error

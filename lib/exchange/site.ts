@@ -9,7 +9,7 @@ import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { Draft } from './draft.ts'
 import { EditQueue } from './edits.ts'
 import { Export, exportLatest } from './export.ts'
-import { applyInbox, takePiece } from './inbox.ts'
+import { applyInbox, restoreInbox, takePiece } from './inbox.ts'
 import type { Unfinished } from './local.ts'
 import { versionLocalWrites } from './local.ts'
 import { checkHeader, checkPiece } from './model/admission.ts'
@@ -103,9 +103,12 @@ export class Site implements Replica {
   }
 
   async standing (): Promise<Standing> {
-    const { vector, bytes, keys, inbox } = await this.settle()
-    return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: inbox && { id: inbox.id, pieces: inbox.pieces } }
+    const { vector, bytes, keys, inbox, parked = [] } = await this.settle()
+    const arriving = inbox && { id: inbox.id, pieces: inbox.pieces }
+    return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: arriving, parked: parked.map(({ id }) => id) }
   }
+
+  unpark (id: string): Promise<number> { return this.perform(draft => restoreInbox(draft, id)) }
 
   async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<Outgoing | null> {
     for (;;) {

@@ -15,6 +15,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/archive/s3',
   'unit/archive/s3-proxy',
   'unit/exchange/folder-large',
+  'unit/exchange/folder-restarts',
 
   // These take more than a few seconds, even where `test/support/tier.ts` scales them down.
   'fuzz/connection',

@@ -5,9 +5,9 @@
 import { brotliDecompressSync } from 'node:zlib'
 import test from 'tape'
 import type { Courier, Direction, Link } from '../../lib/exchange/courier.ts'
+import { FolderCourier } from '../../lib/exchange/folder/courier.ts'
 import type { Head } from '../../lib/exchange/folder/files.ts'
 import { decodeHead, nameOf, parseName } from '../../lib/exchange/folder/files.ts'
-import { folderCourier } from '../../lib/exchange/folder/index.ts'
 import type { Vector } from '../../lib/exchange/model/vector.ts'
 import { covers, EMPTY, union } from '../../lib/exchange/model/vector.ts'
 import type { Random } from '../../lib/sim/index.ts'
@@ -32,7 +32,7 @@ const TIMINGS = [
 ] as const
 const OUTAGES: readonly Outage[] = ['EIO', 'EIO', 'unmounted', 'empty', 'hang']
 
-const seen = { deletions: 0, markers: 0, flushes: 0, outages: 0, faults: 0, restarts: 0, 'large deltas': 0 }
+const seen = { deletions: 0, markers: 0, flushes: 0, outages: 0, faults: 0, restarts: 0, 'large deltas': 0, 'spooled deltas': 0 }
 
 class Site {
   readonly store = new ModelStore()
@@ -95,6 +95,7 @@ class Run {
     }
     await this.#checkHealed()
     await this.#checkQuiet()
+    for (const { store } of this.#sites) seen['spooled deltas'] += store.spool.uses
     const what = `${this.#sites.length} sites, delays up to ${this.#timing.delayMsMax / SECOND} s, ${faults} faults`
     return `${what}: ${(written / changed).toFixed(1)} times the changes, ${files} files, ${deletions} deleted`
   }
@@ -111,7 +112,7 @@ class Run {
       if (!/^(E[A-Z]+|LEVEL_EXCHANGE_DAMAGED)$/.test(error.code ?? '')) this.#violate(4, String(error.stack))
     }
     const { intervalMs } = this.#timing
-    site.courier = folderCourier({ replica, direction: site.direction, onError }, { folder, intervalMs })
+    site.courier = new FolderCourier({ replica, direction: site.direction, onError }, site.store.spool, folder, null, intervalMs)
   }
 
   /** Some sites write for a while: many small values, or large ones that overwrite each other. */
@@ -210,7 +211,8 @@ class Run {
     site.read.add(name)
     if (part === 'head') this.#heads.set(id, decodeHead(content))
     if (part === 1) seen['large deltas']++
-    if (part === 1 && this.#isRough && this.#random.chance(0.05)) {
+    // A site that has spooled is an application that is open only briefly.
+    if (part === 1 && this.#isRough && this.#random.chance(site.store.spool.uses > 0 ? 0.3 : 0.05)) {
       this.#world.schedule(1, 'crash in an upload', () => { this.#restart(site) })
     }
     const isFirst = part === 0 || (part === 'head' && !site.written.has(id))

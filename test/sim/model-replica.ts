@@ -6,6 +6,7 @@ import type { Environment } from '../../lib/base/env.ts'
 import type { WaitOptions } from '../../lib/base/wait.ts'
 import { Conditions } from '../../lib/base/wait.ts'
 import type { Outgoing, Receipt, Replica, Standing } from '../../lib/exchange/courier.ts'
+import type { Spool, Spooled } from '../../lib/exchange/folder/spool.ts'
 import type { Header } from '../../lib/exchange/model/delta.ts'
 import type { Dot, Vector } from '../../lib/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../lib/exchange/model/vector.ts'
@@ -20,8 +21,37 @@ interface Version extends Dot {
 export const VERSION_BYTES = 90
 const PIECE_BYTES = 15_000
 
+class ModelSpool implements Spool {
+  /** How many deltas it has stored. */
+  uses = 0
+  #spooled: Spooled | null = null
+  #pieces: Uint8Array[] = []
+
+  async load (): Promise<Spooled | null> { return this.#spooled }
+
+  async store (outgoing: Outgoing): Promise<boolean> {
+    const pieces = this.#pieces
+    for (let isLast = false; !isLast;) {
+      const piece = await outgoing.piece(pieces.length)
+      pieces.push(piece.bytes)
+      ;({ isLast } = piece)
+    }
+    this.#spooled = { header: outgoing.header, pieces: pieces.length, bytes: Buffer.concat(pieces).length }
+    this.uses++
+    return true
+  }
+
+  async piece (_id: string, number: number): Promise<Uint8Array | null> { return this.#pieces[number] ?? null }
+
+  async clear (): Promise<void> {
+    this.#spooled = null
+    this.#pieces = []
+  }
+}
+
 /** What a site keeps across restarts. */
 export class ModelStore {
+  readonly spool = new ModelSpool()
   readonly versions = new Map<string, Version>()
   vector: Vector = EMPTY
   inbox: { readonly id: string, readonly pieces: Version[][] } | null = null

@@ -3,6 +3,7 @@ import { ErrorReporter } from '../../lib/base/error-reporter.ts'
 import type { Receipt } from '../../lib/exchange/courier.ts'
 import type { Header } from '../../lib/exchange/model/delta.ts'
 import { decodeHeader, encodeHeader } from '../../lib/exchange/model/delta.ts'
+import { folderCourier } from '../../lib/exchange/folder/index.ts'
 import type { Head } from '../../lib/exchange/model/head.ts'
 import type { Vector } from '../../lib/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../lib/exchange/options.ts'
@@ -36,7 +37,7 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const run = new ExchangeRun({ kernel, scope, options, direction, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
+  const run = new ExchangeRun({ kernel, scope, options, direction, folderCourier, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
   const done = kernelParts.get(replicator)!.runner.opened().then(() => run.run(stopping.signal)).catch(onError)
   return {

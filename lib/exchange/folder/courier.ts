@@ -10,6 +10,7 @@ import { EncryptedFolder } from './encrypted-folder.ts'
 import { topicOf } from './entry.ts'
 import type { Outcome } from './rounds.ts'
 import { Rounds } from './rounds.ts'
+import type { Spool } from './spool.ts'
 
 /** After rounds that fail, the pause doubles up to this many intervals. */
 const PAUSE_INTERVALS_MAX = 8
@@ -39,14 +40,14 @@ export class FolderCourier implements Courier {
   #wanted = 0
   #last: { readonly number: number, readonly outcome: Outcome } | null = null
 
-  constructor (host: CourierHost, folder: Folder, key: Uint8Array | null, intervalMs: number) {
+  constructor (host: CourierHost, spool: Spool, folder: Folder, key: Uint8Array | null, intervalMs: number) {
     const [{ env }, stop, abandon] = [host.replica, this.#stop.signal, this.#abandon.signal]
     const onHang = (error: Error): void => { if (!stop.aborted) this.#errors.report(error, topicOf(error)) }
     const [to, sends] = [String(folder), host.direction !== 'pull']
     this.#host = host
     this.#intervalMs = intervalMs
     this.#folder = new EncryptedFolder(folder, { key, env, intervalMs, stop, abandon, onHang })
-    this.#rounds = new Rounds(host, this.#folder, intervalMs, stop)
+    this.#rounds = new Rounds(host, spool, this.#folder, intervalMs, stop)
     this.#errors = new ErrorReporter(env, host.onError, Infinity)
     this.#pauses = new Conditions(env)
     this.#flushes = new Conditions(env)

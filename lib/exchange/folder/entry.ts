@@ -59,6 +59,10 @@ export class Entry {
   /** Whether some site has asked for its data to be written again. */
   get isMarked (): boolean { return this.parts.has('damaged') }
 
+  get hasTornHead (): boolean {
+    return this.delta === null && this.failure?.part === 'head' && this.failure.kind === 'torn'
+  }
+
   /** Whether it has a head file whose header is not known, so that it may hold anything. */
   get isUnread (): boolean { return this.delta === null && this.parts.has('head') && !this.isRefused }
 }

@@ -10,6 +10,8 @@ import { memo } from './memo.ts'
 import type { Patience } from './patience.ts'
 import { allowanceFor, nextCompaction } from './plan.ts'
 import { Repairs } from './repairs.ts'
+import type { Spool } from './spool.ts'
+import { Uploader } from './uploader.ts'
 
 /** A delta is arriving if it has got a file within this many intervals. */
 const ARRIVING_INTERVALS = 10
@@ -24,17 +26,22 @@ export class Exporter {
   readonly #replica: Replica
   readonly #patience: Patience
   readonly #stop: AbortSignal
+  readonly #uploader: Uploader
   /** The deltas that were arriving when this node first had a large one to write. */
   #awaited: { readonly entries: readonly Entry[], readonly until: number } | null = null
   readonly #covers = memo(covers)
 
-  constructor (catalog: Catalog, replica: Replica, patience: Patience, stop: AbortSignal) {
+  constructor (catalog: Catalog, replica: Replica, spool: Spool, patience: Patience, stop: AbortSignal) {
     this.repairs = new Repairs(catalog, patience)
     this.#catalog = catalog
     this.#replica = replica
     this.#patience = patience
     this.#stop = stop
+    this.#uploader = new Uploader(catalog, replica, spool, this.abandoned, (...piece) => this.#writePiece(...piece))
   }
+
+  /** Finishes an upload that was interrupted. Call it before `run()`. */
+  async resume (): Promise<void> { await this.#uploader.resume() }
 
   async run ({ vector, bytes }: Standing, isUrgent: boolean): Promise<void> {
     const catalog = this.#catalog
@@ -47,7 +54,7 @@ export class Exporter {
       if (repair === null) this.#awaited = null
       return
     }
-    const news = await this.#write(catalog.published, isUrgent)
+    const news = await this.#write(catalog.published, isUrgent, true)
     if (news === null) return
     // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
     const allowance = allowanceFor(news.bytes, this.#patience.chance())
@@ -57,7 +64,7 @@ export class Exporter {
   }
 
   /** Null if the site has nothing beyond `since`, or waits for a delta that is arriving. */
-  async #write (since: Vector, isUrgent: boolean): Promise<StoredDelta | null> {
+  async #write (since: Vector, isUrgent: boolean, maySpool = false): Promise<StoredDelta | null> {
     if (!isUrgent && this.#isWaiting()) return null
     const id = newId(this.#replica.cluster, this.#replica.env)
     const outgoing = await this.#replica.export(since, id)
@@ -66,14 +73,17 @@ export class Exporter {
       const first = await outgoing.piece(0)
       if (!first.isLast && !isUrgent && this.#yields()) return null
       this.#awaited = null
-      const body = first.isLast ? first.bytes : await this.#writePieces(outgoing, first.bytes)
-      return await this.#catalog.createHead({ header: outgoing.header, body })
+      if (first.isLast || !maySpool || !await this.#uploader.spool(outgoing)) {
+        const body = first.isLast ? first.bytes : await this.#writePieces(outgoing, first.bytes)
+        return await this.#catalog.createHead({ header: outgoing.header, body })
+      }
     } catch (error) {
       this.abandoned.add(id)
       throw error
     } finally {
       await outgoing.close()
     }
+    return await this.#uploader.resume()
   }
 
   /** A large delta that is arriving may be the same data, from another node of this site or from a compaction. */
@@ -90,24 +100,29 @@ export class Exporter {
     return this.#awaited.entries.some(entry => this.#isArriving(entry))
   }
 
-  #isArriving ({ id, parts, delta, isMarked, isRefused, changedAt }: Entry): boolean {
+  #isArriving ({ id, parts, delta, isOwn, isMarked, isRefused, changedAt }: Entry): boolean {
     if (parts.size === 0 || delta?.isComplete === true || delta?.isReplaced === true) return false
     if (isMarked || isRefused || this.abandoned.has(id)) return false
+    // In a site of one node, its own pieces are those of an earlier run.
+    if (isOwn && this.#replica.members === 1) return false
     return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#patience.intervalMs
   }
 
   async #writePieces (outgoing: Outgoing, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {
-    const pause = backoff(this.#replica.env, this.#patience.intervalMs, Infinity)
-    // One failure on a bad line must not cost all earlier pieces.
-    const attempt = async (create: () => Promise<void>): Promise<void> => {
-      let attempts = 0
-      await retry(create, { when: () => ++attempts < PIECE_ATTEMPTS, pause, signal: this.#stop })
-    }
     let [piece, bytes] = [{ bytes: first, isLast: false }, 0]
     for (let number = 0; ; piece = await outgoing.piece(++number)) {
-      await this.#catalog.createPiece(outgoing.header.id, number, piece.bytes, attempt)
+      await this.#writePiece(outgoing.header.id, number, piece.bytes)
       bytes += piece.bytes.length
       if (piece.isLast) return { pieces: number + 1, bytes }
     }
+  }
+
+  async #writePiece (id: string, number: number, piece: Uint8Array): Promise<void> {
+    const pause = backoff(this.#replica.env, this.#patience.intervalMs, Infinity)
+    // One failure on a bad line must not cost all earlier pieces.
+    await this.#catalog.createPiece(id, number, piece, async create => {
+      let attempts = 0
+      await retry(create, { when: () => ++attempts < PIECE_ATTEMPTS, pause, signal: this.#stop })
+    })
   }
 }

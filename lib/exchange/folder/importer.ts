@@ -31,15 +31,24 @@ export class Importer {
       const due = this.#candidates(vector, this.#catalog.view.deltas)
         .filter(delta => !tried.has(delta) && this.#isWorthTrying(delta))
       if (due[0] === undefined) return vector
-      const { inbox } = due[0].pieces > 0 ? await this.#replica.standing() : { inbox: null }
-      const begun = due.find(({ entry }) => entry.id === inbox?.id)
-      const delta = begun ?? due[0]
+      const { delta, stored } = await this.#choose(due[0], due)
       tried.add(delta)
       // If all pieces are stored, the last one is given again: its receipt tells when they are applied.
-      const first = begun === undefined ? 0 : Math.max(0, Math.min(inbox?.pieces ?? 0, delta.pieces - 1))
+      const first = Math.max(0, Math.min(stored, delta.pieces - 1))
       if (await this.#import(delta, first)) vector = union(vector, delta.vector)
       else await this.#catalog.readHeads()
     }
+  }
+
+  /** Prefers a delta that has arrived in part to a large `best`. `stored`: how many of its pieces are in the inbox. */
+  async #choose (best: StoredDelta, due: readonly StoredDelta[]): Promise<{ delta: StoredDelta, stored: number }> {
+    if (best.pieces === 0) return { delta: best, stored: 0 }
+    const { inbox, parked = [] } = await this.#replica.standing()
+    const begun = due.find(({ entry }) => entry.id === inbox?.id)
+    if (begun !== undefined) return { delta: begun, stored: inbox?.pieces ?? 0 }
+    const delta = due.find(({ entry }) => parked.includes(entry.id))
+    if (delta === undefined) return { delta: best, stored: 0 }
+    return { delta, stored: await this.#replica.unpark?.(delta.entry.id) ?? 0 }
   }
 
   /** A file that could not be read is retried by the catalog. */

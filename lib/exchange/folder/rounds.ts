@@ -13,6 +13,7 @@ import { nameOf, WrongKeyError } from './files.ts'
 import { Importer } from './importer.ts'
 import { memo } from './memo.ts'
 import { Patience } from './patience.ts'
+import type { Spool } from './spool.ts'
 import { Verifier } from './verifier.ts'
 
 /** Files arrive in any order, so one that is missing is reported only after this many intervals. */
@@ -47,7 +48,7 @@ export class Rounds {
   readonly #lacking = memo((vector: Vector, entries: readonly Entry[]) => entries.filter(entry =>
     entry.delta === null ? entry.isUnread : !entry.isRefused && !covers(vector, entry.delta.vector)))
 
-  constructor (host: CourierHost, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
+  constructor (host: CourierHost, spool: Spool, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
     const { replica } = host
     this.#host = host
     this.#folder = folder
@@ -55,7 +56,7 @@ export class Rounds {
     this.#catalog = new Catalog(folder, replica, this.#patience)
     this.#importer = new Importer(this.#catalog, replica, stop)
     this.#verifier = new Verifier(this.#catalog, this.#patience)
-    this.#exporter = new Exporter(this.#catalog, replica, this.#patience, stop)
+    this.#exporter = new Exporter(this.#catalog, replica, spool, this.#patience, stop)
     this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
   }
 
@@ -118,6 +119,8 @@ export class Rounds {
     const marked = this.#catalog.view.irregular
       .flatMap(({ delta, isMarked, isRefused }) => isMarked && !isRefused ? delta ?? [] : [])
     await this.#verifier.verify(marked.filter(({ vector }) => covers(standing.vector, vector)), isUrgent)
+    // A torn head file of this site may be the last file of the upload that is to be finished.
+    if (this.#mayWrite(isUrgent, ({ isOwn, hasTornHead }) => isOwn && hasTornHead)) await this.#exporter.resume()
     if (this.#mayWrite(isUrgent)) await this.#exporter.run(standing, isUrgent)
     await this.#verifier.scrub(standing.vector)
   }
@@ -127,14 +130,14 @@ export class Rounds {
     await this.#cleaner.sweep(vector, this.#exporter.abandoned)
   }
 
-  #mayWrite (isUrgent: boolean): boolean {
+  #mayWrite (isUrgent: boolean, isIgnored = (_entry: Entry): boolean => false): boolean {
     const { listings, view: { irregular: entries, deltas } } = this.#catalog
     // A site whose key was forgotten must not put its data in the clear where all others are encrypted.
     const isEncrypted = ({ failure }: Entry): boolean => failure?.error.cause instanceof WrongKeyError
     if (!this.#folder.hasKey && deltas.length === 0 && entries.some(isEncrypted)) return false
     // Without one header, the folder may seem to lack everything.
     const limit = deltas.length === 0 && !isUrgent ? ALL_UNREAD_LISTINGS : SOME_UNREAD_LISTINGS
-    return listings > limit || !entries.some(({ isUnread }) => isUnread)
+    return listings > limit || !entries.some(entry => entry.isUnread && !isIgnored(entry))
   }
 
   #faultOf ({ delta, objection, failure }: Entry, vector: Vector): Fault | null {

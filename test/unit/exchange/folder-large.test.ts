@@ -138,6 +138,55 @@ test('an upload survives a failed piece, and leaves nothing on a full disk', { t
   t.ok(folder.namesOf('create').filter(name => name === folder.all[2]).length > 1, 'the same piece was tried again')
 })
 
+/** Opens the application, and closes it once the folder has taken two files. The third is left half-written. */
+async function useBriefly (db: MemoryLevel, folder: WatchedFolder, write: () => Promise<void>, key?: string) {
+  const replicator = Replicator(db)
+  await write()
+  let [created, isCut] = [0, false]
+  folder.before = (call, name) => {
+    if (call === 'create' && ++created > 2 && !isCut) {
+      isCut = true
+      folder.files.set(name, Uint8Array.of(1))
+    }
+    if (isCut) throw systemError('ENOTCONN')
+  }
+  const sync = exchange(replicator, { name: 'test', site: 'a', folder, key, intervalMs: 10, onError: () => {} })
+  let isFlushed = null as boolean | null
+  const flushed = sync.flush({ timeoutMs: 10_000 }).then(() => { isFlushed = true }, () => { isFlushed = false })
+  await until(() => isFlushed !== null || (isCut && linkErrorOf(sync) !== null))
+  await sync.close()
+  await flushed
+  await replicator.release()
+  folder.before = () => {}
+  return isFlushed === true
+}
+
+for (const change of ['nothing', 'the data', 'the key']) {
+  test(`an upload continues after each restart, while ${change} changes`, { timeout }, async (t) => {
+    const [db, folder] = [new MemoryLevel(), new WatchedFolder()]
+    t.teardown(() => db.close())
+    const photos = Array.from({ length: 18 }, (_, i) => `photo ${i + 10}`)
+    const keyOf = (start: number): string | undefined => change === 'the key' && start > 1 ? 'ab'.repeat(32) : undefined
+    const write = async (start: number): Promise<void> => {
+      if (start === 0) await db.batch(photos.map(key => ({ type: 'put', key, value: key.repeat(40_000) })))
+      if (start === 0 || change !== 'the data') return
+      await db.put(photos[0] as string, `edit ${start}`)
+      await db.del(photos[start] as string)
+      await db.del(photos.at(-start) as string)
+      await db.put(`note ${start}`, '')
+    }
+    let start = 0
+    while (start < 8 && !await useBriefly(db, folder, () => write(start), keyOf(start))) start++
+    t.ok(start > 2 && start < 8, `finished in start ${start}`)
+    const b = new Site(t, 'b')
+    await b.join(folder, { key: keyOf(start) }).flush()
+    // The released database shows the replicator's records, too.
+    const written = await db.iterator({ lt: 'z' }).all()
+    t.ok(written.length > 9 && JSON.stringify(await b.db.iterator().all()) === JSON.stringify(written), 'all has arrived')
+    t.deepEqual(b.errors, [])
+  })
+}
+
 test('a large delta waits for one that is arriving, but not for ever', { timeout }, async (t) => {
   const folder = new WatchedFolder()
   let pieces = 0

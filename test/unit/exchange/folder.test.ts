@@ -197,6 +197,8 @@ for (const [what, own, other, code, message] of strangers) {
     t.equal(error?.code, code)
     t.match(error?.message ?? '', message)
     t.ok(error?.message.includes(foreign[0] as string))
+    // A write that is under way during the jump would time out.
+    await sites.pass(2)
     await sites.jump(2 * LEFTOVER_MS)
     t.deepEqual([await b.keys(), b.errors.length], [['a'], 1])
     t.deepEqual([sites.folder.all.length, sites.folder.namesOf('delete')], [3, []])

@@ -1,0 +1,121 @@
+/** Uploads a large delta from the spool, across restarts. See `spec/exchange-folder.md`, "Continuing an upload". */
+import type { Outgoing, Replica } from '../courier.ts'
+import { covers } from '../model/vector.ts'
+import type { Catalog } from './catalog.ts'
+import type { Entry, StoredDelta } from './entry.ts'
+import { blamesDelta } from './entry.ts'
+import { isIdOf } from './files.ts'
+import type { Spool, Spooled } from './spool.ts'
+
+const FULL_DISK: readonly unknown[] = ['ENOSPC', 'EDQUOT']
+
+export type PieceWriter = (id: string, number: number, piece: Uint8Array) => Promise<void>
+
+export class Uploader {
+  readonly #catalog: Catalog
+  readonly #replica: Replica
+  readonly #spool: Spool
+  readonly #abandoned: Set<string>
+  readonly #writePiece: PieceWriter
+  /** Whether the spool may have records. */
+  #isUsed = true
+  /** Whether the folder has shown an upload of this site that an earlier run did not finish. */
+  #wasInterrupted: boolean | null = null
+
+  /** `abandoned`: gets the ids of the uploads that are given up. */
+  constructor (catalog: Catalog, replica: Replica, spool: Spool, abandoned: Set<string>, writePiece: PieceWriter) {
+    this.#catalog = catalog
+    this.#replica = replica
+    this.#spool = spool
+    this.#abandoned = abandoned
+    this.#writePiece = writePiece
+  }
+
+  /** Finishes the upload that is in the spool, if it is still of use, and empties the spool. */
+  async resume (): Promise<StoredDelta | null> {
+    this.#wasInterrupted ??= this.#catalog.view.irregular.some(({ isOwn, parts }) =>
+      isOwn && parts.has(0) && !parts.has('head'))
+    if (!this.#isUsed) return null
+    const spooled = await this.#spool.load()
+    const delta = spooled !== null && this.#isOfUse(spooled) ? await this.#upload(spooled) : null
+    await this.#spool.clear()
+    this.#isUsed = false
+    return delta
+  }
+
+  /** Copies a large delta for `resume()`, if this site's uploads get interrupted. False: upload it directly. */
+  async spool (outgoing: Outgoing): Promise<boolean> {
+    if (this.#wasInterrupted !== true || this.#replica.members > 1) return false
+    this.#isUsed = true
+    return (this.#wasInterrupted = await this.#spool.store(outgoing))
+  }
+
+  #isOfUse ({ header }: Spooled): boolean {
+    const { cluster, site, members } = this.#replica
+    const { published } = this.#catalog
+    const isOwn = header.site === site && isIdOf(header.id, cluster)
+    if (members > 1 || !isOwn || this.#abandoned.has(header.id)) return false
+    try {
+      this.#replica.check(header)
+    } catch (error) {
+      if (blamesDelta(error)) return false
+      throw error
+    }
+    const entry = this.#entryOf(header.id)
+    if (entry?.parts.has('head') === true && !entry.hasTornHead) return false
+    return covers(published, header.since) && !covers(published, header.vector)
+  }
+
+  /** Null if it cannot be finished. */
+  async #upload ({ header, pieces, bytes }: Spooled): Promise<StoredDelta | null> {
+    const { id } = header
+    try {
+      const entry = this.#entryOf(id)
+      if (entry?.hasTornHead === true) await this.#catalog.delete(entry, 'head')
+      if (!await this.#checkLastPieces(id)) return this.#abandon(id)
+      const listed = new Set(this.#entryOf(id)?.parts)
+      for (let number = 0; number < pieces; number++) {
+        if (listed.has(number)) continue
+        const piece = await this.#spool.piece(id, number)
+        if (piece === null) return this.#abandon(id)
+        await this.#writePiece(id, number, piece)
+      }
+      return await this.#catalog.createHead({ header, body: { pieces, bytes } })
+    } catch (error) {
+      // After any other error, the pieces stay for the next round.
+      if (FULL_DISK.includes((error as { code?: unknown }).code)) {
+        this.#abandon(id)
+        this.#wasInterrupted = false
+      }
+      throw error
+    }
+  }
+
+  /** Deletes the last pieces while they are torn. False if the one before them is sealed with another key. */
+  async #checkLastPieces (id: string): Promise<boolean> {
+    const catalog = this.#catalog
+    const entry = this.#entryOf(id)
+    if (entry === undefined) return true
+    for (const number of [...entry.parts].filter(part => typeof part === 'number').sort((a, b) => b - a)) {
+      if (entry.verified.has(number) || await catalog.read(entry, number) !== null) return true
+      if (entry.failure?.part !== number) continue
+      const { kind, error } = entry.failure
+      if (kind === 'unreadable') throw error
+      if (kind !== 'torn') {
+        catalog.onRecovered(entry)
+        return false
+      }
+      await catalog.delete(entry, number)
+    }
+    return true
+  }
+
+  #abandon (id: string): null {
+    this.#abandoned.add(id)
+    return null
+  }
+
+  #entryOf (id: string): Entry | undefined {
+    return this.#catalog.view.entries.find(entry => entry.id === id)
+  }
+}
