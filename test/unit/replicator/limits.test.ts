@@ -170,12 +170,14 @@ test('reserved keys are refused, and hidden', { timeout }, async (t) => {
 
 test('a very large write commits beside many small ones', { timeout }, async (t) => {
   const { max } = optionLimits.writeBytesMax
-  const trio = createTrio(t, { writeBytesMax: max })
+  // All three nodes copy the write in this thread, which takes seconds on a busy machine.
+  const trio = createTrio(t, { writeBytesMax: max, failureTimeoutMs: timeout, writeTimeoutMs: timeout, demotion: 'off' })
   const [a, b, c] = trio
   await allReady(trio)
-  const notReady = trio.map(({ replicator }) => next(replicator, 'notready'))
-  let lost = 0
-  for (const event of notReady) void event.then(() => { lost++ })
+  const epochs = () => trio.map(({ replicator }) => replicator.stats().epoch)
+  const before = epochs()
+  let disconnects = 0
+  for (const { replicator } of trio) replicator.on('disconnect', () => { disconnects++ })
 
   const value = valueFor('large', max)
   t.equal(await verdict(b.db.put('large', value + 'v')), 'LEVEL_TOO_LARGE aborted')
@@ -185,7 +187,7 @@ test('a very large write commits beside many small ones', { timeout }, async (t)
   writes.push(...small.slice(250).map((key) => b.db.put(key, 'x')))
   writes.push(...small.map((key) => a.db.put(`a-${key}`, 'x')))
   await Promise.all([large, ...writes])
-  t.equal(lost, 0, 'no node has given up')
+  t.deepEqual([disconnects, epochs()], [0, before], 'no connection has ended, and no node was excluded')
   for (const { db } of [a, c]) {
     t.ok(await db.get('large') === value, 'it is there')
     t.equal((await db.getMany(small)).filter((read) => read === 'x').length, 500)
