@@ -4,11 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { shortRunFlags } from '../../test/support/node-flags.ts'
 import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
 import { readTap, skippedIn } from './read-tap.ts'
 import { takeTurn } from './take-turn.ts'
+import { downloads } from './tiers.ts'
 
 export interface JobResult {
   passed: number
@@ -61,13 +63,15 @@ interface Run {
 
 async function runTape ({ files, tier }: Job): Promise<Run> {
   const { args, remove } = await compileJob(files)
-  const env = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier }
+  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier }
+  // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
+  if (!files.some(downloads)) delete env.NODE_EXTRA_CA_CERTS
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, args, { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
+  const child = spawn(process.execPath, [...shortRunFlags, ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 

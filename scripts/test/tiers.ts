@@ -100,6 +100,11 @@ export function isInQuickTier (file: string): boolean {
   return exceptions.includes(nameOf(file)) || !fullTierOnly.some(name => isNamedBy(file, name))
 }
 
+/** Whether the file may install packages with npm. */
+export function downloads (file: string): boolean {
+  return ['cluster/reload', 'unit/adapters'].some(name => isNamedBy(file, name))
+}
+
 /** Whether the quick tier runs only a part of the file. */
 export function isScaled (file: string): boolean {
   return readFileSync(file, 'utf8').includes("/support/tier.ts'")

@@ -10,6 +10,7 @@ import { bundle } from '../support/cluster/compile.ts'
 import type { Reply } from './page/member.ts'
 import { remote } from './remote.ts'
 import type { Remote } from './remote.ts'
+import { shortRunFlags } from '../support/node-flags.ts'
 
 let script: string | null = null
 
@@ -35,7 +36,7 @@ export async function startServers (lifetime: Lifetime, names: readonly string[]
 
 async function startServer (lifetime: Lifetime, location: string, options: ReplicatorOptions): Promise<Server> {
   script ??= join(bundle({ server: 'test/browser/server.ts' }), 'server.js')
-  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: ['--enable-source-maps'], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
+  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: [...shortRunFlags], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
   let stderr = ''
   child.stderr?.setEncoding('utf8').on('data', (text) => { stderr += text })
   const exit = once(child, 'close')

@@ -13,6 +13,7 @@ import { Random } from '../../lib/sim/index.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import type { Answer, Calls, Operation, SiteConfig } from '../support/cluster/site-process.ts'
 import { credentials, serveBucket } from '../unit/archive/s3-server.ts'
+import { shortRunFlags } from '../support/node-flags.ts'
 
 const seconds = Number(process.env.EXCHANGE_SECONDS ?? 10)
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
@@ -35,7 +36,7 @@ class SiteNode {
   }
 
   async start (): Promise<void> {
-    const child = this.#child = fork(this.#script, [JSON.stringify(this.config)], { execArgv: ['--enable-source-maps'] })
+    const child = this.#child = fork(this.#script, [JSON.stringify(this.config)], { execArgv: [...shortRunFlags] })
     child.on('message', (answer: Answer) => {
       if (answer.id === undefined) this.errors.push(answer.error as string)
       else this.#calls.get(answer.id)?.(answer)

@@ -8,6 +8,7 @@ import { runSeed } from './run-seed.ts'
 import type { SimSettings } from './settings.ts'
 import { drawSettings, faultKinds, readSettings } from './settings.ts'
 import { shrink } from './shrink.ts'
+import { shortRunFlags } from '../support/node-flags.ts'
 
 const folder = new URL('./seeds/', import.meta.url)
 
@@ -16,7 +17,7 @@ tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   const workers = isQuick ? ['--workers', '1'] : []
   const [from, to] = isQuick ? [1, 2] : isRest ? [3, 6] : [1, 12]
   const program = join(bundle({ main: 'test/sim/main.ts' }), 'main.js')
-  const args = ['--enable-source-maps', program, '--seeds', String(to - from + 1), '--from', String(from), ...workers]
+  const args = [...shortRunFlags, program, '--seeds', String(to - from + 1), '--from', String(from), ...workers]
   const output = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { maxBuffer: 1e8 }, (error, stdout, stderr) => { resolve(error === null ? stdout : `${stdout}\n${stderr}\n${error.message}`) })
   })

@@ -11,6 +11,7 @@ import type { Test } from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { mirror } from '../../lib/live/client/index.ts'
 import { bundle } from './cluster/compile.ts'
+import { shortRunFlags } from './node-flags.ts'
 
 let program: string | null = null
 
@@ -63,7 +64,7 @@ export class Service {
   run (i: number): void {
     const node = this.#nodes[i]!
     program ??= join(bundle({ main: 'examples/service/main.ts' }), 'main.js')
-    node.child = spawn(process.execPath, ['--enable-source-maps', program], { env: { ...process.env, ...node.env }, stdio: ['ignore', 'pipe', 'pipe'] })
+    node.child = spawn(process.execPath, [...shortRunFlags, program], { env: { ...process.env, ...node.env }, stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [node.child.stdout, node.child.stderr]) stream?.setEncoding('utf8').on('data', (text: string) => { this.output += text })
   }
 

@@ -7,6 +7,7 @@ import type { ReplicatorStats } from '../../../index.ts'
 import { compile } from './compile.ts'
 import { releaseFile } from './messages.ts'
 import type { Failure, NodeConfig, NodeMethod, NodeMethods, Reply, SyncPhase } from './messages.ts'
+import { shortRunFlags } from '../node-flags.ts'
 
 /** The events after which statistics may be others. */
 const CHANGES = ['ready', 'notready', 'view', 'sync', 'failed']
@@ -76,7 +77,7 @@ export class ClusterNode extends EventEmitter {
     if (this.#child !== null) throw new Error(`${this.name} is running`)
     const config = { ...this.config, ...options }
     const child = fork(compile().script, [JSON.stringify(config)], {
-      execArgv: ['--enable-source-maps'],
+      execArgv: [...shortRunFlags],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc']
     })

@@ -21,7 +21,10 @@ export function compileCommand (): string {
   return (command ??= join(bundle({ command: 'bin/quorum-level.ts' }), 'command.js'))
 }
 
-/** Compiles programs of this repository, by their names. Gives their folder, which is there as long as this process. */
+/**
+ * Compiles programs of this repository, by their names. Gives their folder, which is there as long as this process.
+ * There are no source maps: loading them would double the time of each start.
+ */
 export function bundle (entryPoints: Record<string, string>): string {
   const temporary = join(root, '.tmp')
   mkdirSync(temporary, { recursive: true })
@@ -35,9 +38,7 @@ export function bundle (entryPoints: Record<string, string>): string {
     splitting: true,
     packages: 'external',
     platform: 'node',
-    format: 'esm',
-    sourcemap: 'inline',
-    sourcesContent: false
+    format: 'esm'
   })
   return folder
 }
