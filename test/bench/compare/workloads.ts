@@ -108,16 +108,18 @@ const reading: Workload = {
   suits: async ({ cluster }) => await cluster?.participant.call('hasFeeds') ?? true,
   async prepare (contender, { warmUpWrites }) {
     for (const node of contender.cluster?.nodes ?? []) await node.call('followQuietRange')
-    await whileReading(contender, () => warm(contender, onCoordinator(contender.clients), lone, warmUpWrites / 5))
+    // At the usual rate, V8 would still be optimising the reads in the last round.
+    const write = (): Promise<void> => warm(contender, onCoordinator(contender.clients), lone, warmUpWrites / 5)
+    await whileReading(contender, 8 * rangesPerSecond, write)
   },
   round: (contender, { settings }) =>
-    whileReading(contender, () => loadRound(contender, onCoordinator(contender.clients), lone, settings.roundMs)),
+    whileReading(contender, rangesPerSecond, () => loadRound(contender, onCoordinator(contender.clients), lone, settings.roundMs)),
   finish: ({ cluster }) => Promise.all((cluster?.nodes ?? []).map((node) => node.call('unfollow')))
 }
 
-async function whileReading<T> ({ cluster }: Contender, measure: () => Promise<T>): Promise<T> {
+async function whileReading<T> ({ cluster }: Contender, perSecond: number, measure: () => Promise<T>): Promise<T> {
   const nodes = cluster?.nodes ?? []
-  await Promise.all(nodes.map((node) => node.call('startReading', rangesPerSecond)))
+  await Promise.all(nodes.map((node) => node.call('startReading', perSecond)))
   const result = await measure()
   const counts = await Promise.all(nodes.map((node) => node.call('stopReading')))
   if (counts.includes(0)) throw new Error('a node has read nothing')
@@ -140,7 +142,8 @@ function mixed (name: string, readShare: number): Workload {
         await contender.clients[0]!.call('fill', { entries: settings.mixedKeys, valueBytes, numbered: true })
         contender.wrote(settings.mixedKeys)
       }
-      await run(contender, contender.clients, specOf(settings), 2 * settings.warmUpWrites)
+      // Three processes compile the reads, and the writes of both roles. A peer's server compiles nothing.
+      await run(contender, contender.clients, specOf(settings), (contender.cluster === null ? 1 : 15) * settings.warmUpWrites)
     },
     round: (contender, { settings }) => loadRound(contender, contender.clients, specOf(settings), settings.roundMs)
   }

@@ -13,7 +13,7 @@ const pool = randomBytes(768 * 1024).toString('base64')
 
 /** 16 characters, never the same twice. */
 export function freshKey (): string {
-  return half() + half()
+  return digits(6) + digits(5) + digits(5)
 }
 
 /** Of equal length, so that they sort by their numbers. */
@@ -30,7 +30,7 @@ export function bytesOf (entries: number, valueBytes: number): number {
   return entries * (keyBytes + valueBytes)
 }
 
-// The first digit is always a 1, so that all have eight.
-function half (): string {
-  return Math.floor((1 + Math.random()) * 36 ** 7).toString(36)
+/** Numbers of up to 31 bits are quick to print. The first digit is always a 1, so that the length is fixed. */
+function digits (count: number): string {
+  return Math.floor((1 + Math.random()) * 36 ** (count - 1)).toString(36)
 }

@@ -12,9 +12,11 @@ export async function openLevel (location: string): Promise<Level> {
 
 /** A database as it comes, or as it is after wrapping. Whoever wraps it decides about `sync`. */
 export function levelWriter (db: Level, sync = false): Writer {
+  // On Node.js 20, abstract-level takes some microseconds for each operation to copy any options.
+  const options = (sync ? { sync } : undefined) as { sync?: boolean }
   return {
-    put: (key, value) => db.put(key, value, { sync }),
-    batch: (entries) => db.batch(entries.map(putOf), { sync }),
+    put: (key, value) => db.put(key, value, options),
+    batch: (entries) => db.batch(entries.map(putOf), options),
     get: (key) => db.get(key)
   }
 }
