@@ -29,6 +29,7 @@ type Originals = [put: () => Method, del: () => Method, batch: () => Method, cle
 export type Conditions = Map<number, { readonly condition: Condition | null, readonly ifValue: unknown }>
 
 const CONDITIONS = Symbol('conditions')
+const COPIED = Symbol('copied')
 
 /** What was read of the operations that these options belong to. */
 export function conditionsIn (options: object): Conditions | undefined {
@@ -81,10 +82,10 @@ export function interceptWriteCalls (
   const methods: Methods = {
     put: (key, value, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'put', key, value }, options)
-      : put().call(level, key, value, options),
+      : put().call(level, key, value, cheapToCopy(options)),
     del: (key, options) => isObject(options) && isSpecial(options) && isNew(options)
       ? writeOne({ type: 'del', key }, options)
-      : del().call(level, key, options),
+      : del().call(level, key, cheapToCopy(options)),
     batch: (...args) => {
       if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, warn) : batch().call(level)
       const [operations] = args
@@ -96,7 +97,7 @@ export function interceptWriteCalls (
       const isRead = needsReading(options) || options['keepTtl'] === true
       return Array.isArray(operations) && (isRead || operations.some(needsReading)) && isNew(options)
         ? writeAll(operations, options)
-        : batch().apply(level, args)
+        : args.length === 2 ? batch().call(level, operations, cheapToCopy(args[1])) : batch().apply(level, args)
     }
   }
   for (const [name, original] of [['put', put], ['del', del], ['batch', batch]] as const) {
@@ -258,6 +259,19 @@ function note (conditions: Conditions, index: number, level: PrivateLevel, opera
 }
 
 /** `enumerable`: where the options may be copied. Without its step, a write would leave its transaction. */
+/**
+ * abstract-level spreads the options into each operation, and adds properties. For an ordinary object, the V8 of
+ * Node.js 20 makes new hidden classes for that each time, which costs more than all the rest of a write. It does not
+ * for an object with a property that is not enumerable.
+ */
+function cheapToCopy (options: unknown): unknown {
+  if (!isObject(options) || Object.isFrozen(options)) return options
+  const isOrdinary = Object.getPrototypeOf(options) === Object.prototype &&
+    Reflect.ownKeys(options).length === Object.keys(options).length
+  if (!isOrdinary) return options
+  return Object.defineProperty(Object.assign({}, options), COPIED, { value: true })
+}
+
 function carrying (options: Given, conditions: Conditions, step: TransactionStep | null, enumerable: boolean): Given {
   const carrier = Object.defineProperty({ ...options }, CONDITIONS, { value: conditions, enumerable })
   return step === null ? carrier : Object.defineProperty(carrier, 'snapshot', { value: step, enumerable })
