@@ -279,6 +279,7 @@ export class Runner {
       get age () { return runner.node.core?.clock.age ?? 0 },
       onUnknownOption: option => { this.notices.warn(ignoredOptionWarning(option)) },
       lookUp: keys => (this.readsLocally ? null : this.node.requests.lookUp(keys)),
+      lookUpRange: range => (this.readsLocally ? null : this.node.requests.lookUpRange(range)),
       waitForKeys: keys => waitFor(node => node.requests.waitForKeys(keys)),
       waitForRange: (range: ByteRange) => waitFor(node => node.requests.waitForRange(range)),
       onStoreOpening: () => this.#reopen({ type: 'opening' }).lock(),

@@ -2,10 +2,20 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Data, Format, PrivateLevel } from './private-api.ts'
 
 const encoder = new TextEncoder()
+/** V8 keeps so many bytes in its heap. The encoder allocates outside it, which is slow. */
+const SHORT_TEXT_MAX = 64
 
 /** Key or value as bytes. Not a copy, if it was bytes already. */
 export function toBytes (data: Data): Uint8Array {
-  return typeof data === 'string' ? encoder.encode(data) : data
+  if (typeof data !== 'string') return data
+  if (data.length > SHORT_TEXT_MAX) return encoder.encode(data)
+  const bytes = new Uint8Array(data.length)
+  for (let i = 0; i < data.length; i++) {
+    const code = data.charCodeAt(i)
+    if (code > 0x7f) return encoder.encode(data)
+    bytes[i] = code
+  }
+  return bytes
 }
 
 /**

@@ -14,6 +14,12 @@ export interface Lookup {
   readonly confirmed: Promise<boolean> | null
 }
 
+/** What the log has for a range, as of the call of its read. */
+export interface RangeLookup extends Pick<Lookup, 'confirmed'> {
+  /** The unapplied operations in the range, in the order of the log. Read the rest from the store, in this turn. */
+  readonly operations: readonly Operation[]
+}
+
 /**
  * What stands between the intercepted database and the replication core. The wrapped database asks it
  * before each read and gives it each write.
@@ -46,6 +52,8 @@ export interface Gate {
   onUnknownOption (option: string): void
   /** Null if the log cannot answer this read now: then it uses `waitForKeys()`. */
   lookUp (keys: readonly Uint8Array[]): Lookup | null
+  /** The same for a range, which then uses `waitForRange()`. */
+  lookUpRange (range: ByteRange): RangeLookup | null
   /** Null if the storage may be read now, else a promise; after it, the read must be issued in the same turn. */
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null
   /** The same for a range. */

@@ -24,6 +24,8 @@ export interface FeedOptions {
   /** Turns an item of the iterator below into one of ours. */
   map: ((item: unknown) => unknown) | null
   signal: AbortSignal | null | undefined
+  /** Called if the wait ends without a call of `open`. */
+  onAbandoned?: () => void
 }
 
 /**
@@ -33,13 +35,15 @@ export interface FeedOptions {
 export class IteratorFeed {
   readonly #open: () => PrivateIterator
   readonly #map: ((item: unknown) => unknown) | null
+  readonly #onAbandoned: (() => void) | undefined
   #inner: PrivateIterator | null = null
   #opened: Promise<PrivateIterator> | null = null
   #settle: { resolve: (inner: PrivateIterator) => void, reject: (error: unknown) => void } | null = null
   #seek: { target: Data, options: object } | null = null
   #unlisten: (() => void) | null = null
 
-  constructor ({ wait, open, map, signal }: FeedOptions) {
+  constructor ({ wait, open, map, signal, onAbandoned }: FeedOptions) {
+    this.#onAbandoned = onAbandoned
     this.#open = open
     this.#map = map
 
@@ -79,6 +83,7 @@ export class IteratorFeed {
 
   /** The user closes the iterator. Ends the wait, because closing waits for a pending next(). */
   onClose (): void {
+    if (this.#settle === null) return
     this.#abandon(new IteratorError('LEVEL_ITERATOR_NOT_OPEN', 'Error', 'Iterator is not open: it was closed'))
   }
 
@@ -107,6 +112,7 @@ export class IteratorFeed {
     if (settle === null) return
     this.#settled()
     settle.reject(error)
+    this.#onAbandoned?.()
   }
 
   #settled (): void {

@@ -17,10 +17,15 @@ import { stepOf } from './transaction-view.ts'
 import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from './replica-iterator.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import type { Unapplied } from './unapplied.ts'
+import { stepOver } from './unapplied.ts'
+import { Overlay } from './overlay.ts'
+import type { Operation } from '../wire/operations.ts'
 import { Draft } from './submission.ts'
 import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-options.ts'
 
 export type Kind = '_iterator' | '_keys' | '_values'
+
+type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
 
 const iterators = {
   _iterator: ReplicaEntryIterator,
@@ -34,6 +39,9 @@ const clearBytesMax = fixedLimits.clearBytes.value
 
 /** A transaction that reads a range with at most this limit may be taking from a queue: see `KeyIndex`. */
 const SHORT_MAX = 100
+
+/** A range with at most this limit is merged with the unapplied writes. For more entries, an apply costs less. */
+const MERGED_MAX = 100
 
 /** The default of classic-level's option `highWaterMarkBytes`. */
 const HIGH_WATER_MARK_BYTES = 16 * 1024
@@ -77,7 +85,8 @@ export class RangeReads {
    */
   iterateRoot (view: View, kind: Kind, original: PrivateLevel[Kind], options: PrivateRangeOptions): PrivateIterator {
     const step = this.#unapplied.stepOf(options)
-    if (step !== null) return this.#transacted(view, kind, step, options)
+    const merged = step === null ? this.#withPending(view, kind, options) : this.#transacted(view, kind, step, options)
+    if (merged !== null) return merged
     const wait = this.#wait(view, options)
 
     if (wait === null) {
@@ -95,8 +104,8 @@ export class RangeReads {
   /** An iterator of a sublevel. Always one of ours, because the prefix must be added and removed. */
   iterateSublevel (view: View, kind: Kind, options: PrivateRangeOptions): PrivateIterator {
     const step = this.#unapplied.stepOf(options)
-    if (step !== null) return this.#transacted(view, kind, step, options)
-    return this.#replicaIterator(view, kind, this.#wait(view, options), options)
+    const merged = step === null ? this.#withPending(view, kind, options) : this.#transacted(view, kind, step, options)
+    return merged ?? this.#replicaIterator(view, kind, this.#wait(view, options), options)
   }
 
   async clear (view: View, options: PrivateRangeOptions): Promise<void> {
@@ -171,6 +180,46 @@ export class RangeReads {
 
   /** What a transaction sees of a range, with its own writes. */
   #transacted (view: View, kind: Kind, step: TransactionStep, options: PrivateRangeOptions): PrivateIterator {
+    // Where a sublevel is still opening, abstract-level would never end an iterator that throws here.
+    const refusal = step.view.refusalOf(halfOpen(canonicalRange(view, options)))
+    return new iterators[kind](view.db, options, {
+      wait: refusal === null ? step.after : Promise.reject(refusal),
+      signal: options.signal,
+      map: null,
+      open: () => this.#merged(view, step, options, this.#itemsOf(view, kind, options))
+    })
+  }
+
+  /** A short range as of now, with its unapplied writes from the log. Null if it has none, or has to wait for them. */
+  #withPending (view: View, kind: Kind, options: PrivateRangeOptions): PrivateIterator | null {
+    const { limit, snapshot, signal } = options
+    if (limit < 0 || limit > MERGED_MAX || snapshot != null || this.#gate.passes) return null
+    if (!this.#store.snapshots || !this.#store.usable) return null
+    const range = canonicalRange(view, options)
+    const lookup = this.#gate.lookUpRange(range)
+    if (lookup?.confirmed == null) return null
+
+    const over = (operations: readonly Operation[]): PrivateIterator => {
+      const overlay = new Overlay()
+      for (const operation of operations) overlay.set(operation)
+      return this.#merged(view, stepOver(null, overlay), options, this.#itemsOf(view, kind, options))
+    }
+    let merged: PrivateIterator | null = over(lookup.operations)
+    const drop = (): void => {
+      void Promise.allSettled([merged?.close()])
+      merged = null
+    }
+    const wait = lookup.confirmed.then(async isConfirmed => {
+      if (isConfirmed) return
+      // The log was cut, so the read begins again.
+      drop()
+      await this.#gate.waitForRange(range)
+    })
+    const open = (): PrivateIterator => merged ?? over([])
+    return new iterators[kind](view.db, options, { wait, signal, map: null, open, onAbandoned: drop })
+  }
+
+  #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
     const { keyEncoding, valueEncoding } = options
     const toKey = (key: Uint8Array): Data => this.#toData(key.subarray(view.prefix.length), keyEncoding)
     const toValue = (value: Uint8Array): Data => this.#toData(value, valueEncoding)
@@ -181,16 +230,7 @@ export class RangeReads {
     const hasValues = kind !== '_keys' && options.values !== false
     const sizeOf = (key: Uint8Array, value: Uint8Array): number =>
       (hasKeys ? this.#rootPrefix.length + key.length : 0) + (hasValues ? value.length : 0)
-    const open = (): PrivateIterator =>
-      this.#merged(view, step, options, { item, sizeOf, bytesMax: this.#bytesMaxOf(options) })
-    // Where a sublevel is still opening, abstract-level would never end an iterator that throws here.
-    const refusal = step.view.refusalOf(halfOpen(canonicalRange(view, options)))
-    return new iterators[kind](view.db, options, {
-      wait: refusal === null ? step.after : Promise.reject(refusal),
-      signal: options.signal,
-      map: null,
-      open
-    })
+    return { item, sizeOf, bytesMax: this.#bytesMaxOf(options) }
   }
 
   /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
@@ -201,10 +241,7 @@ export class RangeReads {
   }
 
   #merged (
-    view: View,
-    { view: transaction }: TransactionStep,
-    options: PrivateRangeOptions,
-    items: Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
+    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions, items: Items
   ): MergedIterator {
     const { snapshot, writes } = transaction
     const { reverse, limit } = options

@@ -47,9 +47,7 @@ export class Unapplied {
   stepOf (options: SnapshotOption): TransactionStep | null {
     if (options.snapshot == null) return null
     const overlay = this.overlayOf(options)
-    if (overlay === null) return stepOf(options)
-    const view = new TransactionView(options.snapshot as Snapshot, new ReadTracker(), overlay, 0, null)
-    return new TransactionStep(view, 0, null)
+    return overlay === null ? stepOf(options) : stepOver(options.snapshot as Snapshot, overlay)
   }
 
   #current (): Overlay | null {
@@ -69,4 +67,9 @@ export class Unapplied {
     this.#last.count = groups.length
     return overlay
   }
+}
+
+/** Reads an overlay on top of a snapshot, or of the store as it is, like a transaction that has written it. */
+export function stepOver (snapshot: Snapshot | null, overlay: Overlay): TransactionStep {
+  return new TransactionStep(new TransactionView(snapshot, new ReadTracker(), overlay, 0, null), 0, null)
 }

@@ -2,12 +2,14 @@ import type { Environment } from '../base/env.ts'
 import { nextTurnOf, Positions } from '../base/wait.ts'
 import type { Core } from '../core/core.ts'
 import { Operations } from '../core/model/operations.ts'
-import type { Lookup } from '../database/gate.ts'
+import type { Lookup, RangeLookup } from '../database/gate.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationAt } from '../wire/operations.ts'
 
 /** One read searches at most this many operations. Beyond that, it is cheaper to wait for the apply. */
 const SEARCHED_MAX = 10_000
+/** The same for a range, which has to compare and sort them. */
+const SORTED_MAX = 500
 
 interface PendingReadsHost {
   readonly core: Core | null
@@ -15,8 +17,9 @@ interface PendingReadsHost {
 }
 
 /**
- * Answers point reads from the log, so that they force no apply. The answer is fixed at the call: the last operation
- * on each key up to the end of the log. It is returned once that entry is visible. See `spec/protocol.md`, "Reads".
+ * Answers point reads and short ranges from the log, so that they force no apply. The answer is fixed at the call: the
+ * last operation on each key up to the end of the log. It is returned once that entry is visible. See
+ * `spec/protocol.md`, "Reads".
  */
 export class PendingReads {
   readonly queue: Positions
@@ -56,6 +59,27 @@ export class PendingReads {
       if (operation === undefined) return null
       operations.push(operation)
       last = Math.max(last, position)
+    }
+    return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
+  }
+
+  /** The same for the keys for which `inRange` holds. */
+  lookUpRange (core: Core, inRange: (key: Uint8Array) => boolean): RangeLookup | null {
+    const operations: Operation[] = []
+    let last = 0
+    let searched = 0
+    for (const { first, entries } of core.tail.after(core.applied)) {
+      for (const [i, entry] of entries.entries()) {
+        if (entry.kind !== 'write') continue
+        const written = new Operations(entry.body)
+        searched += written.count
+        if (searched > SORTED_MAX) return null
+        while (written.next()) {
+          if (!inRange(written.key)) continue
+          operations.push(operationAt(written))
+          last = first + i
+        }
+      }
     }
     return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
   }

@@ -7,7 +7,7 @@ import { NO_LINE, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
-import type { Lookup } from '../database/gate.ts'
+import type { Lookup, RangeLookup } from '../database/gate.ts'
 import type { Settings } from '../options/options.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
@@ -191,11 +191,22 @@ export class Requests {
     )
   }
 
-  /** See `Gate.lookUp()`. An observer's log may have keys that are not in its part of the data. */
+  /** See `Gate.lookUp()`. */
   lookUp (keys: readonly Uint8Array[]): Lookup | null {
+    const core = this.#answeringCore
+    return core === null ? null : this.#pendingReads.lookUp(core, keys)
+  }
+
+  lookUpRange (range: ByteRange): RangeLookup | null {
+    const core = this.#answeringCore
+    return core === null ? null : this.#pendingReads.lookUpRange(core, rangeFilter(range))
+  }
+
+  /** Null unless its log may answer a read now. An observer's may have keys that are not in its part of the data. */
+  get #answeringCore (): Core | null {
     const { core, failure, standing } = this.#host
-    if (core === null || failure !== null || standing.isObserver || !standing.readable) return null
-    return this.#waitingReads < this.#settings.queueMax ? this.#pendingReads.lookUp(core, keys) : null
+    if (failure !== null || standing.isObserver || !standing.readable) return null
+    return this.#waitingReads < this.#settings.queueMax ? core : null
   }
 
   /** Null if they may be read now; else resolves in the turn in which they may. */

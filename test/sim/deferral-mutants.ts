@@ -45,6 +45,14 @@ export const deferralMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'deferral: a short range keeps a write that was cut',
+    slow: true,
+    file: 'lib/database/range-reads.ts',
+    find: 'merged ?? over([])',
+    replace: 'merged ?? over(lookup.operations)',
+    test
+  },
+  {
     name: 'deferral: a feed waits for the next tick',
     slow: true,
     file: 'lib/feeds/hub.ts',

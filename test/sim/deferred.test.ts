@@ -41,6 +41,13 @@ const probes: Record<string, (scene: Scene) => Promise<void>> = {
     await overwrite()
     assert.deepEqual(await iterator.all(), entries)
   },
+  async 'short ranges' ({ machine: { db }, random, entries, overwrite }) {
+    const [gte, limit] = [random.pick(keys), 1 + random.below(4)]
+    const [forwards, backwards] = [db.iterator({ gte, limit }), db.keys({ reverse: true, limit })]
+    await overwrite()
+    assert.deepEqual(await forwards.all(), entries.filter(([key]) => key >= gte).slice(0, limit))
+    assert.deepEqual(await backwards.all(), entries.map(([key]) => key).reverse().slice(0, limit))
+  },
   async snapshot ({ machine: { db }, random, entries, values, overwrite }) {
     const snapshot = db.snapshot()
     const check = async (): Promise<void> => {
@@ -232,7 +239,7 @@ tape('nothing is deferred with local reads, with a change listener, or on a sing
   t.ok(await isDeferred(cluster, 'c'))
 })
 
-tape('point reads, other ranges and a quiet feed force no apply, and wait for no tick', { timeout }, async (t) => {
+tape('point reads, short ranges, other ranges and a quiet feed force no apply, and wait for no tick', { timeout }, async (t) => {
   const cluster = await started(1)
   const machine = cluster.machines.find(({ replicator }) => !replicator.stats().isCoordinator)!
   const { db, replicator } = machine
@@ -250,7 +257,7 @@ tape('point reads, other ranges and a quiet feed force no apply, and wait for no
     for (let i = 0; i < 100; i++) {
       await db.put('k', String(i))
       assert.deepEqual([await db.get('k'), db.getSync('k'), await db.hasMany(['j', 'k'])], [`${i}`, `${i}`, [false, true]])
-      assert.deepEqual(await db.keys({ gte: 'l' }).all(), [])
+      assert.deepEqual([await db.keys({ gte: 'l' }).all(), await db.values({ limit: 10 }).all()], [[], [`${i}`]])
       applies.add(nodeOf(replicator).core!.applied)
     }
     t.ok(applies.size < 40, `100 writes took ${applies.size} applies`)
@@ -298,11 +305,28 @@ tape('a read of a write that is cut from the log begins again', { timeout }, asy
   }
   const lost = old.db.put('k', 'never committed').catch(() => {})
   await cluster.run(() => core.end > core.committed)
-  const read = old.db.get('k')
+  const reads = Promise.all([old.db.get('k'), old.db.values({ lte: 'k', limit: 10 }).all()])
   // The write is withdrawn, so that it is not submitted again.
   nodeOf(old.replicator).input({ type: 'unreachable' })
   await cluster.until(lost)
   await cluster.until(other.db.put('other', 'key'))
   cluster.heal()
-  t.equal(await cluster.until(read), 'committed')
+  t.deepEqual(await cluster.until(reads), ['committed', ['committed']])
+})
+
+tape('a short range that is closed while it waits leaves no iterator of the store open', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const { db, replicator } = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator)!
+  const core = nodeOf(replicator).core!
+  await cluster.until(db.put('k', 'first').then(() => db.get('k')))
+  const put = db.put('k', 'v')
+  await cluster.run(() => core.end > core.committed)
+  const open = new Set<unknown>()
+  const { attachResource, detachResource } = db
+  db.attachResource = resource => { attachResource.call(db, resource); open.add(resource) }
+  db.detachResource = resource => { detachResource.call(db, resource); open.delete(resource) }
+  const iterator = db.iterator({ limit: 10 })
+  t.equal(open.size, 2, 'it has one')
+  await cluster.until(Promise.all([iterator.close(), put]))
+  t.equal(open.size, 0)
 })

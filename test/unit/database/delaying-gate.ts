@@ -48,6 +48,8 @@ export class DelayingGate implements Gate {
   onSnapshot (): void {}
   waitForStore (): null { return null }
   lookUp (): null { return null }
+
+  lookUpRange (): null { return null }
   onUnknownOption (): void {}
   transact (): never { throw new Error('This gate has no transactions') }
   readonly age = 0
