@@ -80,6 +80,14 @@ export interface Replica {
   exportRemainder? (remainder: Remainder): Promise<Outgoing | null>
 }
 
+/** Numbered records in the site's database, which survive restarts. `reset()` and `purge()` delete them. */
+export interface SpoolRecords {
+  get (number: number): Promise<Uint8Array | undefined>
+  put (number: number, bytes: Uint8Array): Promise<void>
+  /** Deletes all, in the order of their numbers. */
+  clear (): Promise<void>
+}
+
 /** One other side: a folder, a configured address, or an inbound connection. */
 export interface Link {
   readonly kind: 'folder' | 'stream'
@@ -124,4 +132,8 @@ export interface CourierHost {
   readonly direction: Direction
   /** Tells the program. Couriers call it once for each new error, not for each retry that fails alike. */
   readonly onError: (error: Error) => void
+}
+
+export interface FolderHost extends CourierHost {
+  readonly records: SpoolRecords
 }

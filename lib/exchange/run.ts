@@ -6,8 +6,8 @@ import type { ErrorReporter } from '../base/error-reporter.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Kernel } from '../kernel.ts'
 import { ConfirmedVersions } from './confirmed.ts'
-import type { Courier, CourierHost } from './courier.ts'
-import type { FolderHost, FolderOptions } from './folder/index.ts'
+import type { Courier, CourierHost, FolderHost } from './courier.ts'
+import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
@@ -18,6 +18,7 @@ import type { OtherSites } from './other-sites.ts'
 import { hasOwnWritesBeyond } from './own-writes.ts'
 import type { Scope } from './scope.ts'
 import { Site } from './site.ts'
+import { spoolRecordsOf } from './spool-records.ts'
 import type { StreamEvents } from './stream/index.ts'
 import { StreamCourier } from './stream/index.ts'
 
@@ -70,7 +71,8 @@ export class ExchangeRun {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
       if (folder === undefined) return
       assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
-      this.couriers.push(folderCourier({ replica: this.site, scope, direction, onError }, { folder, key, intervalMs }))
+      const records = spoolRecordsOf(this.site, scope)
+      this.couriers.push(folderCourier({ ...this.#courierHost, records }, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error

@@ -5,9 +5,9 @@
 import { brotliDecompressSync } from 'node:zlib'
 import test from 'tape'
 import type { Courier, Direction, Link } from '../../lib/exchange/courier.ts'
-import { FolderCourier } from '../../lib/exchange/folder/courier.ts'
 import type { Head } from '../../lib/exchange/folder/files.ts'
 import { decodeHead, nameOf, parseName } from '../../lib/exchange/folder/files.ts'
+import { folderCourier } from '../../lib/exchange/folder/index.ts'
 import type { Vector } from '../../lib/exchange/model/vector.ts'
 import { covers, EMPTY, union } from '../../lib/exchange/model/vector.ts'
 import type { Random } from '../../lib/sim/index.ts'
@@ -112,7 +112,7 @@ class Run {
       if (!/^(E[A-Z]+|LEVEL_EXCHANGE_DAMAGED)$/.test(error.code ?? '')) this.#violate(4, String(error.stack))
     }
     const { intervalMs } = this.#timing
-    site.courier = new FolderCourier({ replica, direction: site.direction, onError }, site.store.spool, folder, null, intervalMs)
+    site.courier = folderCourier({ replica, records: site.store.spool, direction: site.direction, onError }, { folder, intervalMs })
   }
 
   /** Some sites write for a while: many small values, or large ones that overwrite each other. */

@@ -5,8 +5,7 @@
 import type { Environment } from '../../lib/base/env.ts'
 import type { WaitOptions } from '../../lib/base/wait.ts'
 import { Conditions } from '../../lib/base/wait.ts'
-import type { Outgoing, Receipt, Replica, Standing } from '../../lib/exchange/courier.ts'
-import type { Spool, Spooled } from '../../lib/exchange/folder/spool.ts'
+import type { Outgoing, Receipt, Replica, SpoolRecords, Standing } from '../../lib/exchange/courier.ts'
 import type { Header } from '../../lib/exchange/model/delta.ts'
 import type { Dot, Vector } from '../../lib/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../lib/exchange/model/vector.ts'
@@ -21,37 +20,24 @@ interface Version extends Dot {
 export const VERSION_BYTES = 90
 const PIECE_BYTES = 15_000
 
-class ModelSpool implements Spool {
-  /** How many deltas it has stored. */
+class ModelRecords implements SpoolRecords {
+  /** How many deltas were spooled. */
   uses = 0
-  #spooled: Spooled | null = null
-  #pieces: Uint8Array[] = []
+  readonly #records = new Map<number, Uint8Array>()
 
-  async load (): Promise<Spooled | null> { return this.#spooled }
+  async get (number: number): Promise<Uint8Array | undefined> { return this.#records.get(number) }
 
-  async store (outgoing: Outgoing): Promise<boolean> {
-    const pieces = this.#pieces
-    for (let isLast = false; !isLast;) {
-      const piece = await outgoing.piece(pieces.length)
-      pieces.push(piece.bytes)
-      ;({ isLast } = piece)
-    }
-    this.#spooled = { header: outgoing.header, pieces: pieces.length, bytes: Buffer.concat(pieces).length }
-    this.uses++
-    return true
+  async put (number: number, bytes: Uint8Array): Promise<void> {
+    this.#records.set(number, bytes)
+    if (number === 0) this.uses++
   }
 
-  async piece (_id: string, number: number): Promise<Uint8Array | null> { return this.#pieces[number] ?? null }
-
-  async clear (): Promise<void> {
-    this.#spooled = null
-    this.#pieces = []
-  }
+  async clear (): Promise<void> { this.#records.clear() }
 }
 
 /** What a site keeps across restarts. */
 export class ModelStore {
-  readonly spool = new ModelSpool()
+  readonly spool = new ModelRecords()
   readonly versions = new Map<string, Version>()
   vector: Vector = EMPTY
   inbox: { readonly id: string, readonly pieces: Version[][] } | null = null

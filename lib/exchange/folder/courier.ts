@@ -3,14 +3,13 @@ import type { Folder } from '../../archive/folder.ts'
 import { ErrorReporter } from '../../base/error-reporter.ts'
 import { closedError } from '../../base/errors.ts'
 import { Conditions } from '../../base/wait.ts'
-import type { Courier, CourierHost, Link } from '../courier.ts'
+import type { Courier, FolderHost, Link } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY, union } from '../model/vector.ts'
 import { EncryptedFolder } from './encrypted-folder.ts'
 import { topicOf } from './entry.ts'
 import type { Outcome } from './rounds.ts'
 import { Rounds } from './rounds.ts'
-import type { Spool } from './spool.ts'
 
 /** After rounds that fail, the pause doubles up to this many intervals. */
 const PAUSE_INTERVALS_MAX = 8
@@ -24,7 +23,7 @@ const FLUSH_INTERVAL_MS = 4000
 const CLOSE_MS = 2000
 
 export class FolderCourier implements Courier {
-  readonly #host: CourierHost
+  readonly #host: FolderHost
   readonly #intervalMs: number
   readonly #folder: EncryptedFolder
   readonly #rounds: Rounds
@@ -40,14 +39,14 @@ export class FolderCourier implements Courier {
   #wanted = 0
   #last: { readonly number: number, readonly outcome: Outcome } | null = null
 
-  constructor (host: CourierHost, spool: Spool, folder: Folder, key: Uint8Array | null, intervalMs: number) {
+  constructor (host: FolderHost, folder: Folder, key: Uint8Array | null, intervalMs: number) {
     const [{ env }, stop, abandon] = [host.replica, this.#stop.signal, this.#abandon.signal]
     const onHang = (error: Error): void => { if (!stop.aborted) this.#errors.report(error, topicOf(error)) }
     const [to, sends] = [String(folder), host.direction !== 'pull']
     this.#host = host
     this.#intervalMs = intervalMs
     this.#folder = new EncryptedFolder(folder, { key, env, intervalMs, stop, abandon, onHang })
-    this.#rounds = new Rounds(host, spool, this.#folder, intervalMs, stop)
+    this.#rounds = new Rounds(host, this.#folder, intervalMs, stop)
     this.#errors = new ErrorReporter(env, host.onError, Infinity)
     this.#pauses = new Conditions(env)
     this.#flushes = new Conditions(env)

@@ -4,11 +4,8 @@ import { DirectoryFolder, folderOf } from '../../archive/folder.ts'
 import type { Key } from '../../archive/seal.ts'
 import { readKey } from '../../archive/seal.ts'
 import { both, checked, number, optional } from '../../base/options.ts'
-import type { Courier, CourierHost } from '../courier.ts'
-import type { Scope } from '../scope.ts'
-import type { Site } from '../site.ts'
+import type { Courier, FolderHost } from '../courier.ts'
 import { FolderCourier } from './courier.ts'
-import { StoredSpool } from './spool.ts'
 
 export { s3 } from '../../archive/s3.ts'
 export type { BucketOptions, Credentials } from '../../archive/s3.ts'
@@ -23,11 +20,6 @@ export interface FolderOptions {
   readonly intervalMs?: number | undefined
 }
 
-export interface FolderHost extends CourierHost {
-  readonly replica: Site
-  readonly scope: Scope
-}
-
 const interval = optional(
   both(checked('a number', ms => typeof ms === 'number'), number({ min: 1, error: RangeError }))
 )
@@ -36,5 +28,5 @@ const interval = optional(
 export function folderCourier (host: FolderHost, options: FolderOptions): Courier {
   const [folder, key] = [folderOf(options.folder, process.env, true), readKey(options.key)]
   const intervalMs = interval(options.intervalMs, 'intervalMs') ?? (folder instanceof DirectoryFolder ? 1000 : 5000)
-  return new FolderCourier(host, new StoredSpool(host.replica, host.scope), folder, key, intervalMs)
+  return new FolderCourier(host, folder, key, intervalMs)
 }

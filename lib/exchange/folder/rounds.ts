@@ -1,6 +1,6 @@
 /** One round with a folder: list, import, verify, export, clean up, and say what is wrong. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import type { CourierHost, Standing } from '../courier.ts'
+import type { FolderHost, Standing } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY } from '../model/vector.ts'
 import { Catalog } from './catalog.ts'
@@ -13,7 +13,7 @@ import { nameOf, WrongKeyError } from './files.ts'
 import { Importer } from './importer.ts'
 import { memo } from './memo.ts'
 import { Patience } from './patience.ts'
-import type { Spool } from './spool.ts'
+import { Spool } from './spool.ts'
 import { Verifier } from './verifier.ts'
 
 /** Files arrive in any order, so one that is missing is reported only after this many intervals. */
@@ -35,7 +35,7 @@ export interface Outcome {
 }
 
 export class Rounds {
-  readonly #host: CourierHost
+  readonly #host: FolderHost
   readonly #folder: EncryptedFolder
   readonly #patience: Patience
   readonly #catalog: Catalog
@@ -48,7 +48,7 @@ export class Rounds {
   readonly #lacking = memo((vector: Vector, entries: readonly Entry[]) => entries.filter(entry =>
     entry.delta === null ? entry.isUnread : !entry.isRefused && !covers(vector, entry.delta.vector)))
 
-  constructor (host: CourierHost, spool: Spool, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
+  constructor (host: FolderHost, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
     const { replica } = host
     this.#host = host
     this.#folder = folder
@@ -56,7 +56,7 @@ export class Rounds {
     this.#catalog = new Catalog(folder, replica, this.#patience)
     this.#importer = new Importer(this.#catalog, replica, stop)
     this.#verifier = new Verifier(this.#catalog, this.#patience)
-    this.#exporter = new Exporter(this.#catalog, replica, spool, this.#patience, stop)
+    this.#exporter = new Exporter(this.#catalog, replica, new Spool(host.records), this.#patience, stop)
     this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
   }
 

@@ -1,15 +1,13 @@
 /** A copy of one outgoing delta in the database, from which its upload continues after a restart. */
-import { codes } from '../../base/errors.ts'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
-import type { Outgoing } from '../courier.ts'
+import { ByteReader, ByteWriter, setU32 } from '../../wire/bytes.ts'
+import { crc32c } from '../../wire/crc32c.ts'
+import type { Outgoing, SpoolRecords } from '../courier.ts'
 import type { Header } from '../model/delta.ts'
-import { decodeHeader, decodePiece, encodeHeader } from '../model/delta.ts'
-import { NUMBER_MAX } from '../model/records.ts'
-import type { Scope } from '../scope.ts'
-import type { Site } from '../site.ts'
+import { decodeHeader, encodeHeader } from '../model/delta.ts'
 
 /** A larger delta is not copied. */
 const SPOOL_BYTES_MAX = 2 ** 30
+const CHECKSUM_BYTES = 4
 
 /** A delta in the spool, with the count and the bytes of its pieces. */
 export interface Spooled {
@@ -18,91 +16,61 @@ export interface Spooled {
   readonly bytes: number
 }
 
-export interface Spool {
+/** Record 0 describes the delta. It is written last, and deleted first. The pieces follow it. */
+export class Spool {
+  readonly #records: SpoolRecords
+
+  constructor (records: SpoolRecords) {
+    this.#records = records
+  }
+
   /** Null unless a whole delta is stored. */
-  load (): Promise<Spooled | null>
-  /** The spool must be empty. False if the delta is too large: then a part of it is stored. */
-  store (outgoing: Outgoing): Promise<boolean>
-  /** Null if it is damaged, or gone, as after a reset. */
-  piece (id: string, number: number): Promise<Uint8Array | null>
-  clear (): Promise<void>
-}
-
-export class StoredSpool implements Spool {
-  readonly #site: Site
-  readonly #scope: Scope
-
-  constructor (site: Site, scope: Scope) {
-    this.#site = site
-    this.#scope = scope
-  }
-
   async load (): Promise<Spooled | null> {
-    const record = await this.#read(this.#scope.keys.upload)
-    if (record === undefined) return null
-    const reader = new ByteReader(record)
-    return unlessDamaged(() =>
-      ({ header: decodeHeader(reader.bytes()), pieces: reader.varint(), bytes: reader.varint() }))
+    const content = await this.#get(0, '')
+    if (content === null) return null
+    const reader = new ByteReader(content)
+    return { header: decodeHeader(reader.bytes()), pieces: reader.varint(), bytes: reader.varint() }
   }
 
+  /** The spool must be empty. False if the delta is too large: then a part of it is stored. */
   async store (outgoing: Outgoing): Promise<boolean> {
-    const { keys } = this.#scope
     let [pieces, bytes] = [0, 0]
-    for (let isLast = false; !isLast; pieces++) {
+    for (let isLast = false; !isLast;) {
       const piece = await outgoing.piece(pieces)
       bytes += piece.bytes.length
       if (bytes > SPOOL_BYTES_MAX) return false
-      await this.#write(keys.spooled(pieces), piece.bytes)
+      await this.#put(++pieces, outgoing.header.id, piece.bytes)
       ;({ isLast } = piece)
     }
     const out = new ByteWriter(256)
     out.bytes(encodeHeader(outgoing.header))
     out.varint(pieces)
     out.varint(bytes)
-    await this.#write(keys.upload, out.finish())
+    await this.#put(0, '', out.finish())
     return true
   }
 
-  async piece (id: string, number: number): Promise<Uint8Array | null> {
-    const bytes = await this.#read(this.#scope.keys.spooled(number))
-    return bytes !== undefined && unlessDamaged(() => decodePiece(bytes).id) === id ? bytes : null
+  /** Null if it is damaged, or gone, as after a reset. The site then sends its data in a new delta. */
+  piece (id: string, number: number): Promise<Uint8Array | null> { return this.#get(number + 1, id) }
+
+  clear (): Promise<void> { return this.#records.clear() }
+
+  async #put (number: number, id: string, content: Uint8Array): Promise<void> {
+    const record = new Uint8Array(CHECKSUM_BYTES + content.length)
+    setU32(record, 0, checksumOf(id, content))
+    record.set(content, CHECKSUM_BYTES)
+    await this.#records.put(number, record)
   }
 
-  async clear (): Promise<void> {
-    const { keys } = this.#scope
-    // The record of the whole delta sorts before its pieces, so it goes first.
-    const range = [keys.upload, keys.spooled(NUMBER_MAX)] as const
-    for (let isDone = false; !isDone;) {
-      isDone = await this.#site.perform(async draft => {
-        const { entries, isEnd } = await draft.snapshot.entries(range, 8)
-        for (const [record] of entries) draft.store(record, null)
-        return isEnd
-      })
-    }
-  }
-
-  async #read (record: Uint8Array): Promise<Uint8Array | undefined> {
-    for (;;) {
-      const found = await this.#site.steps.read(snapshot => snapshot.getMany([record]))
-      if (found !== null) return found[0]
-    }
-  }
-
-  async #write (record: Uint8Array, bytes: Uint8Array): Promise<void> {
-    await this.#site.perform(async draft => {
-      if (!draft.take(bytes.length)) return null
-      draft.store(record, bytes)
-      return true
-    })
+  async #get (number: number, id: string): Promise<Uint8Array | null> {
+    const record = await this.#records.get(number)
+    if (record === undefined || record.length < CHECKSUM_BYTES) return null
+    const content = record.subarray(CHECKSUM_BYTES)
+    return new ByteReader(record).u32() === checksumOf(id, content) ? content : null
   }
 }
 
-/** The site still has the data of a damaged copy, and sends them in a new delta. */
-function unlessDamaged<Result> (decode: () => Result): Result | null {
-  try {
-    return decode()
-  } catch (error) {
-    if (error instanceof WireError || (error as { code?: unknown }).code === codes.exchangeDamaged) return null
-    throw error
-  }
+/** With the id, so that the piece of another delta does not pass. */
+function checksumOf (id: string, content: Uint8Array): number {
+  return crc32c(content, crc32c(new TextEncoder().encode(id)))
 }

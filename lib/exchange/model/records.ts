@@ -30,7 +30,7 @@ export function timeIn (list: List, { versions, isPending, isConflict }: Row): n
 
 const [REGISTRY, STATE] = [0x6e, 0x73]
 const [BASE, SEGMENT, HEAD, INBOX, LIST, PIECE, ROW, VALUE] = [0x62, 0x67, 0x68, 0x69, 0x6c, 0x70, 0x72, 0x76]
-const [CONFIRMED, UPLOAD] = [0x63, 0x75]
+const [CONFIRMED, SPOOL] = [0x63, 0x75]
 const SPACE_BYTES = 6
 const NUMBER_BYTES = 6
 /** The greatest counter or time in a key. */
@@ -46,7 +46,6 @@ export class Keys {
   readonly head: Uint8Array
   readonly base: Uint8Array
   readonly inbox: Uint8Array
-  readonly upload: Uint8Array
   readonly confirmations: KeyRange
   /** All but the registration. */
   readonly state: KeyRange
@@ -65,7 +64,6 @@ export class Keys {
     this.head = Uint8Array.of(...this.#prefix, HEAD)
     this.base = Uint8Array.of(...this.#prefix, BASE)
     this.inbox = Uint8Array.of(...this.#prefix, INBOX)
-    this.upload = Uint8Array.of(...this.#prefix, UPLOAD)
     this.confirmations = [Uint8Array.of(...this.#prefix, CONFIRMED), Uint8Array.of(...this.#prefix, CONFIRMED + 1)]
     this.state = [this.#prefix, Uint8Array.of(...this.#prefix, 0xff)]
   }
@@ -86,7 +84,7 @@ export class Keys {
 
   confirmed (writer: string): Uint8Array { return this.#key(CONFIRMED, bytesOfWriter(writer), null, NOTHING) }
 
-  spooled (number: number): Uint8Array { return this.#key(UPLOAD, NOTHING, number, NOTHING) }
+  spooled (number: number): Uint8Array { return this.#key(SPOOL, NOTHING, number, NOTHING) }
 
   piece (number: number): Uint8Array { return this.#key(PIECE, NOTHING, number, NOTHING) }
 

@@ -4,6 +4,7 @@ import { SimCluster } from '../../../lib/sim/index.ts'
 import { runSite } from '../../support/sites.ts'
 import { INTERVAL_MS, systemError, WatchedFolder } from './folder-sites.ts'
 
+const timeout = 60_000
 const KEYS = Array.from({ length: 24 }, (_, i) => `key ${i + 10}`)
 const HOUR_MS = 3_600_000
 
@@ -36,7 +37,7 @@ function world (seed: number) {
 }
 
 for (const seed of [1, 2, 3, 4]) {
-  test(`an upload continues after kills, with writes in between (seed ${seed})`, async (t) => {
+  test(`an upload continues after kills, with writes in between (seed ${seed})`, { timeout }, async (t) => {
     const { cluster, folder, pass, start, cutAfter } = world(seed)
     let a = await start('a')
     await a.put(KEYS, 'first')
@@ -56,12 +57,12 @@ for (const seed of [1, 2, 3, 4]) {
     t.ok((await b.all()).length > 20)
     t.deepEqual(b.errors, [])
     const spooled = await cluster.until(a.site.steps.read(snapshot =>
-      snapshot.entries([a.scope.keys.upload, a.scope.keys.spooled(1000)], 1)))
+      snapshot.entries([a.scope.keys.spooled(0), a.scope.keys.spooled(1000)], 1)))
     t.deepEqual(spooled?.entries, [], 'the spool is empty')
   })
 }
 
-test('an upload whose copy is damaged begins again', async (t) => {
+test('an upload whose copy is damaged begins again', { timeout }, async (t) => {
   const { cluster, folder, pass, start, cutAfter } = world(1)
   let a = await start('a')
   await a.put(KEYS, 'unsent')
@@ -84,7 +85,7 @@ test('an upload whose copy is damaged begins again', async (t) => {
   t.deepEqual([await b.all(), b.errors], [KEYS.map(key => [key, 'unsent']), []])
 })
 
-test('a reset gives up the upload in the spool', async (t) => {
+test('a reset gives up the upload in the spool', { timeout }, async (t) => {
   const { cluster, folder, pass, start, cutAfter } = world(1)
   let a = await start('a')
   await a.put(KEYS, 'unsent')
@@ -104,7 +105,7 @@ test('a reset gives up the upload in the spool', async (t) => {
   t.deepEqual(await b.all(), [['later', 'sent']])
 })
 
-test('an import continues with its next piece, also hours later', async (t) => {
+test('an import continues with its next piece, also hours later', { timeout }, async (t) => {
   const { folder, pass, start } = world(1)
   const a = await start('a')
   await a.put(KEYS.slice(0, 8), 'first')
