@@ -11,6 +11,7 @@ const END = new Uint8Array(12).fill(0xff)
  * node that does not know it passes it on, and decides as without it. See `spec/wire.md`, "Read sets".
  */
 const MARK = Uint8Array.of(...END, ...fromHex('71756f72756d'))
+const MARK_END = Uint8Array.of(...END, 0xff)
 const [LINKED, FOLLOWS] = [1, 2]
 
 export function writeReads (writer: ByteWriter, reads: ReadSet): void {
@@ -45,7 +46,7 @@ function withExtras ({ ranges, link, deadlines = [], writes = [] }: ReadSet): Ke
   const before = ranges
     .filter(([from]) => compareBytes(from, END) < 0)
     .map(([from, to]): KeyRange => [from, compareBytes(to, END) < 0 ? to : END])
-  return [...before, [writer.finish(), Uint8Array.of(...END, 0xff)]]
+  return [...before, [writer.finish(), MARK_END]]
 }
 
 export function readReads (reader: ByteReader): ReadSet {
@@ -54,9 +55,11 @@ export function readReads (reader: ByteReader): ReadSet {
   const favourMs = reader.varint()
   const keys = readList(reader, 4, ITEMS_MAX, 'keys', () => reader.u32())
   const ranges = readRanges(reader)
-  const [last] = ranges.at(-1) ?? []
+  const [last, end = END] = ranges.at(-1) ?? []
   const reads = { line, position, keys, ranges, favourMs }
   if (last === undefined || compareBytes(last.subarray(0, MARK.length), MARK) !== 0) return reads
+  const [, before = END] = ranges.at(-2) ?? []
+  if (compareBytes(end, MARK_END) !== 0 || compareBytes(before, END) > 0) reader.fail('ranges behind all keys')
   return { ...reads, ranges: ranges.slice(0, -1), ...readExtras(new ByteReader(last.subarray(MARK.length), reader)) }
 }
 

@@ -364,6 +364,15 @@ test('messages: bytes that were changed, or are random, are refused, or are the 
   t.ok(accepted > 100, `${accepted} were accepted`)
 })
 
+test('messages: the last range of a read set has one end', timeout, async (t) => {
+  const reads = { line: '0'.repeat(16), position: 1, keys: [], ranges: [], favourMs: 0, link: { number: 1, follows: false } }
+  const write = { body: encodeOperations([]), kind: 'write', key: '', reads } as const
+  const bytes = Buffer.from(encode([{ type: 'submit', epoch: 1, origin: 1, first: 1, writes: [write] }]))
+  t.notOk(refuses(bytes))
+  bytes[bytes.lastIndexOf(0xff)] = 0xfe
+  t.ok(refuses(bytes))
+})
+
 test('messages: lists are bounded', timeout, async (t) => {
   const status = statusOf()
   const propose = { type: 'propose', epoch: 1, known: 0, cluster: idOf(1), without: [], recover: false } as const
