@@ -7,6 +7,8 @@ import type { Files, WritableFile } from './files.ts'
  * goes through a whole folio for each small write into it.
  */
 const ZEROS_BYTES = 32_768
+/** So many of those writes run at once. Each round takes a turn of the event loop, which may be long. */
+const ZEROS_WRITES = 32
 /** Chunks up to this size are copied together: a call for each of them, or a vector of them, takes longer than that. */
 const SMALL_BYTES = 16_384
 /** So much is copied into a buffer that is kept. */
@@ -59,9 +61,16 @@ class NodeFiles implements Files {
     const handle = await untilFree(() => fs.promises.open(this.#at(name), 'w'))
     try {
       const zeros = new Uint8Array(Math.min(bytes, ZEROS_BYTES))
-      for (let at = 0; at < bytes;) {
-        at += (await handle.write(zeros, 0, Math.min(zeros.length, bytes - at), at)).bytesWritten
+      let next = 0
+      const fill = async (): Promise<void> => {
+        while (next < bytes) {
+          let at = next
+          const end = next = Math.min(bytes, at + zeros.length)
+          while (at < end) at += (await handle.write(zeros, 0, end - at, at)).bytesWritten
+        }
       }
+      const fills = await Promise.allSettled(Array.from({ length: ZEROS_WRITES }, fill))
+      for (const result of fills) if (result.status === 'rejected') throw result.reason
       await handle.sync()
     } catch (error) {
       // Where it was too much for the disk, it had better not stay there.

@@ -59,6 +59,23 @@ tape('a directory', timeout, async (t) => {
   t.notOk(existsSync(directory))
 })
 
+tape('a segment is made in few turns of the event loop, since these may be long', timeout, async (t) => {
+  const { directory, files } = await setup(t)
+  await files.create('a', 1)
+  const handle = await fs.promises.open(join(directory, 'a'))
+  const prototype = Object.getPrototypeOf(handle)
+  const { write } = prototype
+  await handle.close()
+  t.teardown(() => { prototype.write = write })
+  let [running, most] = [0, 0]
+  prototype.write = function (...args: unknown[]) {
+    most = Math.max(most, ++running)
+    return write.apply(this, args).finally(() => { running-- })
+  }
+  await files.create('a', 4 * 2 ** 20)
+  t.ok(most >= 16, `${most} writes at once`)
+})
+
 tape('reads end with the file', timeout, async (t) => {
   const { directory, files } = await setup(t)
   await files.create('a', 1)
