@@ -38,7 +38,7 @@ export async function compileJob (files: readonly string[]): Promise<Program> {
     platform: 'node',
     format: 'esm',
     target: 'node20',
-    sourcemap: true,
+    sourcemap: 'external',
     sourcesContent: false,
     logLevel: 'silent',
     plugins: [{
@@ -56,5 +56,5 @@ export async function compileJob (files: readonly string[]): Promise<Program> {
   // Through tsx, a file that does not compile fails alone, and says why.
   if (built.status === 'rejected') return { args: loaded, remove }
   const modules = files.map((file, i) => `${file}=${join(outdir, `${i + 1}.js`)}`)
-  return { args: ['--enable-source-maps', join(outdir, '0.js'), ...modules], remove }
+  return { args: [join(outdir, '0.js'), ...modules], remove }
 }

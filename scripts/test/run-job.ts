@@ -9,6 +9,7 @@ import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
 import { readTap, skippedIn } from './read-tap.ts'
+import { withSourcePositions } from './source-positions.ts'
 import { takeTurn } from './take-turn.ts'
 import { downloads } from './tiers.ts'
 
@@ -71,7 +72,7 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, [...shortRunFlags, ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
+  const child = spawn(process.execPath, [...shortRunFlags, '--min-semi-space-size=16', ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 
@@ -88,8 +89,8 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
     if (hasGroups) kill()
 
     return {
-      stdout: readFileSync(report, 'utf8'),
-      stderr: await stderr,
+      stdout: withSourcePositions(readFileSync(report, 'utf8')),
+      stderr: withSourcePositions(await stderr),
       timedOut,
       fault: timedOut
         ? `killed after ${timeoutMinutes} minutes`

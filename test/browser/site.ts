@@ -22,6 +22,9 @@ const offlineScript = `
   globalThis.harness = r
 `
 
+/** The same JavaScript, in a fraction of the time. */
+const unchecked = ['--noCheck', '--declaration', 'false', '--singleThreaded']
+
 type Bundler = 'esbuild' | 'vite'
 
 /** By each of them once, for all tests of this process. */
@@ -41,7 +44,7 @@ async function bundle (bundler: Bundler): Promise<string> {
   await writeFile(join(folder, 'offline.js'), offlineScript)
   await mkdir(target, { recursive: true })
   await cp('package.json', join(target, 'package.json'))
-  await run(process.execPath, ['node_modules/@typescript/native/bin/tsc', '-p', 'tsconfig.build.json', '--outDir', join(target, 'dist')])
+  await run(process.execPath, ['node_modules/@typescript/native/bin/tsc', '-p', 'tsconfig.build.json', ...unchecked, '--outDir', join(target, 'dist')])
   await run(process.execPath, ['scripts/bundle-dependencies.js', join(target, 'dist')])
   // No part of the package around it.
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }')

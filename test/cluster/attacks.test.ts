@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import { Random } from '../../lib/sim/random.ts'
 import { emptyWorld, Generator } from '../fuzz/generate.ts'
@@ -307,6 +308,7 @@ function writing (cluster: Cluster): { end (): Promise<number> } {
     do {
       await node.call('put', `key ${written % 10}`, String(written))
       written++
+      await delay(10)
     } while (!end.signal.aborted)
   })()
   return {

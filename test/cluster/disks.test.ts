@@ -31,7 +31,7 @@ async function startOn (cluster: Cluster, disk: SmallDisk | null, nodes: readonl
   for (const node of nodes) if (disk !== null) node.config.location = join(disk.path, node.name)
   await Promise.all(cluster.nodes.map((node) => node.start()))
   await cluster.ready()
-  const load = new Load(cluster.nodes, { random, clientsPerNode: 2, keys })
+  const load = new Load(cluster.nodes, { random, clientsPerNode: 2, keys, isPaced: true })
   load.start()
   await load.operations(100)
   return load

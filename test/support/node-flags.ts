@@ -4,5 +4,7 @@
  */
 export const shortRunFlags: readonly string[] = [
   ...process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [],
-  '--max-inlined-bytecode-size-cumulative=200'
+  '--max-inlined-bytecode-size-cumulative=200',
+  // The other CPUs are busy with other tests.
+  '--single-threaded-gc'
 ]
