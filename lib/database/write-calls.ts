@@ -258,7 +258,6 @@ function note (conditions: Conditions, index: number, level: PrivateLevel, opera
   conditions.set(index, { condition, ifValue: operation['ifValue'] })
 }
 
-/** `enumerable`: where the options may be copied. Without its step, a write would leave its transaction. */
 /**
  * abstract-level spreads the options into each operation, and adds properties. For an ordinary object, the V8 of
  * Node.js 20 makes new hidden classes for that each time, which costs more than all the rest of a write. It does not
@@ -269,9 +268,10 @@ function cheapToCopy (options: unknown): unknown {
   const isOrdinary = Object.getPrototypeOf(options) === Object.prototype &&
     Reflect.ownKeys(options).length === Object.keys(options).length
   if (!isOrdinary) return options
-  return Object.defineProperty(Object.assign({}, options), COPIED, { value: true })
+  return Object.defineProperty(Object.fromEntries(Object.entries(options)), COPIED, { value: true })
 }
 
+/** `enumerable`: where the options may be copied. Without its step, a write would leave its transaction. */
 function carrying (options: Given, conditions: Conditions, step: TransactionStep | null, enumerable: boolean): Given {
   const carrier = Object.defineProperty({ ...options }, CONDITIONS, { value: conditions, enumerable })
   return step === null ? carrier : Object.defineProperty(carrier, 'snapshot', { value: step, enumerable })
