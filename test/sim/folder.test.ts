@@ -31,6 +31,8 @@ const TIMINGS = [
   { delayMsMax: 3 * DAY, intervalMs: HOUR / 2 }
 ] as const
 const OUTAGES: readonly Outage[] = ['EIO', 'EIO', 'unmounted', 'empty', 'hang']
+/** A damaged head file that no single delta replaces; a mount point that becomes empty during `flush()`. */
+const FAILED_SEEDS = [23, 27]
 
 const seen = { deletions: 0, markers: 0, flushes: 0, outages: 0, faults: 0, restarts: 0, 'large deltas': 0, 'spooled deltas': 0 }
 
@@ -342,7 +344,8 @@ test('sites on a synchronised folder go quiet, delete nothing unread, heal, and 
   timeout: 3_600_000
 }, async t => {
   const [from, seeds] = [Number(process.env.FOLDER_FROM ?? 1), Number(process.env.FOLDER_SEEDS ?? scaled(16, 0.375))]
-  for (let seed = from; seed < from + seeds; seed++) {
+  const chosen = Array.from({ length: seeds }, (_, i) => from + i)
+  for (const seed of process.env.FOLDER_SEEDS === undefined ? [...chosen, ...FAILED_SEEDS] : chosen) {
     const run = new Run(seed)
     const summary = await run.run()
     t.equal(run.violations[0], undefined, `seed ${seed}: ${summary}`)

@@ -78,10 +78,10 @@ export class FolderCourier implements Courier {
     this.#pauses.check()
     await this.#flushes.until(() => {
       if (this.#last === null || this.#last.number < first) return false
-      const { reach, vector: imported, isDone, lacking, faults } = this.#last.outcome
+      const { reach, vector: imported, isDone, hasVanished, lacking, faults } = this.#last.outcome
       const refusal = faults.find(({ kind }) => kind === 'refused')
       if (refusal !== undefined) throw refusal.error
-      if (!isDone || reach === null) return false
+      if (!isDone || reach === null || (hasVanished && this.#host.direction !== 'push')) return false
       if (unread?.length !== 0) {
         // An unread file may be deleted meanwhile. Then its data are in one of the others.
         for (const other of lacking.values()) offered = union(offered, other ?? EMPTY)

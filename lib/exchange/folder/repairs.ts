@@ -42,8 +42,10 @@ export class Repairs {
   readonly #damage = memo((vector: Vector, { deltas, reach }: View, published: Vector): Damage => {
     const isMarked = deltas.some(({ entry }) => entry.isMarked)
     const soundReach = isMarked ? reachOf(deltas.filter(({ isSound }) => isSound)) : reach
+    // A site that cannot read a header does not know that other deltas have its data. It needs the file to go.
+    const isNeeded = (delta: StoredDelta): boolean => delta.entry.isMarked || !covers(soundReach, delta.vector)
     const unsound = deltas.filter(delta =>
-      !delta.isSound && !delta.isReplaced && covers(vector, delta.vector) && !covers(soundReach, delta.vector))
+      !delta.isSound && !delta.isReplaced && covers(vector, delta.vector) && isNeeded(delta))
     return {
       published: intersection(vector, published),
       marked: unsound.filter(({ isUsable }) => isUsable),

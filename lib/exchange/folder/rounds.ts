@@ -28,6 +28,8 @@ export interface Outcome {
   readonly vector: Vector
   /** Whether nothing has kept the round from its end. */
   readonly isDone: boolean
+  /** The folder has had files, and lists none: it may be an empty mount point. */
+  readonly hasVanished: boolean
   /** The listed deltas that the site is to import and lacks, by id, with their vectors; null for an unread header. */
   readonly lacking: ReadonlyMap<string, Vector | null>
   /** The worst first. */
@@ -90,12 +92,13 @@ export class Rounds {
       onFailure(error)
     }
     catalog.dropPieces()
-    if (!isListed) return { reach: null, vector, isDone, lacking: new Map(), faults: failures }
+    if (!isListed) return { reach: null, vector, isDone, hasVanished: false, lacking: new Map(), faults: failures }
 
     // A pull-only site may have no right to write, and reports the damaged file in any case.
     await this.#cleaner.mark().catch((error: unknown) => { if (direction !== 'pull') onFailure(error) })
     if (direction !== 'pull') await this.#sweep(vector, isUrgent).catch(onFailure)
     const { entries, irregular, reach } = catalog.view
+    const hasVanished = entries.length === 0 && catalog.published.size > 0
     const lacking = direction === 'push' ? [] : this.#lacking(vector, entries)
     const faults = irregular.map(entry => this.#faultOf(entry, vector)).filter(fault => fault !== null)
     faults.sort((a, b) => Number(b.kind === 'refused') - Number(a.kind === 'refused'))
@@ -103,8 +106,9 @@ export class Rounds {
       reach,
       vector,
       isDone,
+      hasVanished,
       lacking: new Map(lacking.map(({ id, delta }) => [id, delta?.vector ?? null])),
-      faults: [...failures, ...faults, ...isDone ? this.#gaps(lacking, entries.length === 0) : []]
+      faults: [...failures, ...faults, ...isDone ? this.#gaps(lacking, hasVanished) : []]
     }
   }
 
@@ -151,14 +155,14 @@ export class Rounds {
   }
 
   /** Data that this site lacks and cannot import, and data that it has and the folder has lost. */
-  #gaps (lacking: readonly Entry[], isEmpty: boolean): Fault[] {
+  #gaps (lacking: readonly Entry[], hasVanished: boolean): Fault[] {
     const folder = String(this.#folder)
-    const { listedAt, published } = this.#catalog
+    const { listedAt } = this.#catalog
     const isOld = (since: number | null): boolean =>
       since !== null && listedAt - since >= GAP_INTERVALS * this.#patience.intervalMs
     const fault = (topic: string): Fault =>
       ({ kind: 'invalid', topic, error: new ReplicatorError(codes.exchangeDamaged, topic) })
-    if (isEmpty && published.size > 0) return [fault(`All files of the exchange have vanished from ${folder}`)]
+    if (hasVanished) return [fault(`All files of the exchange have vanished from ${folder}`)]
     const blocked = lacking.find(({ blockedSince }) => isOld(blockedSince))
     if (blocked !== undefined) {
       const why = 'files that it depends on are missing. A site that has their data writes them again'
