@@ -31,8 +31,8 @@ const TIMINGS = [
   { delayMsMax: 3 * DAY, intervalMs: HOUR / 2 }
 ] as const
 const OUTAGES: readonly Outage[] = ['EIO', 'EIO', 'unmounted', 'empty', 'hang']
-/** A damaged head file that no single delta replaces; a mount point that becomes empty during `flush()`. */
-const FAILED_SEEDS = [23, 27]
+/** Damaged head files that no single delta replaces; a mount point that becomes empty during `flush()`. */
+const FAILED_SEEDS = [23, 27, 47]
 
 const seen = { deletions: 0, markers: 0, flushes: 0, outages: 0, faults: 0, restarts: 0, 'large deltas': 0, 'spooled deltas': 0 }
 

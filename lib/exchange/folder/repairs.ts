@@ -24,7 +24,7 @@ const BACKOFF = 8
 interface Damage {
   /** The site's writes that the folder has had. */
   readonly published: Vector
-  /** The deltas that another site has marked, and that are whole here. */
+  /** The deltas that another site has marked, and that are whole here or leave no gap. */
   readonly marked: readonly StoredDelta[]
   /** The `since` of a delta that repairs everything. */
   readonly since: Vector
@@ -48,7 +48,7 @@ export class Repairs {
       !delta.isSound && !delta.isReplaced && covers(vector, delta.vector) && isNeeded(delta))
     return {
       published: intersection(vector, published),
-      marked: unsound.filter(({ isUsable }) => isUsable),
+      marked: unsound.filter(delta => delta.isUsable || covers(soundReach, delta.vector)),
       since: commonSince(soundReach, unsound)
     }
   })
