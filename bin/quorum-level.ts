@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** The command `quorum-level`: see `docs/command.md`. */
-import { nameIn, run } from '../lib/command/run.ts'
+import { nameIn, run } from '../lib/tools/command/run.ts'
 import { commands } from './commands.ts'
 
 const name = nameIn(process.argv.slice(2)) ?? ''

@@ -7,12 +7,12 @@ import { build } from 'esbuild'
 
 /** A page that is a node takes `Replicator` from one entry point, and the WebSocket transport. */
 const nodeFrom = (entry: string): string =>
-  `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/transport/websocket.js'`
+  `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/net/transports/websocket.js'`
 
 const pages = [
   { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 161_000 },
-  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/eventual/index.js'), budgetBytes: 196_000 },
-  { name: 'live client', contents: "export * from './dist/lib/live/client/index.js'", budgetBytes: 5000 }
+  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 196_000 },
+  { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 5000 }
 ]
 
 const kilobytes = (bytes: number): string => `${(bytes / 1000).toFixed(1)} kB`

@@ -1,7 +1,7 @@
 import { parseOptions } from './options.ts'
 import { commandsHelp } from './parse-command.ts'
 import { play } from './play.ts'
-import { command } from '../../lib/command/command.ts'
+import { command } from '../../lib/tools/command/command.ts'
 
 export const demo = command({
   summary: 'A cluster of processes on this machine, to play with: write on one, read on another, kill a third.',

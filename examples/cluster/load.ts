@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { AnyLevel } from '../../lib/base/any-level.ts'
-import { readEntries, type FileEntry } from '../../lib/archive/entries.ts'
+import { readEntries, type FileEntry } from '../../lib/add-ons/archive/entries.ts'
 import type { Failure, LoadProgress, LoadResult } from './messages.ts'
 
 /** Enough for the replicator to gather writes into groups. */

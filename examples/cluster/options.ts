@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { UsageError } from '../../lib/command/command.ts'
-import { directoryOf } from '../../lib/command/database-directory.ts'
+import { UsageError } from '../../lib/tools/command/command.ts'
+import { directoryOf } from '../../lib/tools/command/database-directory.ts'
 
 export { UsageError }
 

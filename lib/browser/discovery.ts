@@ -1,5 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import type * as discovery from '../links/discovery.ts'
+import type * as discovery from '../net/links/discovery.ts'
 
 /** Finds no peers: pages cannot look up names. */
 export class Discovery implements Pick<discovery.Discovery, keyof discovery.Discovery> {

@@ -1,5 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import type * as folder from '../exchange/folder/index.ts'
+import type * as folder from '../add-ons/exchange/folder/index.ts'
 
 export const folderCourier: typeof folder.folderCourier & typeof folder.s3 = () => {
   throw new ReplicatorError(

@@ -1,6 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import type { ScrubHost } from '../scrub/host.ts'
-import type { Scrubber as Full } from '../scrub/scrubber.ts'
+import type { ScrubHost } from '../node/scrub/host.ts'
+import type { Scrubber as Full } from '../node/scrub/scrubber.ts'
 
 /** Takes the place of the scrubber: a page checks nothing, and declines the requests of other members. */
 export class Scrubber implements Pick<Full, keyof Full> {

@@ -1,5 +1,5 @@
 import { closedError, codes, ReplicatorError } from '../base/errors.ts'
-import { fixedLimits } from '../limits.ts'
+import { fixedLimits } from '../config/limits.ts'
 import type { FeedOptions } from './iterator-feed.ts'
 import type { Gate } from './gate.ts'
 import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'

@@ -1,4 +1,4 @@
-import { fixedLimits, optionLimits } from '../limits.ts'
+import { fixedLimits, optionLimits } from '../config/limits.ts'
 
 export interface NetLimits {
   frameBytesMax: number

@@ -1,7 +1,7 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { samePart } from '../core/model/part.ts'
-import { staleIdentityError } from '../links/sightings.ts'
-import type { Settings } from '../options/options.ts'
+import { staleIdentityError } from '../net/links/sightings.ts'
+import type { Settings } from '../config/options.ts'
 import type { RecoveredDisk } from '../store/recovery.ts'
 import { levelError, partError, reachedError } from './changes.ts'
 

@@ -1,7 +1,7 @@
 import type { CoreConfig } from '../core/model/config.ts'
 import type { MemberId } from '../core/model/entry.ts'
-import { fixedLimits } from '../limits.ts'
-import type { Settings } from '../options/options.ts'
+import { fixedLimits } from '../config/limits.ts'
+import type { Settings } from '../config/options.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
 export function beginsWithout ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {

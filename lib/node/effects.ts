@@ -1,7 +1,7 @@
 import createDebug from 'debug'
 import type { Effect } from '../core/model/effects.ts'
 import type { Group } from '../core/model/entry.ts'
-import type { Links } from '../links/links.ts'
+import type { Links } from '../net/links/links.ts'
 import { describe } from '../wire/describe.ts'
 import { describeDelay } from './describe.ts'
 import type { LogWatcher } from './log-watcher.ts'

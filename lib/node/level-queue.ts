@@ -1,6 +1,6 @@
 import type { Environment } from '../base/env.ts'
 import { notWritten } from '../base/errors.ts'
-import type { Settings } from '../options/options.ts'
+import type { Settings } from '../config/options.ts'
 import type { Node } from './node.ts'
 import { reachLevel } from './reach-level.ts'
 import { fullError, refuse } from './refusal.ts'

@@ -2,7 +2,7 @@ import type { Progress } from '../core/catch-up/catch-up.ts'
 import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { View } from '../core/model/view.ts'
 import type { CloseReason, ReplicatorError } from '../base/errors.ts'
-import type { LinkEvents } from '../links/owner.ts'
+import type { LinkEvents } from '../net/links/owner.ts'
 
 /** What a node tells its replicator. */
 export interface NodeEvents extends Omit<

@@ -3,7 +3,7 @@ import type { Input } from '../core/model/effects.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { Positions } from '../base/wait.ts'
-import { fixedLimits } from '../limits.ts'
+import { fixedLimits } from '../config/limits.ts'
 import { LearnerReads } from './learner-reads.ts'
 
 interface Read {

@@ -6,7 +6,7 @@ import type { Environment } from '../base/env.ts'
 import type { CloseReason, ErrorCode } from '../base/errors.ts'
 import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { nextTurnOf } from '../base/wait.ts'
-import type { Settings } from '../options/options.ts'
+import type { Settings } from '../config/options.ts'
 import { witnessError } from './changes.ts'
 import type { Standing } from './standing.ts'
 

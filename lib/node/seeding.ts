@@ -1,6 +1,6 @@
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { WRITE_BYTES_LIMIT } from '../limits.ts'
+import { WRITE_BYTES_LIMIT } from '../config/limits.ts'
 import { foundingData } from '../store/founding-data.ts'
 import { storeError } from '../store/store-error.ts'
 import type { Store } from '../store/store.ts'

@@ -7,7 +7,7 @@ import type { View } from '../core/model/view.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Latency } from '../base/latency.ts'
 import { LatencyCounter } from '../base/latency.ts'
-import type { Trace, TraceShapes } from '../trace.ts'
+import type { Trace, TraceShapes } from './trace.ts'
 import type { SlowMember } from './slow-members.ts'
 import { slowMembersOf } from './slow-members.ts'
 

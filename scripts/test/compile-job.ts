@@ -16,7 +16,7 @@ export interface Program {
 
 const RUNNER = 'scripts/test/run-files.ts'
 /** These import TypeScript by a computed name, or fork it. Any other that does fails with "Unknown file extension". */
-const withLoader = ['browser/tabs', 'cluster/readme', 'interop', 'released', 'unit/eventual/replicator', 'unit/net/strangers']
+const withLoader = ['browser/tabs', 'cluster/readme', 'interop', 'released', 'unit/add-ons/eventual/replicator', 'unit/net/strangers']
 
 export function needsLoader (file: string): boolean {
   return withLoader.some(name => isNamedBy(file, name))

@@ -43,15 +43,15 @@ export const seconds: Readonly<Record<string, number>> = {
   'transcript/membership': 75,
   'transcript/observers': 25,
   'transcript/survivors': 35,
-  'unit/archive/s3': 20,
-  'unit/command/archive': 20,
-  'unit/damage/matrix': 60,
-  'unit/going/going': 15,
+  'unit/add-ons/archive/s3': 20,
+  'unit/tools/command/archive': 20,
+  'unit/store/damage/matrix': 60,
+  'unit/node/going/going': 15,
   'unit/replicator/exit': 15,
   'unit/replicator/logger': 30,
   'unit/replicator/notices': 40,
-  'unit/transactions/contention': 20,
-  'unit/transactions/ttl': 15
+  'unit/replicator/transactions/contention': 20,
+  'unit/replicator/transactions/ttl': 15
 }
 
 /** Groups that never wait for a real timer. */

@@ -17,7 +17,7 @@ const timeout = 240_000
 /** The manual's recipe for tokens. At each `change`, the page reads its copy, and notes anything but a whole one. */
 const page = `
   import { BrowserLevel } from 'browser-level'
-  import { mirror } from './lib/live/client/index.ts'
+  import { mirror } from './lib/add-ons/live/client/index.ts'
   const harness = globalThis.harness = {
     errors: [],
     gaps: [],

@@ -21,7 +21,7 @@ const host = '127.0.0.1'
 /** At each `change`, it notes whose values it shows. */
 const script = `
   import { BrowserLevel } from 'browser-level'
-  import { mirror } from './lib/live/client/index.ts'
+  import { mirror } from './lib/add-ons/live/client/index.ts'
   const owners = new Set()
   const harness = globalThis.harness = {
     owners: () => [...owners],

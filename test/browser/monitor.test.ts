@@ -9,9 +9,9 @@ import { mock } from 'node:test'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { Page } from 'playwright-core'
-import type { ArchiveStats } from '../../lib/monitor/index.ts'
-import { monitor } from '../../lib/monitor/index.ts'
-import { SimCluster } from '../../lib/sim/index.ts'
+import type { ArchiveStats } from '../../lib/add-ons/monitor/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { startBrowser } from './chromium.ts'
 
 const timeout = 180_000

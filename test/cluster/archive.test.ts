@@ -13,12 +13,12 @@ import type { Test } from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../index.ts'
 import type { DatabaseReplicator } from '../../index.ts'
-import { archive, branches, restore, s3, verify } from '../../lib/archive/index.ts'
-import type { Archive, Folder } from '../../lib/archive/index.ts'
-import { Random } from '../../lib/sim/index.ts'
+import { archive, branches, restore, s3, verify } from '../../lib/add-ons/archive/index.ts'
+import type { Archive, Folder } from '../../lib/add-ons/archive/index.ts'
+import { Random } from '../../lib/tools/sim/index.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
-import { credentials, serveBucket } from '../unit/archive/s3-server.ts'
+import { credentials, serveBucket } from '../unit/add-ons/archive/s3-server.ts'
 
 const timeout = 150_000
 const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))

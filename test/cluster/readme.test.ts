@@ -24,7 +24,7 @@ const readme = readFileSync('README.md', 'utf8')
 const operations = readFileSync('docs/operations.md', 'utf8')
 const blocks = new Map([...operations.matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 const unused = new Set(blocks.keys())
-const schemaEntry = new URL('../../lib/schema.ts', import.meta.url).href
+const schemaEntry = new URL('../../lib/add-ons/schema.ts', import.meta.url).href
 
 /** Runs a block on a machine, as it stands there. `options`: more for its replicator; `given`: what earlier blocks have made. Gives the `result` that the block has made. */
 async function run (name: string, machine: Machine, { options = {}, given = {}, result = '' }: { options?: ReplicatorOptions, given?: object, result?: string } = {}): Promise<unknown> {

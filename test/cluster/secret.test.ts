@@ -5,7 +5,7 @@ import { inspect } from 'node:util'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { ReplicatorError, ReplicatorOptions } from '../../index.ts'
-import { monitor } from '../../lib/monitor/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import type { LocalNode } from '../support/cluster/in-process.ts'
 import { createMesh, createNode, freeAddresses } from '../support/cluster/in-process.ts'
 

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { fuzzConnections } from './connection.ts'
 
 const timeout = { timeout: 120_000 }

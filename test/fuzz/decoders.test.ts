@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { readFrame } from '../../lib/links/inbox.ts'
-import { Random } from '../../lib/sim/random.ts'
+import { readFrame } from '../../lib/net/links/inbox.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { ByteReader, ByteWriter, ITEMS_MAX, WireError } from '../../lib/wire/bytes.ts'
 import { scaled } from '../support/tier.ts'
 import { readCorpus } from './corpus.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ReplicatorError } from '../../lib/base/errors.ts'
-import type { Random } from '../../lib/sim/random.ts'
+import type { Random } from '../../lib/tools/sim/random.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { toHex } from '../../lib/wire/hex.ts'
 import { Generator } from './generate.ts'

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { fuzzConnections } from './connection.ts'
 import { readCorpus } from './corpus.ts'
 import type { Finding } from './decoders.ts'

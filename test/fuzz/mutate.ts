@@ -1,4 +1,4 @@
-import type { Random } from '../../lib/sim/random.ts'
+import type { Random } from '../../lib/tools/sim/random.ts'
 import { ByteWriter } from '../../lib/wire/bytes.ts'
 import { concat } from '../support/bytes.ts'
 import { edges } from './generate.ts'

@@ -1,8 +1,8 @@
 /** The decoders of an exchange over a stream. */
-import type { Vector } from '../../lib/exchange/model/vector.ts'
-import { union } from '../../lib/exchange/model/vector.ts'
-import type { Hello, Message } from '../../lib/exchange/stream/messages.ts'
-import { decodeFrame, decodeHello, encodeFrame, encodeHello, TASKS } from '../../lib/exchange/stream/messages.ts'
+import type { Vector } from '../../lib/add-ons/exchange/model/vector.ts'
+import { union } from '../../lib/add-ons/exchange/model/vector.ts'
+import type { Hello, Message } from '../../lib/add-ons/exchange/stream/messages.ts'
+import { decodeFrame, decodeHello, encodeFrame, encodeHello, TASKS } from '../../lib/add-ons/exchange/stream/messages.ts'
 import type { Generator } from './generate.ts'
 import type { Target } from './targets.ts'
 

@@ -1,5 +1,5 @@
 import type { Group } from '../../lib/core/model/entry.ts'
-import { readFrame } from '../../lib/links/inbox.ts'
+import { readFrame } from '../../lib/net/links/inbox.ts'
 import * as layout from '../../lib/store/layout.ts'
 import type { Block, Segment, SegmentHeader } from '../../lib/store/segment.ts'
 import { FIRST_BLOCK, decodeBlock, decodeSegment, encodeBlockHeader, encodeSegment, makeSegment } from '../../lib/store/segment.ts'

@@ -4,8 +4,8 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { IpcPorts, joinPorts } from '../../examples/transports/ipc-ports.ts'
 import type { IpcPort } from '../../examples/transports/ipc-ports.ts'
-import { messagePortStream, messagePortTransport } from '../../lib/transport/message-port.ts'
-import { suite } from '../../lib/transport/test.ts'
+import { messagePortStream, messagePortTransport } from '../../lib/net/transports/message-port.ts'
+import { suite } from '../../lib/tools/transport-suite/index.ts'
 
 const children = [0, 1].map(() => fork(new URL('relay-process.ts', import.meta.url), { serialization: 'advanced' }))
 const [first, second] = children.map((child) => new IpcPorts(child)) as [IpcPorts, IpcPorts]

@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocketServer } from 'ws'
-import { suite } from '../../lib/transport/test.ts'
-import { webSocketStream, webSocketTransport } from '../../lib/transport/websocket.ts'
+import { suite } from '../../lib/tools/transport-suite/index.ts'
+import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 
 suite({
   test,

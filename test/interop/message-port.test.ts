@@ -3,8 +3,8 @@ import { MessageChannel } from 'node:worker_threads'
 import type { MessagePort } from 'node:worker_threads'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import { messagePortStream, messagePortTransport } from '../../lib/transport/message-port.ts'
-import { suite } from '../../lib/transport/test.ts'
+import { messagePortStream, messagePortTransport } from '../../lib/net/transports/message-port.ts'
+import { suite } from '../../lib/tools/transport-suite/index.ts'
 import { startWorker } from './start-worker.ts'
 
 const listeners = new Map<number, (port: MessagePort) => void>()

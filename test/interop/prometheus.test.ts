@@ -9,8 +9,8 @@ import { join, resolve } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
-import { exchange } from '../../lib/exchange/index.ts'
-import { monitor } from '../../lib/monitor/index.ts'
+import { exchange } from '../../lib/add-ons/exchange/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
 
 const timeout = 180_000
 const rules = resolve('docs/alerts.yml')

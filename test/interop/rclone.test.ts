@@ -9,8 +9,8 @@ import { promisify } from 'node:util'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
-import type { Direction, Exchange } from '../../lib/exchange/index.ts'
-import { exchange } from '../../lib/exchange/index.ts'
+import type { Direction, Exchange } from '../../lib/add-ons/exchange/index.ts'
+import { exchange } from '../../lib/add-ons/exchange/index.ts'
 import { defer, tempDirectory } from '../support/toolkit.ts'
 
 const [KEYS, VALUE_BYTES, ROUNDS] = [12, 100_000, 8]

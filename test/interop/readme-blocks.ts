@@ -9,9 +9,9 @@ export const blocks = new Map(page.split('\n## ').slice(1).flatMap((text) => {
 }))
 
 const ours = new Map([
-  ['quorum-level/transport/websocket', '../../lib/transport/websocket.ts'],
-  ['quorum-level/transport/message-port', '../../lib/transport/message-port.ts'],
-  ['quorum-level/transport/test', '../../lib/transport/test.ts'],
+  ['quorum-level/transport/websocket', '../../lib/net/transports/websocket.ts'],
+  ['quorum-level/transport/message-port', '../../lib/net/transports/message-port.ts'],
+  ['quorum-level/transport/test', '../../lib/tools/transport-suite/index.ts'],
   ['./ipc-ports.js', '../../examples/transports/ipc-ports.ts']
 ])
 

@@ -6,7 +6,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocket, WebSocketServer } from 'ws'
 import { Replicator } from '../../index.ts'
-import { webSocketStream, webSocketTransport } from '../../lib/transport/websocket.ts'
+import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 
 const host = '127.0.0.1'
 /** 32 kbit/s: a whole WebSocket message of 16 KiB would take twice the failure timeout. */

@@ -10,8 +10,8 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { Transport } from '../../lib/net/transport.ts'
-import { suite } from '../../lib/transport/test.ts'
-import { webSocketStream, webSocketTransport } from '../../lib/transport/websocket.ts'
+import { suite } from '../../lib/tools/transport-suite/index.ts'
+import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 import { authority } from './certificate.ts'
 
 interface Kind {

@@ -1,9 +1,9 @@
 import test from 'tape'
-import type { Situation, Sources } from '../../lib/links/dial-set.ts'
-import { ADDRESSES_MAX, keyOf, toDial, toRemember } from '../../lib/links/dial-set.ts'
+import type { Situation, Sources } from '../../lib/net/links/dial-set.ts'
+import { ADDRESSES_MAX, keyOf, toDial, toRemember } from '../../lib/net/links/dial-set.ts'
 import type { Address } from '../../lib/net/network.ts'
-import { Random } from '../../lib/sim/index.ts'
-import { peer } from '../unit/links/rig.ts'
+import { Random } from '../../lib/tools/sim/index.ts'
+import { peer } from '../unit/net/links/rig.ts'
 
 const CASES = 600
 

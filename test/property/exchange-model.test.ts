@@ -1,11 +1,11 @@
 /** The rules of an exchange without storage or time: rows, vectors and deltas in memory, in random order. */
 import test from 'tape'
-import type { Item } from '../../lib/exchange/model/delta.ts'
-import type { Author, Row } from '../../lib/exchange/model/row.ts'
-import { afterCollection, afterJoin, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, printOf, writeOf } from '../../lib/exchange/model/row.ts'
-import type { Dot, Vector } from '../../lib/exchange/model/vector.ts'
-import { covers, EMPTY, hasDot, intersection, union } from '../../lib/exchange/model/vector.ts'
-import { Random } from '../../lib/sim/random.ts'
+import type { Item } from '../../lib/add-ons/exchange/model/delta.ts'
+import type { Author, Row } from '../../lib/add-ons/exchange/model/row.ts'
+import { afterCollection, afterJoin, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, printOf, writeOf } from '../../lib/add-ons/exchange/model/row.ts'
+import type { Dot, Vector } from '../../lib/add-ons/exchange/model/vector.ts'
+import { covers, EMPTY, hasDot, intersection, union } from '../../lib/add-ons/exchange/model/vector.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
 
 const KEYS = ['a', 'b', 'c']

@@ -1,6 +1,6 @@
 import tape from 'tape'
 import { Peers } from '../../lib/core/members/peers.ts'
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
 import { founded } from '../transcript/members.ts'
 import { isQuick, scaled } from '../support/tier.ts'

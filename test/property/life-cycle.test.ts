@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import { onAbort, retry } from '../../lib/base/wait.ts'
-import { acquire, runOnOne } from '../../lib/lock/index.ts'
+import { acquire, runOnOne } from '../../lib/add-ons/lock/index.ts'
 import { Random } from '../support/check/random.ts'
 import type { AddOn } from '../support/life-add-ons.ts'
 import { addOns } from '../support/life-add-ons.ts'

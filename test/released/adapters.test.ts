@@ -1,8 +1,8 @@
 /** Sessions, rate limits and cached values that the adapters of a release have stored. */
 import test from 'tape'
-import { KeyvStore } from '../../lib/adapters/keyv.ts'
-import { RateLimitStore } from '../../lib/adapters/rate-limit.ts'
-import { SessionStore } from '../../lib/adapters/session.ts'
+import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
+import { RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
+import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 import { adapterKeys, createAdapters } from '../support/released-add-ons.ts'
 import { LONG_TTL_MS, unpack } from '../support/released-fixtures.ts'
 import { releases } from '../support/releases.ts'

@@ -1,7 +1,7 @@
 /** Databases that the releases have left, killed in the middle of something. `test/support/make-released.ts` has made them. */
 import test from 'tape'
 import type { Test } from 'tape'
-import { acquire } from '../../lib/lock/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { ExpiringFacts } from '../support/released-fixtures.ts'
 import { LONG_TTL_MS, unpack, whenGone } from '../support/released-fixtures.ts'
 import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'

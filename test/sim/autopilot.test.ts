@@ -1,10 +1,10 @@
 /** Each rule of spec/autopilot.md, with the failure that it prevents. */
 import test from 'tape'
-import { runOnOne } from '../../lib/lock/index.ts'
-import type { SimMachine } from '../../lib/sim/index.ts'
+import { runOnOne } from '../../lib/add-ons/lock/index.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { errorCode } from '../support/toolkit.ts'
-import { DEAD_AFTER_MS, FAILURE_MS, Fleet } from './fleet.ts'
-import { stutters } from './slowdowns.ts'
+import { DEAD_AFTER_MS, FAILURE_MS, Fleet } from './harness/fleet.ts'
+import { stutters } from './harness/slowdowns.ts'
 
 const timeout = 300_000
 

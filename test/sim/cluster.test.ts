@@ -1,7 +1,7 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { SimMachine } from '../../lib/sim/index.ts'
-import { SimDisk } from '../../lib/sim/disk.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { SimDisk } from '../../lib/tools/sim/disk.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 

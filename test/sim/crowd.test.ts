@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/sim/index.ts'
-import { setFixedLimits } from './fixed-limits.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import { setFixedLimits } from './harness/fixed-limits.ts'
 
 const ROWS = 4
 const CROWD = 12

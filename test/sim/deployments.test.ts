@@ -1,9 +1,9 @@
 /** Random deployments under autopilot, with and without faults. `DEPLOYMENT_SEEDS=first-last` runs other seeds. */
 import test from 'tape'
-import type { SimMachine } from '../../lib/sim/index.ts'
-import { Random } from '../../lib/sim/random.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
-import { DEAD_AFTER_MS, Fleet } from './fleet.ts'
+import { DEAD_AFTER_MS, Fleet } from './harness/fleet.ts'
 
 const STEPS = 3
 /** Without faults, no step but a full shutdown pauses writes for longer. */

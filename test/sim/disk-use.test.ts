@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { SimCluster, SimLevel } from '../../lib/sim/index.ts'
+import { SimCluster, SimLevel } from '../../lib/tools/sim/index.ts'
 
 const timeout = 60_000
 

@@ -1,9 +1,9 @@
 import tape from 'tape'
-import type { SimMachine } from '../../lib/sim/index.ts'
-import { Random } from '../../lib/sim/random.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
-import { pauseAfter, readyCluster, underFailingMinority, victimFirst } from './failover.ts'
-import { keepWriting } from './pauses.ts'
+import { pauseAfter, readyCluster, underFailingMinority, victimFirst } from './harness/failover.ts'
+import { keepWriting } from './checkers/pauses.ts'
 
 // How long writes pause, in virtual time. `FAILOVER_SEEDS` and `FAILOVER_FROM` make a soak of the last test.
 

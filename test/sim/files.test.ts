@@ -1,11 +1,11 @@
 import tape from 'tape'
-import { toText } from '../../lib/sim/disk.ts'
-import { goodDisk } from '../../lib/sim/disk-calls.ts'
-import { SimCluster, SimDisk, SimLevel, World } from '../../lib/sim/index.ts'
-import type { DiskBehaviour, SimFiles, SimMachine } from '../../lib/sim/index.ts'
-import { SimProcess } from '../../lib/sim/process.ts'
-import { durableLogOf, filesOf, logOf } from './log-view.ts'
-import type { LogView } from './log-view.ts'
+import { toText } from '../../lib/tools/sim/disk.ts'
+import { goodDisk } from '../../lib/tools/sim/disk-calls.ts'
+import { SimCluster, SimDisk, SimLevel, World } from '../../lib/tools/sim/index.ts'
+import type { DiskBehaviour, SimFiles, SimMachine } from '../../lib/tools/sim/index.ts'
+import { SimProcess } from '../../lib/tools/sim/process.ts'
+import { durableLogOf, filesOf, logOf } from './checkers/log-view.ts'
+import type { LogView } from './checkers/log-view.ts'
 
 const timeout = 60_000
 const SECTOR = 512

@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { MachineOptions, SimMachine } from '../../lib/sim/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { MachineOptions, SimMachine } from '../../lib/tools/sim/index.ts'
 
 const timeout = 60_000
 

@@ -1,6 +1,6 @@
 import tape from 'tape'
 import { scaled } from '../support/tier.ts'
-import { MovingRun } from './moving.ts'
+import { MovingRun } from './harness/moving.ts'
 
 /** MOVING_SEEDS=500 runs more seeds; MOVING_SEED=7 runs one, with its transcript. */
 const { MOVING_SEEDS: count = scaled(16), MOVING_SEED: only } = process.env

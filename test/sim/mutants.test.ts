@@ -2,8 +2,8 @@ import { availableParallelism } from 'node:os'
 import tape from 'tape'
 import { crc32c } from '../../lib/wire/crc32c.ts'
 import { isRest } from '../support/tier.ts'
-import { mutants } from './mutants.ts'
-import { runMutant } from './run-mutant.ts'
+import { mutants } from './mutants/index.ts'
+import { runMutant } from './mutants/run.ts'
 
 const SEEDS_MAX = 600
 

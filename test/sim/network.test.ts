@@ -1,11 +1,11 @@
 /** The simulated network does what streams do. */
 import tape from 'tape'
 import type { NetworkHandler, Session } from '../../lib/net/network.ts'
-import { Fabric } from '../../lib/sim/fabric.ts'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { SimNetwork } from '../../lib/sim/network.ts'
-import { SimProcess } from '../../lib/sim/process.ts'
-import { World } from '../../lib/sim/world.ts'
+import { Fabric } from '../../lib/tools/sim/fabric.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { SimNetwork } from '../../lib/tools/sim/network.ts'
+import { SimProcess } from '../../lib/tools/sim/process.ts'
+import { World } from '../../lib/tools/sim/world.ts'
 import { ownVersions } from '../../lib/wire/handshake.ts'
 
 const timeout = 30_000

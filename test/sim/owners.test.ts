@@ -1,6 +1,6 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { MachineOptions, SimMachine } from '../../lib/sim/cluster.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { MachineOptions, SimMachine } from '../../lib/tools/sim/cluster.ts'
 import { sampler } from '../support/tier.ts'
 
 // When the keys of an owner go, while coordinators come and go. All times are virtual.

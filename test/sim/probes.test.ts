@@ -2,10 +2,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import tape from 'tape'
 import type { Test } from 'tape'
-import { monitor } from '../../lib/monitor/index.ts'
-import type { MonitorListener, Status } from '../../lib/monitor/index.ts'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { SimClusterOptions, SimMachine } from '../../lib/sim/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
+import type { MonitorListener, Status } from '../../lib/add-ons/monitor/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { SimClusterOptions, SimMachine } from '../../lib/tools/sim/index.ts'
 
 const timeout = 60_000
 const STEP_MS = 100

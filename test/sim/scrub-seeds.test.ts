@@ -1,12 +1,12 @@
 import tape from 'tape'
-import { Random } from '../../lib/sim/index.ts'
-import type { SimMachine } from '../../lib/sim/index.ts'
+import { Random } from '../../lib/tools/sim/index.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { scaled } from '../support/tier.ts'
-import { clusterOf } from './cluster-of.ts'
-import { damage, damageKinds, replicaOf } from './damage.ts'
-import { Nemesis } from './nemesis.ts'
-import { drawSettings, faultKinds, SMALL_LOG } from './settings.ts'
-import { noTrials } from './trials.ts'
+import { clusterOf } from './harness/cluster-of.ts'
+import { damage, damageKinds, replicaOf } from './harness/damage.ts'
+import { Nemesis } from './harness/nemesis.ts'
+import { drawSettings, faultKinds, SMALL_LOG } from './harness/settings.ts'
+import { noTrials } from './harness/trials.ts'
 
 const SEEDS = Number(process.env['SCRUB_SEEDS'] ?? scaled(10))
 const FROM = Number(process.env['SCRUB_FROM'] ?? 1)

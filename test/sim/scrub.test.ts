@@ -1,8 +1,8 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { MachineOptions, SimMachine } from '../../lib/sim/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { MachineOptions, SimMachine } from '../../lib/tools/sim/index.ts'
 import { errorCode } from '../support/toolkit.ts'
-import { damage, replicaOf } from './damage.ts'
+import { damage, replicaOf } from './harness/damage.ts'
 
 const timeout = 120_000
 const manual = { scrubIntervalMs: Infinity }

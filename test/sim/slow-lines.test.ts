@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { ReplicatorOptions } from '../../lib/options/options.ts'
+import type { ReplicatorOptions } from '../../lib/config/options.ts'
 import { sampler } from '../support/tier.ts'
-import type { Line, LineNode, TransportName } from './lines.ts'
-import { Lines, transports } from './lines.ts'
+import type { Line, LineNode, TransportName } from './harness/lines.ts'
+import { Lines, transports } from './harness/lines.ts'
 
 // One node is behind a line that is slow, or long. All times are virtual.
 

@@ -1,11 +1,11 @@
 import tape from 'tape'
-import { acquire } from '../../lib/lock/index.ts'
-import type { SimCluster, SimMachine } from '../../lib/sim/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
+import type { SimCluster, SimMachine } from '../../lib/tools/sim/index.ts'
 import type { SlowMember } from '../../index.ts'
-import type { SlowSetup } from './slow-load.ts'
-import { Load, startCluster } from './slow-load.ts'
-import type { Slowdown } from './slowdowns.ts'
-import { freezes, hasSlowDisk, hasSlowLinks, stutters } from './slowdowns.ts'
+import type { SlowSetup } from './harness/slow-load.ts'
+import { Load, startCluster } from './harness/slow-load.ts'
+import type { Slowdown } from './harness/slowdowns.ts'
+import { freezes, hasSlowDisk, hasSlowLinks, stutters } from './harness/slowdowns.ts'
 
 // What one slow member costs the others, and its own callers. All times are virtual.
 

@@ -9,9 +9,9 @@ import session from 'express-session'
 import fastify from 'fastify'
 import { Keyv } from 'keyv'
 import { Replicator } from '../../index.ts'
-import { KeyvStore } from '../../lib/adapters/keyv.ts'
-import { RateLimitStore } from '../../lib/adapters/rate-limit.ts'
-import { SessionStore } from '../../lib/adapters/session.ts'
+import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
+import { RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
+import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 
 export interface Settings {
   directory: string

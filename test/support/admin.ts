@@ -10,7 +10,7 @@ import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import type { ReplicatorOptions } from '../../index.ts'
 import { Replicator } from '../../index.ts'
-import { monitor } from '../../lib/monitor/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import type { Ended } from './run-command.ts'
 import { runCommand } from './run-command.ts'
 

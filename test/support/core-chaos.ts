@@ -2,7 +2,7 @@ import type { CoreNode } from './core-cluster.ts'
 import { CoreCluster } from './core-cluster.ts'
 import type { View } from '../../lib/core/model/view.ts'
 import { holders, isQuorum, since } from '../../lib/core/model/view.ts'
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 
 /** How often what happens, of 1; drawn for each run, so that each kind of trouble also comes alone. */
 interface Weather {

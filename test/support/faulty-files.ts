@@ -1,4 +1,4 @@
-import type { Random } from '../../lib/sim/random.ts'
+import type { Random } from '../../lib/tools/sim/random.ts'
 import type { Files, WritableFile } from '../../lib/store/files.ts'
 
 const SECTOR = 512

@@ -1,4 +1,4 @@
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import { CoreCluster } from './core-cluster.ts'
 
 export interface FoundingRun {

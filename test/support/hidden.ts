@@ -1,7 +1,7 @@
-import { kernelParts } from '../../lib/kernel-parts.ts'
-import { requireKernel } from '../../lib/kernel.ts'
-import type { Owner } from '../../lib/hidden.ts'
-import { hiddenRange } from '../../lib/hidden.ts'
+import { kernelParts } from '../../lib/replicator/kernel/kernel-parts.ts'
+import { requireKernel } from '../../lib/replicator/kernel/kernel.ts'
+import type { Owner } from '../../lib/replicator/kernel/hidden.ts'
+import { hiddenRange } from '../../lib/replicator/kernel/hidden.ts'
 import type { Node } from '../../lib/node/node.ts'
 
 export function nodeOf (replicator: object): Node {

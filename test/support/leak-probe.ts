@@ -12,7 +12,7 @@ import { realEnvironment } from '../../lib/base/env.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import type { Address } from '../../lib/net/network.ts'
 import { StreamNetwork } from '../../lib/net/stream-network.ts'
-import { SimCluster } from '../../lib/sim/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
 
 export interface Findings {
   /** What is left of all that, in words; empty if nothing is. */

@@ -1,11 +1,11 @@
 /** The add-ons of the generated life-cycle test: each is started at some moment, and has to follow what comes after. */
 import { MemoryLevel } from 'memory-level'
-import { archive, restore } from '../../lib/archive/index.ts'
-import { exchange } from '../../lib/exchange/index.ts'
-import { live } from '../../lib/live/index.ts'
-import { acquire } from '../../lib/lock/index.ts'
-import type { DatabaseReplicator } from '../../lib/replicator.ts'
-import { MemoryFolder } from '../unit/archive/memory-folder.ts'
+import { archive, restore } from '../../lib/add-ons/archive/index.ts'
+import { exchange } from '../../lib/add-ons/exchange/index.ts'
+import { live } from '../../lib/add-ons/live/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
+import type { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
+import { MemoryFolder } from '../unit/add-ons/archive/memory-folder.ts'
 import { eventually } from './toolkit.ts'
 
 export interface AddOn {

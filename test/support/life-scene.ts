@@ -10,8 +10,8 @@ import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
 import type { Environment } from '../../lib/base/env.ts'
 import { realEnvironment } from '../../lib/base/env.ts'
-import { realInternals } from '../../lib/internals.ts'
-import { DatabaseReplicator } from '../../lib/replicator.ts'
+import { realInternals } from '../../lib/replicator/internals.ts'
+import { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
 import { addressOf, Switchboard } from '../unit/replicator/trio.ts'
 
 export interface Setting {

@@ -82,8 +82,8 @@ async function observeCluster (root: string): Promise<Observed> {
 }
 
 async function observeMonitor (root: string, node: SceneNode, folder: string): Promise<Observed> {
-  const { monitor } = await importEntry<typeof import('../../lib/monitor/index.ts')>(root, 'quorum-level/monitor')
-  const { archive } = await importEntry<typeof import('../../lib/archive/index.ts')>(root, 'quorum-level/archive')
+  const { monitor } = await importEntry<typeof import('../../lib/add-ons/monitor/index.ts')>(root, 'quorum-level/monitor')
+  const { archive } = await importEntry<typeof import('../../lib/add-ons/archive/index.ts')>(root, 'quorum-level/archive')
   const backup = archive(node, folder)
   // The admin routes came with the exchange.
   const sync = entryPoints(root).has('quorum-level/exchange')

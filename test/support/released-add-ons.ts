@@ -1,8 +1,8 @@
 /** How the scenes of a release, and the tests of their fixtures, set up exchanges, live copies and adapters. */
 import { join } from 'node:path'
 import { Keyv } from 'keyv'
-import type { Conflict, Exchange } from '../../lib/exchange/index.ts'
-import type { Copy } from '../../lib/live/client/index.ts'
+import type { Conflict, Exchange } from '../../lib/add-ons/exchange/index.ts'
+import type { Copy } from '../../lib/add-ons/live/client/index.ts'
 import type { Package } from './packages.ts'
 import { archives, LONG_TTL_MS } from './released-fixtures.ts'
 import type { Database, SceneNode } from './scene.ts'

@@ -6,7 +6,7 @@ import { format } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import createDebug from 'debug'
 import { MemoryLevel } from 'memory-level'
-import type { Archive } from '../../lib/archive/index.ts'
+import type { Archive } from '../../lib/add-ons/archive/index.ts'
 import { importEntry } from './entry-points.ts'
 import type { Package } from './packages.ts'
 import type { ConflictFacts, MirroringFacts } from './released-add-ons.ts'
@@ -78,7 +78,7 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
 
   /** Each node has TTL and ephemeral keys and holds a lock, while writes go on. */
   async expiring (scene, root) {
-    const { acquire } = await importEntry<typeof import('../../lib/lock/index.ts')>(root, 'quorum-level/lock')
+    const { acquire } = await importEntry<typeof import('../../lib/add-ons/lock/index.ts')>(root, 'quorum-level/lock')
     const [a, b] = await scene.startAll() as [SceneNode, SceneNode]
     const tokens: ExpiringFacts['tokens'] = {}
     await a.transaction((tx) => { tx.put('stock', 'first') }, { idempotencyKey: 'order 2' })
@@ -118,7 +118,7 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
 
   /** A plain and an encrypted archive, across a view change and a restart of their writer. The last writes are only in the log. */
   async archiving (scene, root) {
-    const { archive, restore, verify } = await importEntry<typeof import('../../lib/archive/index.ts')>(root, 'quorum-level/archive')
+    const { archive, restore, verify } = await importEntry<typeof import('../../lib/add-ons/archive/index.ts')>(root, 'quorum-level/archive')
     const [, b] = await scene.startAll() as [SceneNode, SceneNode]
     const start = (): Archive[] => archives.map(({ name, key }) => {
       return archive(scene.nodes.get('a') as SceneNode, join(scene.directory, name), { key, delayMs: 3_600_000 })

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { commands } from '../../bin/commands.ts'
-import { run } from '../../lib/command/run.ts'
+import { run } from '../../lib/tools/command/run.ts'
 
 export interface Ended {
   code: number

@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
-import { mirror } from '../../lib/live/client/index.ts'
+import { mirror } from '../../lib/add-ons/live/client/index.ts'
 import { bundle } from './cluster/compile.ts'
 import { shortRunFlags } from './node-flags.ts'
 

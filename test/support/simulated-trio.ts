@@ -1,5 +1,5 @@
-import { SimCluster } from '../../lib/sim/index.ts'
-import type { SimClusterOptions } from '../../lib/sim/cluster.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import type { SimClusterOptions } from '../../lib/tools/sim/cluster.ts'
 
 /** Three machines in virtual time, ready, any one of which may die. */
 export async function simulatedTrio (options: Partial<SimClusterOptions> = {}) {

@@ -4,8 +4,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
-import { load } from '../../lib/archive/index.ts'
-import { monitor } from '../../lib/monitor/index.ts'
+import { load } from '../../lib/add-ons/archive/index.ts'
+import { monitor } from '../../lib/add-ons/monitor/index.ts'
 
 const MILLIONS = 5_000_000
 const token = 'the-admin-token-of-this-test'

@@ -25,18 +25,18 @@ function membersOf (path: string, name: string): Map<string, ts.TypeElement> {
 
 test('docs/api.md has all that stats() gives', { timeout }, async (t) => {
   const text = section('## `replicator.stats()`')
-  const stats = [...membersOf('lib/stats.ts', 'ReplicatorStats').keys()]
+  const stats = [...membersOf('lib/replicator/stats.ts', 'ReplicatorStats').keys()]
   t.ok(stats.length > 20, `${stats.length} fields`)
   t.deepEqual(stats.filter((name) => !text.includes(`\`${name}\``)), [])
 
   const fieldsOf = (name: string): string[] => new RegExp(`\`${name}\` \\| \`{ ([A-Za-z, ]+) }\``).exec(text)?.[1]?.split(', ') ?? []
-  t.deepEqual(fieldsOf('peers').sort(), [...membersOf('lib/stats.ts', 'PeerStats').keys()].sort(), 'those of a peer')
+  t.deepEqual(fieldsOf('peers').sort(), [...membersOf('lib/replicator/stats.ts', 'PeerStats').keys()].sort(), 'those of a peer')
   t.deepEqual(fieldsOf('disk'), [...membersOf('lib/node/tracer.ts', 'DiskPace').keys()], 'those of the disk')
 })
 
 test('docs/api.md has all events of trace(), with their fields, and no others', { timeout }, async (t) => {
   const text = section('## `replicator.trace()`').split('\n').filter((line) => line.startsWith('- ')).join('\n')
-  const shapes = membersOf('lib/trace.ts', 'TraceShapes')
+  const shapes = membersOf('lib/node/trace.ts', 'TraceShapes')
   t.ok(shapes.size > 20, `${shapes.size} events`)
   for (const [name, member] of shapes) {
     const fields = fieldsOf((member as ts.PropertySignature).type)
@@ -50,7 +50,7 @@ function fieldsOf (type: ts.TypeNode | undefined): string[] {
   if (type === undefined) return []
   if (ts.isIntersectionTypeNode(type)) return type.types.flatMap(fieldsOf)
   if (ts.isTypeLiteralNode(type)) return type.members.map((member) => member.name?.getText() ?? '')
-  return type.getText() === 'Repeated' ? [...membersOf('lib/trace.ts', 'Repeated').keys()] : []
+  return type.getText() === 'Repeated' ? [...membersOf('lib/node/trace.ts', 'Repeated').keys()] : []
 }
 
 test('the version is that of the package', { timeout }, async (t) => {

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import { codes } from '../../lib/base/errors.ts'
-import type { Limit, OptionLimit } from '../../lib/limits.ts'
-import { fixedLimits, optionLimits } from '../../lib/limits.ts'
-import { readOptions } from '../../lib/options/read-options.ts'
+import type { Limit, OptionLimit } from '../../lib/config/limits.ts'
+import { fixedLimits, optionLimits } from '../../lib/config/limits.ts'
+import { readOptions } from '../../lib/config/read-options.ts'
 
 const timeout = 30_000
 
@@ -12,7 +12,7 @@ type Unit = 'bytes' | 'ms' | 'number'
 const units = [['PiB', 2 ** 50], ['TiB', 2 ** 40], ['GiB', 2 ** 30], ['MiB', 2 ** 20], ['KiB', 2 ** 10]] as const
 
 /** What the comments say: of each limit, what it bounds, and what happens beyond. */
-const source = readFileSync('lib/limits.ts', 'utf8').replaceAll(/\n +\*(?=[ /])/g, '')
+const source = readFileSync('lib/config/limits.ts', 'utf8').replaceAll(/\n +\*(?=[ /])/g, '')
 const words = new Map([...source.matchAll(/\/\*\* (.+) \| (.+?) *\*?\/\n {2}(\w+): /g)]
   .map(([, what, beyond, name]) => [name, { what: what as string, beyond: beyond as string }]))
 

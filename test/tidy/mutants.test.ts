@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
-import { mutants } from '../sim/mutants.ts'
+import { mutants } from '../sim/mutants/index.ts'
 
 const timeout = 30_000
 

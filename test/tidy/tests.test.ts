@@ -51,7 +51,7 @@ test('every test is an async function with a time-out', { timeout }, async (t) =
 
 function asserts (source: Source): boolean {
   const imports = importsOf(source).map(({ name }) => name)
-  let found = imports.some((name) => name === 'abstract-level/test' || name.endsWith('lib/transport/test.ts'))
+  let found = imports.some((name) => name === 'abstract-level/test' || name.endsWith('lib/tools/transport-suite/index.ts'))
   // A file that only calls a suite leaves the assertions to it.
   if (callsOfTape(source).length === 0) {
     const helpers = imports.filter((name) => name.startsWith('.')).map((name) => join(dirname(source.path), name))

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Random } from '../../lib/sim/random.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
 import type { CoreCluster, WriteRecord } from '../support/core-cluster.ts'
 import { scaled } from '../support/tier.ts'
 import { ready } from './survive.ts'

@@ -7,9 +7,9 @@ import fastify from 'fastify'
 import { Keyv } from 'keyv'
 import type { KeyvStoreAdapter } from 'keyv'
 import { Replicator } from '../../index.ts'
-import { KeyvStore } from '../../lib/adapters/keyv.ts'
-import { RateLimitStore } from '../../lib/adapters/rate-limit.ts'
-import { SessionStore } from '../../lib/adapters/session.ts'
+import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
+import { RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
+import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 
 const replicator = Replicator(new ClassicLevel<number, object>('db'))
 

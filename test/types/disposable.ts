@@ -1,8 +1,8 @@
 /** What the manual ends with `await using`. */
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
-import { archive } from '../../lib/archive/index.ts'
-import { acquire } from '../../lib/lock/index.ts'
+import { archive } from '../../lib/add-ons/archive/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
 
 export async function run (): Promise<void> {
   await using replicator = Replicator(new MemoryLevel())

@@ -1,7 +1,7 @@
 // Compiled, never run: a program that takes any database takes a simulated one.
 import type { AbstractLevel } from 'abstract-level'
 import { Shop } from '../../examples/service/shop.ts'
-import { SimCluster } from '../../lib/sim/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
 
 declare function read (db: AbstractLevel<any, string, string>): Promise<string | undefined>
 declare function write (db: AbstractLevel<string | Buffer | Uint8Array, string, string>): Promise<void>

@@ -4,9 +4,9 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocket as WsWebSocket } from 'ws'
 import { Replicator } from '../../index.ts'
-import { messagePortStream, messagePortTransport } from '../../lib/transport/message-port.ts'
-import { suite } from '../../lib/transport/test.ts'
-import { webSocketStream, webSocketTransport } from '../../lib/transport/websocket.ts'
+import { messagePortStream, messagePortTransport } from '../../lib/net/transports/message-port.ts'
+import { suite } from '../../lib/tools/transport-suite/index.ts'
+import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 
 const db = new MemoryLevel()
 

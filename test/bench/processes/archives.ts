@@ -2,8 +2,8 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DatabaseReplicator } from '../../../index.ts'
-import { archive, restore } from '../../../lib/archive/index.ts'
-import type { Archive } from '../../../lib/archive/index.ts'
+import { archive, restore } from '../../../lib/add-ons/archive/index.ts'
+import type { Archive } from '../../../lib/add-ons/archive/index.ts'
 import type { Level } from './level.ts'
 import { openLevel } from './level.ts'
 

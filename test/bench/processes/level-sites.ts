@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Replicator } from '../../../index.ts'
-import { exchange } from '../../../lib/exchange/index.ts'
-import type { Exchange } from '../../../lib/exchange/index.ts'
+import { exchange } from '../../../lib/add-ons/exchange/index.ts'
+import type { Exchange } from '../../../lib/add-ons/exchange/index.ts'
 import { openLevel, putOf } from './level.ts'
 import type { Sites } from './sites.ts'
 

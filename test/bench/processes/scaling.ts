@@ -1,7 +1,7 @@
 /** Workloads whose cost must not grow faster than their size, and what they cost this process. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { DatabaseReplicator } from '../../../index.ts'
-import { acquire } from '../../../lib/lock/index.ts'
+import { acquire } from '../../../lib/add-ons/lock/index.ts'
 import { placesOf } from '../../support/hidden.ts'
 import { numberedKey } from './entries.ts'
 import type { Level } from './level.ts'

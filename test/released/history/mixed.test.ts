@@ -25,8 +25,8 @@ const timeout = 120_000
 interface Side {
   readonly name: string
   readonly node: SceneNode
-  readonly locks: typeof import('../../../lib/lock/index.ts')
-  readonly monitors: typeof import('../../../lib/monitor/index.ts')
+  readonly locks: typeof import('../../../lib/add-ons/lock/index.ts')
+  readonly monitors: typeof import('../../../lib/add-ons/monitor/index.ts')
 }
 
 /** The node a runs the release; b and c run this version. Gives a and b. */

@@ -1,7 +1,7 @@
 /** A process that follows a member, and archives what it sees. It says how far it is, a line each time. */
 import { ClassicLevel } from 'classic-level'
 import { Replicator } from '../../../index.ts'
-import { archive } from '../../../lib/archive/index.ts'
+import { archive } from '../../../lib/add-ons/archive/index.ts'
 
 const [folder = '', data = '', port] = process.argv.slice(2)
 const db = new ClassicLevel(data)

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { ClassicLevel } from 'classic-level'
 import type { DatabaseReplicator } from '../../../index.ts'
-import type { Lock } from '../../../lib/lock/index.ts'
-import { runOnOne } from '../../../lib/lock/index.ts'
+import type { Lock } from '../../../lib/add-ons/lock/index.ts'
+import { runOnOne } from '../../../lib/add-ons/lock/index.ts'
 import type { NodeConfig } from './messages.ts'
 
 type Worker = DatabaseReplicator<ClassicLevel<string, string>>

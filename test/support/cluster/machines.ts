@@ -9,7 +9,7 @@ import { realEnvironment } from '../../../lib/base/env.ts'
 import { duplexPair } from '../../../lib/net/duplex-pair.ts'
 import type { Resolver } from '../../../lib/net/resolver.ts'
 import { StreamNetwork } from '../../../lib/net/stream-network.ts'
-import { DatabaseReplicator } from '../../../lib/replicator.ts'
+import { DatabaseReplicator } from '../../../lib/replicator/replicator.ts'
 import type { Lifetime } from './cluster.ts'
 
 type Database = ClassicLevel<string, string>

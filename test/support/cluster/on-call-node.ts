@@ -4,9 +4,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { ReplicatorOptions } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
-import { archive } from '../../../lib/archive/index.ts'
-import { runOnOne } from '../../../lib/lock/index.ts'
-import { monitor } from '../../../lib/monitor/index.ts'
+import { archive } from '../../../lib/add-ons/archive/index.ts'
+import { runOnOne } from '../../../lib/add-ons/lock/index.ts'
+import { monitor } from '../../../lib/add-ons/monitor/index.ts'
 
 export interface Settings {
   readonly directory: string

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'
 import type { ReplicatorOptions } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
-import type { BucketOptions, ExchangeOptions } from '../../../lib/exchange/index.ts'
-import { exchange, s3 } from '../../../lib/exchange/index.ts'
+import type { BucketOptions, ExchangeOptions } from '../../../lib/add-ons/exchange/index.ts'
+import { exchange, s3 } from '../../../lib/add-ons/exchange/index.ts'
 
 export interface SiteConfig {
   readonly location: string

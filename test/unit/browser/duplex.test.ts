@@ -7,12 +7,12 @@ import { build } from 'esbuild'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type * as pairs from '../../../lib/net/duplex-pair.ts'
-import type * as ports from '../../../lib/transport/message-port.ts'
-import { suite } from '../../../lib/transport/test.ts'
-import { memoryTransport } from '../transport/memory-transport.ts'
+import type * as ports from '../../../lib/net/transports/message-port.ts'
+import { suite } from '../../../lib/tools/transport-suite/index.ts'
+import { memoryTransport } from '../net/transports/memory-transport.ts'
 
 const timeout = 30_000
-const modules = importForBrowsers<typeof pairs & typeof ports>("export * from './lib/net/duplex-pair.ts'; export * from './lib/transport/message-port.ts'")
+const modules = importForBrowsers<typeof pairs & typeof ports>("export * from './lib/net/duplex-pair.ts'; export * from './lib/net/transports/message-port.ts'")
 
 /** The modules with those that take the place of others in browsers, as the field `browser` of package.json says. */
 async function importForBrowsers<T> (contents: string): Promise<T> {

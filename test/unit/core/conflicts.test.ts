@@ -10,7 +10,7 @@ import { withTtls } from '../../../lib/core/model/operations.ts'
 import type { ReadSet } from '../../../lib/core/model/read-set.ts'
 import { joinRanges, PROBE_POSITION, rangeFinder, readHash } from '../../../lib/core/model/read-set.ts'
 import { RecentWrites } from '../../../lib/core/commit/recent-writes.ts'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-disk.ts'
 

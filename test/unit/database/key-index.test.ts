@@ -11,7 +11,7 @@ import type { DatabaseReplicator } from '../../../index.ts'
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { KeyIndex } from '../../../lib/database/key-index.ts'
 import { soonRange } from '../../../lib/store/layout.ts'
-import { acquire } from '../../../lib/lock/index.ts'
+import { acquire } from '../../../lib/add-ons/lock/index.ts'
 
 const timeout = 120_000
 

@@ -4,7 +4,7 @@
  * state at its call, whatever is written afterwards.
  */
 import { inspect } from 'node:util'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 
 const keys = ['a', 'b', 'ba', 'c', 'd', 'e', 'é', 'f']
 /** Other nodes write this entry again and again. No program changes it. */

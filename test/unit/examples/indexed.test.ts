@@ -1,7 +1,7 @@
 /** The secondary index of the example service, on three nodes in virtual time. */
 import test from 'tape'
 import { Indexed } from '../../../examples/service/indexed.ts'
-import type { SimMachine } from '../../../lib/sim/cluster.ts'
+import type { SimMachine } from '../../../lib/tools/sim/cluster.ts'
 import { simulatedTrio } from '../../support/simulated-trio.ts'
 
 const timeout = 60_000

@@ -4,7 +4,7 @@ import type { Test } from 'tape'
 import { Queue } from '../../../examples/service/queue.ts'
 import type { Handler, Lease, QueueOptions, Results } from '../../../examples/service/queue.ts'
 import { sleep } from '../../../lib/base/wait.ts'
-import type { SimMachine } from '../../../lib/sim/cluster.ts'
+import type { SimMachine } from '../../../lib/tools/sim/cluster.ts'
 import { simulatedTrio } from '../../support/simulated-trio.ts'
 
 const timeout = 120_000

@@ -9,7 +9,7 @@ import type { Test } from 'tape'
 import { routes } from '../../../examples/service/routes.ts'
 import { Shop } from '../../../examples/service/shop.ts'
 import { Replicator } from '../../../index.ts'
-import { KeyvStore } from '../../../lib/adapters/keyv.ts'
+import { KeyvStore } from '../../../lib/add-ons/adapters/keyv.ts'
 
 const timeout = 10_000
 const folder = 'examples/service'

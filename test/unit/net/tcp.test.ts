@@ -4,7 +4,7 @@ import { createServer, Socket } from 'node:net'
 import type { AddressInfo, NetConnectOpts, TcpNetConnectOpts } from 'node:net'
 import test from 'tape'
 import { realEnvironment } from '../../../lib/base/env.ts'
-import { fixedLimits } from '../../../lib/limits.ts'
+import { fixedLimits } from '../../../lib/config/limits.ts'
 import { StreamNetwork } from '../../../lib/net/stream-network.ts'
 import { tcpTransport } from '../../../lib/net/tcp.ts'
 

@@ -7,8 +7,8 @@ import type { Requests } from '../../../lib/node/requests.ts'
 import type { Standing } from '../../../lib/node/standing.ts'
 import { Steps } from '../../../lib/node/steps.ts'
 import { Tracer } from '../../../lib/node/tracer.ts'
-import type { Links } from '../../../lib/links/links.ts'
-import { Trace } from '../../../lib/trace.ts'
+import type { Links } from '../../../lib/net/links/links.ts'
+import { Trace } from '../../../lib/node/trace.ts'
 import { unexpected } from '../store/store-setup.ts'
 
 test('as many inputs as can wait for a start are taken at once, in order', { timeout: 60_000 }, async (t) => {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
-import { runOnOne } from '../../../lib/lock/index.ts'
+import { runOnOne } from '../../../lib/add-ons/lock/index.ts'
 import type { Member } from './trio.ts'
 import { allReady, createMember, createTrio, next, rejection, Switchboard, verdict, written } from './trio.ts'
 

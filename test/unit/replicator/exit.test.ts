@@ -6,7 +6,7 @@ import test from 'tape'
 import { bundle } from '../../support/cluster/compile.ts'
 
 const timeout = 30_000
-const folder = bundle({ index: 'index.ts', lock: 'lib/lock/index.ts', archive: 'lib/archive/index.ts', ports: 'examples/cluster/free-ports.ts' })
+const folder = bundle({ index: 'index.ts', lock: 'lib/add-ons/lock/index.ts', archive: 'lib/add-ons/archive/index.ts', ports: 'examples/cluster/free-ports.ts' })
 const urlOf = (name: string): string => JSON.stringify(pathToFileURL(join(folder, `${name}.js`)).href)
 
 /** Runs a program that must end by itself. Resolves with its exit code and what it said. `told`: the errors for which it has no listener. */

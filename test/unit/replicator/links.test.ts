@@ -1,9 +1,9 @@
 import test from 'tape'
 import { heirOf } from '../../../lib/core/members/heirs.ts'
 import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
-import { readFrame } from '../../../lib/links/inbox.ts'
-import { fixedLimits } from '../../../lib/limits.ts'
-import { at, clusterC, clusterD, FakeSession, noMemory, peer, setUp, textOf, viewOf } from '../links/rig.ts'
+import { readFrame } from '../../../lib/net/links/inbox.ts'
+import { fixedLimits } from '../../../lib/config/limits.ts'
+import { at, clusterC, clusterD, FakeSession, noMemory, peer, setUp, textOf, viewOf } from '../net/links/rig.ts'
 
 const timeout = 30_000
 

@@ -5,7 +5,7 @@ import { Replicator } from '../../../index.ts'
 import type { Address, ReplicatorOptions } from '../../../index.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import { ReplicatorError } from '../../../lib/base/errors.ts'
-import { Notices } from '../../../lib/notices.ts'
+import { Notices } from '../../../lib/replicator/notices.ts'
 import { allReady, createMember, next, Switchboard } from './trio.ts'
 
 const timeout = 30_000

@@ -2,9 +2,9 @@ import test from 'tape'
 import { MemoryLevel } from 'memory-level'
 import { Replicator, ReplicatorError } from '../../../index.ts'
 import type { ReplicatorOptions } from '../../../index.ts'
-import type { OptionLimit } from '../../../lib/limits.ts'
-import { optionLimits } from '../../../lib/limits.ts'
-import { readOptions } from '../../../lib/options/read-options.ts'
+import type { OptionLimit } from '../../../lib/config/limits.ts'
+import { optionLimits } from '../../../lib/config/limits.ts'
+import { readOptions } from '../../../lib/config/read-options.ts'
 
 const timeout = 30_000
 

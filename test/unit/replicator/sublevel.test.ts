@@ -7,7 +7,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
-import { acquire } from '../../../lib/lock/index.ts'
+import { acquire } from '../../../lib/add-ons/lock/index.ts'
 import { placesOf } from '../../support/hidden.ts'
 import { verdict } from './trio.ts'
 

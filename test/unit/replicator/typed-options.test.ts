@@ -5,12 +5,12 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import type { ReplicatorOptions } from '../../../index.ts'
-import { readKey } from '../../../lib/archive/seal.ts'
-import { readTime } from '../../../lib/archive/time.ts'
-import { durationOf } from '../../../lib/command/command.ts'
-import { readAge } from '../../../lib/command/archive.ts'
-import { exchange } from '../../../lib/exchange/index.ts'
-import { readOptions } from '../../../lib/options/read-options.ts'
+import { readKey } from '../../../lib/add-ons/archive/seal.ts'
+import { readTime } from '../../../lib/add-ons/archive/time.ts'
+import { durationOf } from '../../../lib/tools/command/command.ts'
+import { readAge } from '../../../lib/tools/command/archive.ts'
+import { exchange } from '../../../lib/add-ons/exchange/index.ts'
+import { readOptions } from '../../../lib/config/read-options.ts'
 
 const timeout = 60_000
 

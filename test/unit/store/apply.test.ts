@@ -3,7 +3,7 @@ import tape from 'tape'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import type { OriginRow } from '../../../lib/core/model/origins.ts'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { Applier, reapply } from '../../../lib/store/apply.ts'
 import {
   appliedKey, decodeApplied, decodeLineage, decodeRow, goingKey, keyedKey, lineageKey, logKey, originKey, readSoonKey, soonKey

@@ -1,7 +1,7 @@
 import tape from 'tape'
 import type { Group, LogName } from '../../../lib/core/model/entry.ts'
 import { emptyLog, lastPosition } from '../../../lib/core/model/entry.ts'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import type { SegmentHeader } from '../../../lib/store/segment.ts'
 import { FIRST_BLOCK, encodeBlockHeader, encodeSegment, fileName, makeSegment } from '../../../lib/store/segment.ts'

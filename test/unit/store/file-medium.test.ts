@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import { openLog } from '../../../lib/store/open-log.ts'

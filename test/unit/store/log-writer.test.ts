@@ -6,7 +6,7 @@ import {
   acceptedKey, appliedKey, baseKey, copyKey, encodeApplied, encodeBase, encodeCopy, encodeRow, encodeView, encodeVow, logKey,
   originKey, viewKey, vowKey, encodeKeyRow, keyedKey, lineageKey
 } from '../../../lib/store/layout.ts'
-import { fixedLimits } from '../../../lib/limits.ts'
+import { fixedLimits } from '../../../lib/config/limits.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { LogWriter } from '../../../lib/store/log-writer.ts'
 import { encodeGroup } from '../../../lib/wire/group.ts'

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { Random } from '../../../lib/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import type { Block, Segment } from '../../../lib/store/segment.ts'
 import {
   FIRST_BLOCK, blockBytes, decodeBlock, decodeSegment, encodeBlockHeader, encodeSegment, fileName, findBlock, makeSegment, parseName, readBlocks

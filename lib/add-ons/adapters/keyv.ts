@@ -1,0 +1,133 @@
+import { EventEmitter } from 'events'
+import type { Replicator } from '../../../index.ts'
+import { optional, optionsOf } from '../../base/options.ts'
+import { Namespace } from './keyv-namespace.ts'
+import type { StoreOptions } from './table.ts'
+import { failFastAfterMs, Table, tableName, toTtl } from './table.ts'
+import { inOrder } from './write-order.ts'
+
+export interface KeyvStoreOptions extends StoreOptions {
+  /** The name of its sublevel. Default: `keyv`. */
+  name?: string | undefined
+}
+
+const readOptions = optionsOf<KeyvStoreOptions>()({ name: optional(tableName, 'keyv'), failFastAfterMs })
+
+/** A storage adapter for Keyv 5 and 6. Give each Keyv its own, since Keyv sets its `namespace`. */
+export class KeyvStore extends EventEmitter {
+  /** Keyv 5 offers `iterator()` only for the dialects on its list. */
+  readonly opts: Record<string, unknown> = { dialect: 'etcd' }
+  readonly #table: Table
+  readonly #namespace = new Namespace()
+
+  constructor (replicator: Replicator<any>, options: KeyvStoreOptions = {}) {
+    super()
+    this.#table = new Table(replicator, readOptions(options))
+  }
+
+  get namespace (): string | undefined { return this.#namespace.name }
+  set namespace (name: string | undefined) {
+    this.#namespace.assign(name, this.listenerCount('error'))
+    // Keyv 5 binds this method next, so here the caller is known. Keyv's test suite iterates the last of two caches.
+    if (this.#namespace.isShared) this.iterator = () => this.#iterate({ name })
+  }
+
+  /** Each Keyv 6 reads this once, when it takes the store, and Keyv 5 never. The two differ in what they expect. */
+  get capabilities (): undefined {
+    this.#namespace.keyv6Count++
+    return undefined
+  }
+
+  async get (key: string): Promise<any> {
+    const stored = this.#namespace.keyOf(key)
+    return await this.#table.availability.read(async () => this.#unexpired(stored, await this.#table.db.get(stored)))
+  }
+
+  async getMany (keys: string[]): Promise<any[]> {
+    const stored = this.#stored(keys)
+    return await this.#table.availability.read(async () => {
+      const values = await this.#table.db.getMany(stored)
+      return await Promise.all(stored.map((key, i) => this.#unexpired(key, values[i])))
+    })
+  }
+
+  async has (key: string): Promise<boolean> {
+    return await this.get(key) !== undefined
+  }
+
+  async hasMany (keys: string[]): Promise<boolean[]> {
+    return (await this.getMany(keys)).map(value => value !== undefined)
+  }
+
+  async set (key: string, value: unknown, ttl?: number): Promise<boolean> {
+    await this.setMany([{ key, value, ttl }])
+    return true
+  }
+
+  /** One write. Resolves with a `true` for each entry, which Keyv 5 passes on although its types say `void`. */
+  async setMany (entries: Array<{ key: string, value: unknown, ttl?: number | undefined }>): Promise<any> {
+    const { db } = this.#table
+    const puts = entries.map(({ key, value, ttl }) => {
+      if (typeof value !== 'string') throw new TypeError("A value must be a string: keep Keyv's serialization on")
+      const ttlMs = typeof ttl === 'number' ? toTtl(ttl) : undefined
+      return { type: 'put' as const, key: this.#namespace.keyOf(key), value, ttlMs }
+    })
+    this.#table.availability.assertReady()
+    await inOrder(db, puts.map(({ key }) => key), 'plain', () => db.batch(puts))
+    return entries.map(() => true)
+  }
+
+  async delete (key: string): Promise<boolean> {
+    return (await this.#delete([key]))[0] === true
+  }
+
+  /** One write. Resolves with whether all of the keys were there; for Keyv 6, with whether each was. */
+  async deleteMany (keys: string[]): Promise<any> {
+    const found = await this.#delete(keys)
+    return this.#namespace.keyv6Count > 0 ? found : found.every(Boolean)
+  }
+
+  async clear (): Promise<void> {
+    this.#table.availability.assertReady()
+    await this.#table.db.clear(this.#namespace.rangeFor())
+  }
+
+  async * iterator (): AsyncGenerator<[key: string, value: any], void> {
+    yield * this.#iterate()
+  }
+
+  async * #iterate (caller?: { name: string | undefined }): AsyncGenerator<[key: string, value: any], void> {
+    const range = this.#namespace.rangeFor(caller)
+    this.#table.availability.assertReadable()
+    for await (const [key, value] of this.#table.db.iterator(range)) {
+      if (await this.#unexpired(key, value) !== undefined) yield [key.slice(range.gte.length), value]
+    }
+  }
+
+  async #delete (keys: string[]): Promise<boolean[]> {
+    const [{ db }, stored] = [this.#table, this.#stored(keys)]
+    // Before it waits for an earlier write of these keys.
+    this.#table.availability.assertReady()
+    return await inOrder(db, stored, 'transaction', () => this.#table.write(async tx => {
+      const found = await tx.hasMany(stored, { db })
+      for (const key of stored) void tx.del(key, { db })
+      return found
+    }))
+  }
+
+  /**
+   * Hides a value that has expired, because Keyv would delete it, and so turn a read into a replicated write. Keyv goes
+   * by the time in the value, which passes a little before the key's TTL does. Only where that time cannot be read, as
+   * in an encrypted value, the TTL decides.
+   */
+  async #unexpired (key: string, value: string | undefined): Promise<string | undefined> {
+    if (value === undefined) return undefined
+    if (!/^\{("value":|"expires":|\})/.test(value)) return await this.#table.timeLeft(key) === 0 ? undefined : value
+    const [, expires] = /[{,]"expires":([-+.\de]+)\}$/.exec(value.slice(-40)) ?? []
+    return Number(expires) <= Date.now() ? undefined : value
+  }
+
+  #stored (keys: string[]): string[] {
+    return keys.map(key => this.#namespace.keyOf(key))
+  }
+}

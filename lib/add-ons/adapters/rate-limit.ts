@@ -1,0 +1,90 @@
+import type { Replicator } from '../../../index.ts'
+import { optional, optionsOf } from '../../base/options.ts'
+import type { Count } from './counters.ts'
+import { Counters } from './counters.ts'
+import type { FastifyStoreClass } from './fastify-rate-limit.ts'
+import { fastifyStoreOf } from './fastify-rate-limit.ts'
+import type { StoreOptions } from './table.ts'
+import { duration, failFastAfterMs, Table, tableName } from './table.ts'
+
+export type { FastifyStoreClass }
+
+export interface RateLimitStoreOptions extends StoreOptions {
+  /** The name of its sublevel. Limiters with the same name share their counts. Default: `rate-limit`. */
+  name?: string | undefined
+  /** The timeout of each transaction. A hit waits for two at most. Default: `writeTimeoutMs`. */
+  timeoutMs?: number | undefined
+}
+
+export interface Hits {
+  totalHits: number
+  resetTime: Date
+}
+
+const readOptions = optionsOf<RateLimitStoreOptions>()({
+  name: optional(tableName, 'rate-limit'),
+  timeoutMs: duration,
+  failFastAfterMs
+})
+
+/**
+ * The option `store` of `@fastify/rate-limit`.
+ *
+ * @example await fastify.register(rateLimit, { max: 100, store: fastifyStore(replicator) })
+ */
+export function fastifyStore (replicator: Replicator<any>, options: RateLimitStoreOptions = {}): FastifyStoreClass {
+  return fastifyStoreOf(new Counters(new Table(replicator, readOptions(options))))
+}
+
+/**
+ * A store for express-rate-limit. It counts in transactions, so no two hits in a window get the same count. A key that
+ * is no string, such as the `undefined` of a missing header, counts under its text.
+ */
+export class RateLimitStore {
+  readonly localKeys = false
+  /** Tells express-rate-limit which stores share their counts. */
+  readonly prefix: string
+  readonly #table: Table
+  readonly #counters: Counters
+  #windowMs: number | undefined
+
+  constructor (replicator: Replicator<any>, options: RateLimitStoreOptions = {}) {
+    const settings = readOptions(options)
+    this.#table = new Table(replicator, settings)
+    this.#counters = new Counters(this.#table)
+    this.prefix = `!${settings.name}!`
+  }
+
+  init ({ windowMs }: { windowMs: number }): void {
+    this.#windowMs = duration(windowMs, 'windowMs')
+  }
+
+  async get (key: string): Promise<Hits | undefined> {
+    const count = await this.#counters.get(String(key))
+    return count && hitsOf(count)
+  }
+
+  async increment (key: string): Promise<Hits> {
+    const windowMs = this.#windowMs
+    if (windowMs === undefined) throw new TypeError("The store has no 'windowMs': pass it to rateLimit() first")
+    return hitsOf(await this.#counters.increment(String(key), { windowMs }))
+  }
+
+  /** Never below 0, and starts no window. */
+  async decrement (key: string): Promise<void> {
+    await this.#counters.decrement(String(key))
+  }
+
+  async resetKey (key: string): Promise<void> {
+    await this.#table.write(tx => tx.del(String(key), { db: this.#table.db }))
+  }
+
+  async resetAll (): Promise<void> {
+    this.#table.availability.assertReady()
+    await this.#table.db.clear()
+  }
+}
+
+function hitsOf ({ hits, leftMs }: Count): Hits {
+  return { totalHits: hits, resetTime: new Date(Date.now() + leftMs) }
+}

@@ -1,0 +1,233 @@
+import { EventEmitter } from 'events'
+import type { AnyLevel, Replicator, Transaction } from '../../../index.ts'
+import { number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import type { StoreOptions } from './table.ts'
+import { duration, failFastAfterMs, Table, tableName, toTtl } from './table.ts'
+
+export interface SessionStoreOptions extends StoreOptions {
+  /** The module express-session, whose classes a store has to use. Not for @fastify/session. */
+  session?: { Store: { prototype: ExpressMethods } } | undefined
+  /** The name of its sublevel. Default: `sessions`. */
+  name?: string | undefined
+  /** The TTL of a session whose cookie has no expiry. Default: a day. */
+  ttlMs?: number | undefined
+  /** An unchanged session is written once its deadline moves by this, or a tenth of its TTL. Default: 60 s. */
+  touchAfterMs?: number | undefined
+  /** How long a request waits for the cluster. Default: `writeTimeoutMs`. */
+  timeoutMs?: number | undefined
+}
+
+type ExpressMethods = Record<'regenerate' | 'load' | 'createSession', (first: any, second: any) => any>
+type Callback<Result = void> = (error: any, result?: Result) => void
+
+/** A session as JSON. */
+interface Stored {
+  /** `expires` is null or false for a cookie that ends with the browser. */
+  cookie?: { expires?: string | null | false, originalExpires?: string, originalMaxAge?: number | null | false }
+}
+
+const DAY_MS = 24 * 60 * 60_000
+/** A cookie that was renewed within this time is current, whatever the clocks of other nodes say. */
+const CURRENT_MS = 1000
+
+const readOptions = optionsOf<SessionStoreOptions>()({
+  session: unchecked,
+  name: optional(tableName, 'sessions'),
+  ttlMs: optional(number({ min: 1 }), DAY_MS),
+  touchAfterMs: optional(number({ min: 0 }), 60_000),
+  timeoutMs: duration,
+  failFastAfterMs
+})
+
+/** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
+export class SessionStore extends EventEmitter {
+  readonly #replicator: Replicator<any>
+  readonly #table: Table
+  readonly #express: ExpressMethods | undefined
+  readonly #ttlMs: number
+  readonly #touchAfterMs: number
+  readonly #isObserver: boolean
+  /** The cookie with which each session object of express-session was loaded. */
+  readonly #loaded = new WeakMap<object, Stored>()
+
+  constructor (replicator: Replicator<any>, options: SessionStoreOptions = {}) {
+    super()
+    const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
+    this.#table = new Table(replicator, settings)
+    this.#table.assertStrong('a logout would not hold on the others')
+    this.#replicator = replicator
+    this.#express = session?.Store?.prototype
+    this.#ttlMs = ttlMs
+    this.#touchAfterMs = touchAfterMs
+    this.#isObserver = replicator.stats().role === 'observer'
+    // express-session assigns this when it is set up: a missing option throws then, not at some later request.
+    Object.defineProperty(this, 'generate', {
+      configurable: true,
+      get: () => undefined,
+      set (this: SessionStore, value: unknown) {
+        this.#inherited()
+        Object.defineProperty(this, 'generate', { value, writable: true })
+      }
+    })
+  }
+
+  /** The sessions as JSON text, by their ids. A key is deleted when its session ends. */
+  get db (): AnyLevel<string, string> {
+    return this.#table.db
+  }
+
+  get (id: string): Promise<any>
+  get (id: string, callback: Callback<any>): void
+  get (id: string, callback?: Callback<any>): unknown {
+    return settle(this.#get(id), callback)
+  }
+
+  /** Does nothing if the session was destroyed. */
+  set (id: string, session: object, callback?: Callback): Promise<void> {
+    return settle(this.#save(id, session, 'set'), callback)
+  }
+
+  /** Renews the cookie and the TTL of a session that is there, and keeps its stored data. */
+  touch (id: string, session: object, callback?: Callback): Promise<void> {
+    return settle(this.#save(id, session, 'touch'), callback)
+  }
+
+  destroy (id: string, callback?: Callback): Promise<void> {
+    return settle(this.#destroy([id]), callback)
+  }
+
+  /** All sessions, by their ids. */
+  all (): Promise<Record<string, any>>
+  all (callback: Callback<Record<string, any>>): void
+  all (callback?: Callback<Record<string, any>>): unknown {
+    const parse = ([id, value]: [string, string]): [string, unknown] => [id, JSON.parse(value)]
+    return settle(this.#entries().then(entries => Object.fromEntries(entries.map(parse))), callback)
+  }
+
+  length (): Promise<number>
+  length (callback: Callback<number>): void
+  length (callback?: Callback<number>): unknown {
+    return settle(this.#entries().then(entries => entries.length), callback)
+  }
+
+  /** Destroys all sessions. */
+  clear (callback?: Callback): Promise<void> {
+    return settle(this.#entries().then(entries => this.#destroy(entries.map(([id]) => id))), callback)
+  }
+
+  regenerate (request: unknown, callback: Callback): void {
+    this.#inherited().regenerate.call(this, request, callback)
+  }
+
+  load (id: string, callback: Callback<any>): void {
+    this.#inherited().load.call(this, id, callback)
+  }
+
+  createSession (request: unknown, session: object): any {
+    const loaded = jsonOf({ cookie: (session as Stored).cookie })
+    const created = this.#inherited().createSession.call(this, request, session)
+    this.#loaded.set(created, loaded)
+    return created
+  }
+
+  #inherited (): ExpressMethods {
+    if (this.#express !== undefined) return this.#express
+    throw new TypeError("The option 'session' must be express-session: new SessionStore(replicator, { session })")
+  }
+
+  async #get (id: string): Promise<Stored | null> {
+    await this.#sync()
+    const found = await this.#table.transaction(tx => this.#table.read(tx, id))
+    return found === undefined ? null : JSON.parse(found.value)
+  }
+
+  async #save (id: string, session: object, call: 'set' | 'touch'): Promise<void> {
+    const table = this.#table
+    const given = jsonOf(session)
+    // @fastify/session has no touch: it sets on each request, with data that others may have changed since.
+    const { sessionId, isModified } = session as { sessionId?: unknown, isModified?: unknown }
+    const isFastify = sessionId === id && typeof isModified === 'function'
+    const isUnmodified = isFastify && isModified.call(session) === false
+    // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
+    const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
+    const loaded = this.#loaded.get(session)
+    const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
+    if (this.#isObserver) table.availability.assertReady()
+    await table.transaction(async tx => {
+      const found = await table.read(tx, id)
+      const stored: Stored | undefined = found && JSON.parse(found.value)
+      if (stored === undefined && (call === 'touch' || await tx.has(id, { db: table.beside('destroyed') }))) return
+      const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
+      // Another request has changed or renewed the cookie since this one got it.
+      const isOutdated = stored !== undefined &&
+        ((isCookieUnchanged && !hasSameCookie(loaded, stored)) || (isLate && renewedAt(given) < renewedAt(stored)))
+      const { cookie } = isOutdated ? stored : given
+      const next = { ...data, cookie } as Stored
+      const expiresAt = expiryOf(next)
+      const ttlMs = Number.isNaN(expiresAt) ? this.#ttlMs : expiresAt - Date.now()
+      if (ttlMs <= 0) return this.#end(tx, id)
+      const slackMs = Math.min(this.#touchAfterMs, ttlMs / 10)
+      if (found && stored && Math.abs(ttlMs - found.leftMs) <= slackMs && isAlike(stored, next, slackMs)) return
+      table.availability.assertReady()
+      await tx.put(id, JSON.stringify(next), { db: table.db, ttlMs: toTtl(ttlMs) })
+    })
+  }
+
+  async #destroy (ids: string[]): Promise<void> {
+    for (let i = 0; i < ids.length; i += 1000) {
+      await this.#table.write(async tx => { for (const id of ids.slice(i, i + 1000)) this.#end(tx, id) })
+    }
+  }
+
+  /** Leaves a tombstone for a day, so that a request in flight cannot save the session again. */
+  #end (tx: Transaction, id: string): void {
+    this.#table.availability.assertReady()
+    void tx.del(id, { db: this.#table.db })
+    void tx.put(id, '', { db: this.#table.beside('destroyed'), ttlMs: DAY_MS })
+  }
+
+  async #entries (): Promise<Array<[string, string]>> {
+    await this.#sync()
+    this.#table.availability.assertReadable()
+    return await this.#table.db.iterator().all()
+  }
+
+  /** Without this, an observer could miss a login or a logout on another node. */
+  async #sync (): Promise<void> {
+    if (!this.#isObserver) return
+    this.#table.availability.assertReady()
+    await this.#replicator.sync()
+  }
+}
+
+function jsonOf (session: object): Stored {
+  return JSON.parse(JSON.stringify(session))
+}
+
+/** NaN for a cookie without an expiry. */
+function expiryOf ({ cookie }: Stored): number {
+  return cookie?.expires ? new Date(cookie.expires).getTime() : NaN
+}
+
+/** NaN for a cookie without an expiry. */
+function renewedAt (session: Stored): number {
+  return expiryOf(session) - Number(session.cookie?.originalMaxAge ?? NaN)
+}
+
+/** Whether the cookies have the same attributes and lifetime, whenever they were renewed. */
+function hasSameCookie (a: Stored, b: Stored): boolean {
+  return isAlike({ cookie: a.cookie } as Stored, { cookie: b.cookie } as Stored, CURRENT_MS)
+}
+
+/** Equal but for the times in their cookies. express-session's `originalMaxAge` drifts by a millisecond at a time. */
+function isAlike (a: Stored, b: Stored, slackMs: number): boolean {
+  const timeless = ({ cookie, ...data }: Stored): string =>
+    JSON.stringify([data, { ...cookie, expires: undefined, originalExpires: undefined, originalMaxAge: undefined }])
+  const driftMs = Number(a.cookie?.originalMaxAge ?? 0) - Number(b.cookie?.originalMaxAge ?? 0)
+  return Math.abs(driftMs) <= slackMs && timeless(a) === timeless(b)
+}
+
+function settle<Result> (promise: Promise<Result>, callback?: Callback<Result>): Promise<Result | undefined> {
+  if (callback === undefined) return promise
+  return promise.then(result => { callback(null, result) }, error => { callback(error) }).then(() => undefined)
+}

@@ -1,0 +1,92 @@
+import type { Replicator, Transaction } from '../../../index.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { checked, number, optional } from '../../base/options.ts'
+import type { OwnSublevel } from '../../base/own-sublevel.ts'
+import { ownSublevel } from '../../base/own-sublevel.ts'
+import { Availability } from './availability.ts'
+
+/** The longest TTL that a put takes. */
+const TTL_MS_MAX = 2 ** 48
+
+/** The options that all stores take. */
+export interface StoreOptions {
+  /**
+   * Once the node has been `notready` for this many milliseconds, the store rejects at once what the node cannot serve.
+   * `Infinity`: each call waits for its timeout. Default: 2,000.
+   */
+  failFastAfterMs?: number | undefined
+}
+
+interface TableSettings {
+  readonly name: string
+  readonly failFastAfterMs: number
+  readonly timeoutMs?: number | undefined
+}
+
+export const failFastAfterMs = optional(number({ min: 0, infinity: true }), 2000)
+export const tableName = checked(
+  'a string of ASCII letters, digits and _ . : -', name => typeof name === 'string' && /^[\w.:-]+$/.test(name)
+)
+export const duration = optional(number({ min: 1 }))
+
+/** The sublevel in which an adapter keeps its strings. */
+export class Table {
+  readonly availability: Availability
+  readonly #replicator: Replicator<any>
+  readonly #name: string
+  readonly #timeoutMs: number | undefined
+
+  constructor (replicator: Replicator<any>, { name, failFastAfterMs, timeoutMs }: TableSettings) {
+    if (typeof replicator?.transaction !== 'function') {
+      throw new TypeError("The first argument 'replicator' must be what Replicator() returns")
+    }
+    this.availability = new Availability(replicator, failFastAfterMs)
+    this.#replicator = replicator
+    this.#name = name
+    this.#timeoutMs = timeoutMs
+  }
+
+  get db (): OwnSublevel<string> {
+    return ownSublevel(this.#replicator.db, this.#name, 'utf8')
+  }
+
+  /** A second sublevel. No adapter's own name has a `~`. */
+  beside (suffix: string): OwnSublevel<string> {
+    return ownSublevel(this.#replicator.db, `${this.#name}~${suffix}`, 'utf8')
+  }
+
+  /** A transaction that may only read. Before it writes, `fn` calls `availability.assertReady()`. */
+  async transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
+    this.availability.assertTransacts()
+    return await this.#replicator.transaction(fn, { timeoutMs: this.#timeoutMs })
+  }
+
+  /** A transaction that is meant to write. */
+  async write<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
+    this.availability.assertReady()
+    return await this.transaction(fn)
+  }
+
+  timeLeft (key: string): Promise<number | null> {
+    return this.#replicator.timeLeft(key, { db: this.db })
+  }
+
+  /** A key counts as absent from its deadline on, although it is deleted only later, and only while writes commit. */
+  async read (tx: Transaction, key: string): Promise<{ value: string, leftMs: number } | undefined> {
+    const { db } = this
+    const [value, leftMs] = await Promise.all([tx.get<string, string>(key, { db }), tx.timeLeft(key, { db })])
+    return value === undefined || leftMs === 0 ? undefined : { value, leftMs: leftMs ?? Infinity }
+  }
+
+  /** `what` is a promise of the adapter that only a cluster can keep. */
+  assertStrong (what: string): void {
+    if (this.#replicator.stats().consistency !== 'eventual') return
+    const message = `With eventual consistency each node decides alone, so ${what}: say consistency: 'strong'`
+    throw new ReplicatorError(codes.notSupported, message)
+  }
+}
+
+/** The nearest TTL that a put takes. */
+export function toTtl (ms: number): number {
+  return Math.min(Math.max(Math.ceil(ms), 1), TTL_MS_MAX)
+}

@@ -1,0 +1,105 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { assertOptions } from '../../base/options.ts'
+import { isReserved } from '../../store/keys.ts'
+import { isLegacyPlace } from '../../store/own-keys.ts'
+import { Batches } from './batches.ts'
+import type { Pieces } from './entries.ts'
+import { readEntries } from './entries.ts'
+
+/** A replicator: it knows when a read sees everything that was written before. */
+interface Replicated {
+  readonly db: unknown
+  consistentSnapshot (): Promise<{ close (): Promise<void> }>
+}
+
+export interface Range {
+  /** Only this sublevel of the source. The keys and the bounds are without its prefix. */
+  db?: AnyLevel | undefined
+  gt?: string | Uint8Array
+  gte?: string | Uint8Array
+  lt?: string | Uint8Array
+  lte?: string | Uint8Array
+}
+
+const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
+
+/** Beside `db` and the range, those of an iterator. Encodings have no effect: a dump has the stored bytes. */
+const OPTIONS = new Set([
+  'db', 'gt', 'gte', 'lt', 'lte', 'limit', 'reverse', 'signal', 'snapshot', 'keys', 'values', 'keyEncoding',
+  'valueEncoding', 'fillCache', 'highWaterMarkBytes'
+])
+
+/**
+ * All entries of a range in one snapshot, a line of JSON for each: `{"key":"a","value":"1"}`. Bytes that are no text
+ * are `{"base64":"…"}`. Locks are left out. `source`: a database, a sublevel, or a replicator, whose snapshot has every
+ * write acknowledged before.
+ */
+export async function * dump (source: AnyLevel | Replicated, range: Range = {}): AsyncGenerator<string, void, void> {
+  const isReplicated = typeof (source as Partial<Replicated>)?.consistentSnapshot === 'function'
+  const whole = (isReplicated ? (source as Replicated).db : source) as AnyLevel
+  if (typeof whole?.iterator !== 'function') {
+    throw new TypeError("The first argument 'source' must be a database, or a replicator")
+  }
+  if (typeof range !== 'object' || range === null || typeof (range as AnyLevel).iterator === 'function') {
+    throw new TypeError('The second argument must be an object of options, like { db: sublevel } or { gte, lt }')
+  }
+  // An option that is ignored would export more than was asked for.
+  assertOptions(range, OPTIONS)
+  const { db = whole, ...options } = range
+  if (!isPartOf(db, whole)) throw new TypeError("The option 'db' must be the source's database, or a sublevel of it")
+  const bounds = Object.fromEntries(
+    Object.entries(options).map(([bound, key]) => [bound, typeof key === 'string' ? Buffer.from(key) : key])
+  )
+  const snapshot = isReplicated ? await (source as Replicated).consistentSnapshot() : undefined
+  try {
+    for await (const [key, value] of db.iterator<Uint8Array, Uint8Array>({
+      ...bounds, ...bytes, ...snapshot === undefined ? {} : { snapshot: snapshot as never }
+    })) {
+      // A database that is not wrapped may have records of a replicator, after all other keys.
+      if (db === whole && isReserved(key)) {
+        if (bounds['reverse']) continue
+        return
+      }
+      // It would never go: the node that has it is not there where this is loaded.
+      if (isLegacyPlace(key)) continue
+      yield `${JSON.stringify({ key: toJson(key), value: toJson(value) })}\n`
+    }
+  } finally {
+    await snapshot?.close()
+  }
+}
+
+/**
+ * Writes the entries that `dump()` or another program gave: lines of JSON, or an array. Takes a file in pieces of any
+ * length. Resolves with the number of entries. Rejects with a SyntaxError that names the line and the cause; earlier
+ * entries may be written then.
+ */
+export async function load (db: AnyLevel, text: Pieces): Promise<number> {
+  let count = 0
+  const batches = new Batches(db)
+  for await (const entry of readEntries(text)) {
+    const [key, value] = [Buffer.from(entry.key), Buffer.from(entry.value)]
+    const flushed = batches.add({ type: 'put', key, value, ...bytes }, key.length + value.length)
+    if (flushed !== null) await flushed
+    count++
+  }
+  await batches.flush()
+  return count
+}
+
+function isPartOf (db: unknown, whole: AnyLevel): boolean {
+  return db === whole || (typeof db === 'object' && db !== null && 'parent' in db && isPartOf(db.parent, whole))
+}
+
+type Json = string | { base64: string }
+
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** Text if the bytes are UTF-8, else base64. */
+export function toJson (bytes: Uint8Array): Json {
+  try {
+    return decoder.decode(bytes)
+  } catch {
+    return { base64: Buffer.from(bytes).toString('base64') }
+  }
+}

@@ -1,0 +1,216 @@
+import { isUtf8 } from 'node:buffer'
+import { codes } from '../../base/errors.ts'
+import type { Member } from './json-members.ts'
+import { membersOf } from './json-members.ts'
+
+export interface FileEntry {
+  /** Where it begins. */
+  line: number
+  key: string | Uint8Array
+  value: string | Uint8Array
+  /** How much of the file has been read with it. */
+  bytes: number
+}
+
+/** A file or a text, whole or in pieces; or entries. */
+export type Pieces = string | Uint8Array | AsyncIterable<Piece> | Iterable<Piece>
+type Piece = string | Uint8Array | { readonly key: unknown, readonly value: unknown }
+
+/** No entry that a node takes is as long. */
+const entryLengthMax = 2 ** 26
+/** Longer entries are checked without `JSON.parse()`, whose result may not fit into the heap. */
+const parsedLengthMax = 2 ** 18
+const memberNames = ['key', 'value']
+
+/**
+ * Reads entries as people save them: a line for each or an array of all, in any encoding that shows which one it is.
+ * Throws an error that names the line and the cause.
+ */
+export async function * readEntries (pieces: Pieces): AsyncGenerator<FileEntry> {
+  const scanner = new Scanner()
+  let decoder: Decoder | null = null
+  let bytes = 0
+  for await (const given of typeof pieces === 'string' || pieces instanceof Uint8Array ? [pieces] : pieces) {
+    const piece = typeof given === 'string' || given instanceof Uint8Array ? given : toLine(given)
+    bytes += piece.length
+    const text = typeof piece === 'string' ? piece : (decoder ??= new Decoder(piece)).decode(piece, scanner)
+    for (const { line, text: entry } of scanner.scan(text)) yield { line, bytes, ...parse(entry, line) }
+  }
+  decoder?.end()
+  scanner.end()
+}
+
+function toLine (entry: unknown): string {
+  // Some have a toJSON() that gives another form.
+  return `${JSON.stringify(entry, function (this: Record<string, unknown>, name: string, json: unknown) {
+    const { [name]: given } = this
+    return given instanceof Uint8Array ? { base64: Buffer.from(given).toString('base64') } : json
+  })}\n`
+}
+
+/** Decodes bytes as text, and says where they are none. */
+class Decoder {
+  readonly #decoder: TextDecoder
+  /** The beginning of a letter, at the end of the piece before. */
+  #rest: Uint8Array = new Uint8Array(0)
+
+  constructor (first: Uint8Array) {
+    this.#decoder = new TextDecoder(encodingOf(first), { fatal: true })
+  }
+
+  decode (piece: Uint8Array, scanner: Scanner): string {
+    try {
+      const text = this.#decoder.decode(piece, { stream: true })
+      this.#rest = beginningIn(piece)
+      return text
+    } catch {
+      if (this.#decoder.encoding !== 'utf-8') throw this.#error('the file')
+      const lines = Buffer.concat([this.#rest, piece]).toString('latin1').split(/\r\n|[\r\n]/)
+      const damaged = lines.findIndex(line => !isUtf8(Buffer.from(line, 'latin1')))
+      throw this.#error(`line ${scanner.line + damaged}`)
+    }
+  }
+
+  end (): void {
+    try {
+      this.#decoder.decode()
+    } catch {
+      throw this.#error(this.#decoder.encoding === 'utf-8' ? 'the last line' : 'the file')
+    }
+  }
+
+  #error (where: string): SyntaxError {
+    return new SyntaxError(`${where} is not in ${this.#decoder.encoding.toUpperCase()}: save the file in UTF-8`)
+  }
+}
+
+/** By the mark at the beginning, or by the zeros beside the first character, which belongs to JSON. */
+function encodingOf ([first, second, third]: Uint8Array): string {
+  if (first === 0xff && second === 0xfe) return 'utf-16le'
+  if (first === 0xfe && second === 0xff) return 'utf-16be'
+  if (first === 0 && second !== 0) return 'utf-16be'
+  return second === 0 && third !== 0 ? 'utf-16le' : 'utf-8'
+}
+
+/** The first bytes of a letter that ends in the next piece. */
+function beginningIn (piece: Uint8Array): Uint8Array {
+  for (let i = piece.length - 1; i >= Math.max(0, piece.length - 3); i--) {
+    const byte = piece[i] as number
+    if (byte >= 0xc0) {
+      return byte >= 0xf0 || i > piece.length - (byte >= 0xe0 ? 3 : 2) ? piece.slice(i) : piece.slice(piece.length)
+    }
+    if (byte < 0x80) break
+  }
+  return piece.slice(piece.length)
+}
+
+/** Finds the objects in a text that comes in pieces: one after the other, or in one array. */
+class Scanner {
+  /** Where it is. */
+  line = 1
+  #isAfterReturn = false
+  #array: 'none' | 'open' | 'closed' = 'none'
+  /** The entry that has not ended yet. */
+  #entry = ''
+  #entryLine = 0
+  #depth = 0
+  #isText = false
+  #isEscaped = false
+
+  /** Throws if something is missing. */
+  end (): void {
+    if (this.#depth > 0) throw new SyntaxError(`the entry that begins in line ${this.#entryLine} does not end`)
+    if (this.#array === 'open') throw new SyntaxError('the array does not end: a part of the file is missing')
+  }
+
+  * scan (piece: string): Generator<{ line: number, text: string }> {
+    let start = 0
+    for (let i = 0; i < piece.length; i++) {
+      const char = piece[i]!
+      if (char === '\n' || char === '\r') this.#endLine(char)
+      this.#isAfterReturn = char === '\r'
+
+      if (this.#isText) {
+        if (this.#isEscaped) this.#isEscaped = false
+        else if (char === '\\') this.#isEscaped = true
+        else if (char === '"') this.#isText = false
+      } else if (this.#depth === 0) {
+        if (char === '{') {
+          start = i
+          this.#begin()
+        } else if (char > ' ') this.#pass(char)
+      } else if (char === '"') this.#isText = true
+      else if (char === '{' || char === '[') this.#depth++
+      else if ((char === '}' || char === ']') && --this.#depth === 0) {
+        this.#assertFits(i + 1 - start)
+        yield { line: this.#entryLine, text: this.#entry + piece.slice(start, i + 1) }
+        this.#entry = ''
+      }
+    }
+    if (this.#depth === 0) return
+    this.#assertFits(piece.length - start)
+    this.#entry += piece.slice(start)
+  }
+
+  #assertFits (more: number): void {
+    if (this.#entry.length + more <= entryLengthMax) return
+    const message = `the entry that begins in line ${this.#entryLine} is longer than the limit of 64 MiB, ` +
+      'or lacks a closing bracket'
+    throw Object.assign(new SyntaxError(message), { code: codes.tooLarge })
+  }
+
+  #endLine (char: string): void {
+    if (this.#isText) throw new SyntaxError(`line ${this.line} is not JSON: a quote is not closed`)
+    if (char === '\r' || !this.#isAfterReturn) this.line++
+  }
+
+  #begin (): void {
+    if (this.#array === 'closed') throw new SyntaxError(`line ${this.line} comes after the end of the array`)
+    this.#depth = 1
+    this.#entryLine = this.line
+  }
+
+  /** What may stand between entries. */
+  #pass (char: string): void {
+    if (char === '[' && this.#array === 'none' && this.#entryLine === 0) this.#array = 'open'
+    else if (char === ']' && this.#array === 'open') this.#array = 'closed'
+    else if (char !== ',' && char.trim() !== '') throw new SyntaxError(unlike(this.line))
+  }
+}
+
+function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value'> {
+  let entry: unknown
+  let members: Map<string, Member> | undefined
+  try {
+    entry = text.length <= parsedLengthMax ? JSON.parse(text) : outlineOf(members = membersOf(text, memberNames))
+  } catch (err) {
+    const cause = /,\s*}$/.test(text) ? 'a comma before the last }' : (err as Error).message.replace(/\s+/g, ' ')
+    throw new SyntaxError(`line ${line} is not JSON: ${cause}`)
+  }
+
+  const { key, value } = entry as { key?: unknown, value?: unknown }
+  const [rawKey, rawValue] = [rawOf(key, line), rawOf(value, line)]
+  if (rawKey === null || value === undefined) throw new SyntaxError(unlike(line))
+  // Values are text here, so anything else is kept as JSON.
+  return { key: rawKey, value: rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json }
+}
+
+/** Text, or bytes that are none: `{"base64": "..."}`. Null: neither. */
+function rawOf (json: unknown, line: number): string | Uint8Array | null {
+  if (typeof json === 'string') return json
+  const { base64, ...others } = Object(json) as Record<string, unknown>
+  if (typeof base64 !== 'string' || Object.keys(others).length > 0) return null
+  // Also without the padding, in lines, or as in URLs.
+  const digits = base64.replace(/\s/g, '').replace(/={1,2}$/, '')
+  if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) throw new SyntaxError(`line ${line} has damaged base64`)
+  return Buffer.from(digits, 'base64')
+}
+
+/** The key and the value of a long entry. One that is neither text nor `{"base64": "..."}` is given as `[]`. */
+function outlineOf (members: Map<string, Member>): unknown {
+  return Object.fromEntries([...members].map(([name, { json, tokens }]) => [name, tokens <= 5 ? JSON.parse(json) : []]))
+}
+
+function unlike (line: number): string {
+  return `line ${line} is not like {"key": "...", "value": "..."}`
+}

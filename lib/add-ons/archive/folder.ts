@@ -1,0 +1,210 @@
+import { randomBytes } from 'node:crypto'
+import { constants } from 'node:fs'
+import { mkdir, open, readdir, readFile, rename, stat, unlink, writeFile } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { untilFree } from '../../store/system-files.ts'
+import { fileSlots } from './file-slots.ts'
+import { pathOf } from './location.ts'
+import { Presence } from './presence.ts'
+import { RecentNames } from './recent-names.ts'
+import { BucketFolder } from './s3-bucket.ts'
+import type { Variables } from './s3-url.ts'
+import { bucketOptionsOf } from './s3-url.ts'
+
+/** Where the files of an archive are. Names have letters, digits, dots and dashes. No file is ever replaced. */
+export interface Folder {
+  /** For people. Two folders of one archive have two texts. */
+  toString (): string
+  /** The names of its files, in any order; new ones may be missing for a while. */
+  list (): Promise<string[]>
+  /**
+   * Like `list()`, but may leave out the names that sort before `first` (S3's `start-after`). With it, checking a
+   * running archive costs the same however old that is.
+   */
+  listFrom? (first: string): Promise<string[]>
+  /** May reject with LEVEL_TOO_LARGE, rather than load a file of more than `bytesMax`. */
+  read (name: string, bytesMax?: number): Promise<Uint8Array>
+  /** Resolves when the file is stored. If that is not certain, it is called again with the same name and bytes. */
+  create (name: string, bytes: Uint8Array): Promise<void>
+  /** A missing file is no error. */
+  delete (name: string): Promise<void>
+}
+
+const UNFINISHED = /^\.(.+\.ql[ax])\.part$/
+const DAY_MS = 86_400_000
+/** The timeout of a write, to which its size adds. */
+const WRITE_MS = 60_000
+const SLOWEST_BYTES_PER_MS = 64
+/** The size of a file or a listing is not known beforehand, and a slow share must still be restorable. */
+const READ_MS = 600_000
+
+/**
+ * A directory, which may be on another machine. It is created, but its parents are not: they may be on a disk that is
+ * not mounted.
+ */
+export class DirectoryFolder implements Folder {
+  readonly #path: string
+  readonly #recent: RecentNames
+  readonly #presence: Presence | null
+  #isReady = false
+
+  /** `mustStay`: once the directory has existed, its absence is an error, and it is not made again. */
+  constructor (path: string, mustStay = false) {
+    if (typeof path !== 'string' || path === '') {
+      throw new TypeError("The first argument 'path' must be that of a directory")
+    }
+    this.#path = resolve(path)
+    this.#recent = new RecentNames(this.#path)
+    this.#presence = mustStay ? new Presence(this.#path) : null
+  }
+
+  toString (): string {
+    return this.#path
+  }
+
+  async list (): Promise<string[]> {
+    return await fileSlots.run(this.#path, READ_MS, () => this.#list())
+  }
+
+  async listFrom (first: string): Promise<string[]> {
+    return await fileSlots.run(this.#path, READ_MS, () => this.#recent.from(first, () => this.#list()))
+  }
+
+  async #list (): Promise<string[]> {
+    await this.#presence?.check()
+    const names = await readdir(this.#path).catch(unlessMissing)
+    // Without its parent, the disk may be away, and the archive with it.
+    if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
+    this.#recent.onListed(names ?? [])
+    return names ?? []
+  }
+
+  async read (name: string, bytesMax?: number): Promise<Uint8Array> {
+    const path = join(this.#path, name)
+    return await fileSlots.run(this.#path, READ_MS, async () => {
+      if (bytesMax !== undefined && (await stat(path)).size > bytesMax) {
+        throw new ReplicatorError(codes.tooLarge, `${name} has more than ${bytesMax} bytes`)
+      }
+      return await readFile(path)
+    })
+  }
+
+  async create (name: string, bytes: Uint8Array): Promise<void> {
+    if (!this.#isReady) await fileSlots.run(this.#path, READ_MS, async () => { await this.#prepare() })
+    try {
+      const timeoutMs = WRITE_MS + bytes.length / SLOWEST_BYTES_PER_MS
+      await fileSlots.run(this.#path, timeoutMs, async () => { await this.#write(name, bytes) })
+    } catch (error) {
+      // Somebody has removed the directory: the next call makes it again.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') this.#isReady = false
+      throw error
+    }
+  }
+
+  async delete (name: string): Promise<void> {
+    await fileSlots.run(this.#path, WRITE_MS, async () => {
+      await untilFree(() => unlink(join(this.#path, name))).catch(unlessMissing)
+    })
+  }
+
+  /** Writes under another name first: a partial file must not become a file of the archive. */
+  async #write (name: string, bytes: Uint8Array): Promise<void> {
+    // An attempt that has timed out may go on beside the next one, so each has its own file.
+    const unfinished = join(this.#path, `.${randomBytes(4).toString('hex')}.${name}.part`)
+    try {
+      const file = await open(unfinished, 'w')
+      try {
+        await file.writeFile(bytes)
+        await file.sync()
+      } finally {
+        await file.close()
+      }
+      await untilFree(() => rename(unfinished, join(this.#path, name)))
+    } catch (error) {
+      // The disk may be full: free the space.
+      await unlink(unfinished).catch(() => {})
+      throw error
+    }
+    await syncDirectory(this.#path)
+    await this.#recent.onCreated(name)
+  }
+
+  /** Makes the directory durably, and removes unfinished files of processes that died. */
+  async #prepare (): Promise<void> {
+    await this.#presence?.check()
+    await mkdir(this.#path).catch(async (error: NodeJS.ErrnoException) => {
+      // For the root of a drive, Windows gives EPERM instead of EEXIST.
+      if (!await stat(this.#path).then(() => true, () => false)) throw this.#withoutParent(error)
+    })
+    // Also if it exists: the process that made it may have crashed before this. The parent need not be readable.
+    await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
+      if (!['EACCES', 'EPERM', 'EROFS'].includes(error.code ?? '')) throw error
+    })
+    const unfinished = (await this.#list()).filter(name => UNFINISHED.test(name))
+    const now = unfinished.length === 0 ? 0 : await this.#fileSystemTime()
+    for (const name of unfinished) {
+      const path = join(this.#path, name)
+      const file = await stat(path).catch(unlessMissing)
+      if (file !== undefined && now - file.mtimeMs > DAY_MS) await unlink(path).catch(unlessMissing)
+    }
+    this.#isReady = true
+  }
+
+  /** The time that a new file gets. The clock of a share may be far from that of this process. */
+  async #fileSystemTime (): Promise<number> {
+    const probe = join(this.#path, `.${randomBytes(4).toString('hex')}.clock.qla.part`)
+    try {
+      await writeFile(probe, '')
+    } catch (error) {
+      // The unfinished files may be what fills the disk.
+      if (['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) return Date.now()
+      throw error
+    }
+    const { mtimeMs } = await stat(probe)
+    await untilFree(() => unlink(probe))
+    return mtimeMs
+  }
+
+  #withoutParent (error: NodeJS.ErrnoException): Error {
+    if (error.code === 'ENOENT') {
+      error.message = `The parent of ${this.#path} is missing: mount its disk, or create it (${error.message})`
+    }
+    return error
+  }
+}
+
+async function syncDirectory (path: string): Promise<void> {
+  // Windows cannot, and does not need it.
+  if (process.platform === 'win32') return
+  const directory = await open(path, constants.O_RDONLY)
+  try {
+    await directory.sync().catch((error: NodeJS.ErrnoException) => {
+      // Some network file systems have no fsync for directories.
+      if (!['EINVAL', 'ENOTSUP', 'EPERM'].includes(error.code ?? '')) throw error
+    })
+  } finally {
+    await directory.close()
+  }
+}
+
+function unlessMissing (error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error
+}
+
+/** A folder for `archive()` and the others: a text is the path of a directory, or `s3://bucket/prefix`. */
+export function folderOf (folder: Folder | string, env: Variables = process.env, mustStay = false): Folder {
+  if (typeof folder === 'string') {
+    const isBucket = /^\s*s3:\/\//i.test(folder)
+    if (isBucket) return new BucketFolder(bucketOptionsOf(folder.trim(), env))
+    return new DirectoryFolder(pathOf(folder), mustStay)
+  }
+  const methods = ['list', 'read', 'create', 'delete'] as const
+  if (typeof folder === 'object' && folder !== null && methods.every(name => typeof folder[name] === 'function')) {
+    return folder
+  }
+  throw new TypeError(
+    "The argument 'folder' must be the path of a directory, an s3:// URL, or an object with list(), read(), " +
+      'create() and delete()'
+  )
+}

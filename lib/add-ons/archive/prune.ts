@@ -1,0 +1,109 @@
+import { integer, number, optional, optionsOf } from '../../base/options.ts'
+import type { Catalog, History } from './catalog.ts'
+import { ContentWriter } from './content.ts'
+import type { Folder } from './folder.ts'
+import { folderOf } from './folder.ts'
+import { randomId } from './uploader.ts'
+import type { ArchiveFile } from './names.ts'
+import { nameFile } from './names.ts'
+import { Fault, Reader } from './reader.ts'
+import type { Policy, Retention } from './retention.ts'
+import { DAY_MS, retain } from './retention.ts'
+import type { Key } from './seal.ts'
+import { readKey, seal } from './seal.ts'
+import { timelinesOf } from './timelines.ts'
+
+export interface PruneOptions {
+  /**
+   * Keeps all moments of the last so many milliseconds, counted back from the newest write in the archive: at least a
+   * day.
+   */
+  keepMs: number
+  /** Keeps so many of the last copies of all data, with the writes since. Default: 1. */
+  keepStates?: number | undefined
+  /** The key that encrypted the files. */
+  key?: Key | undefined
+}
+
+const readOptions = optionsOf<PruneOptions>('any argument')({
+  keepMs: number({ min: 0, infinity: true, error: RangeError }),
+  keepStates: optional(integer({ min: 1, error: RangeError }), 1),
+  key: readKey
+})
+
+/** A restore may be under way. */
+const GRACE_MS = DAY_MS
+
+/**
+ * Deletes files that no kept moment needs, in two steps. First it marks them, and no new restore uses them. When it is
+ * called a day later, it deletes them. Resolves with the numbers of files marked and deleted.
+ */
+export async function prune (
+  folder: Folder | string,
+  options: PruneOptions
+): Promise<{ marked: number, deleted: number }> {
+  return await pruneBeside(undefined, folder, options)
+}
+
+/** The same for a writer. `own`: the history of its log, which stays whatever the clocks say. */
+export async function pruneBeside (
+  own: History | undefined,
+  folder: Folder | string,
+  options: PruneOptions
+): Promise<{ marked: number, deleted: number }> {
+  const { keepMs, keepStates, key: secret } = readOptions(options)
+  const place = folderOf(folder)
+  const reader = new Reader(place, secret)
+  const { all, gone } = await reader.listing()
+  // With another key, nobody could read what it marks.
+  await isDamaged(reader, timelinesOf(all).at(-1)?.files.at(-1) ?? all.files[0] as ArchiveFile)
+
+  // Marked files are judged again, for a file may have come late. Not if their deletion has begun.
+  const listed = new Set(all.files.map(({ name }) => name))
+  const begun = new Set(gone.flatMap(({ names }) => names.every(name => listed.has(name)) ? [] : names))
+  const catalog = all.without(new Set([...begun, ...gone.map(({ file }) => file.name)]))
+  const policy = { keepMs: Math.max(keepMs, GRACE_MS), keepStates, wall: Date.now(), own }
+  const { over, now } = await retainSound(reader, catalog, policy)
+  const unneeded = new Set([...over.map(({ name }) => name), ...begun])
+
+  // A list with a time to come was made by a fast clock, and would never be due.
+  const valid = gone.filter(({ file, names }) => file.time <= now && names.every(name => unneeded.has(name)))
+  const marked = new Set(valid.flatMap(({ names }) => names))
+  const files = [...unneeded].filter(name => !marked.has(name))
+  if (files.length > 0) {
+    const { name } = nameFile({ kind: 'gone', time: now, id: randomId() })
+    await place.create(name, await seal(name, new ContentWriter().finish({ files }), secret))
+  }
+  let deleted = 0
+  for (const list of gone) {
+    if (valid.includes(list)) {
+      if (list.file.time > now - GRACE_MS) continue
+      for (const name of list.names) await place.delete(name)
+      deleted += list.names.length
+    }
+    await place.delete(list.file.name)
+  }
+  return { marked: files.length, deleted }
+}
+
+/** Reads the oldest states that stay, one file at a time: the threads of libuv are those of the database, too. */
+async function retainSound (reader: Reader, catalog: Catalog, policy: Policy): Promise<Retention> {
+  const read = new Set<ArchiveFile>()
+  const damaged = new Set<string>()
+  for (;;) {
+    const retention = retain(catalog, damaged.size === 0 ? catalog : catalog.without(damaged), policy)
+    const { size } = damaged
+    for (const part of retention.anchors.flatMap(({ parts }) => parts)) {
+      if (!read.has(part) && await isDamaged(reader, part)) damaged.add(part.name)
+      read.add(part)
+    }
+    if (damaged.size === size) return retention
+  }
+}
+
+/** Rejects if that cannot be told. */
+async function isDamaged (reader: Reader, file: ArchiveFile): Promise<boolean> {
+  const content = await reader.tryRead(file)
+  if (content instanceof Fault && content.kind !== 'damaged') throw content.error
+  return content instanceof Fault
+}

@@ -1,0 +1,121 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Catalog } from './catalog.ts'
+import type { Content } from './content.ts'
+import { readContent } from './content.ts'
+import type { Folder } from './folder.ts'
+import type { ArchiveFile } from './names.ts'
+import { damagedError, formatOf, isEncrypted, KeyError, unseal } from './seal.ts'
+
+/** So many files are read at once. */
+const AHEAD = 4
+/** That the disk cannot read so many is less likely than that the folder is away, and only its list is still known. */
+export const UNREAD_MAX = 3
+
+export interface Opened extends Content {
+  /** There is a key, and the file was written without one: anybody who can write the folder may have made it. */
+  readonly isUnencrypted: boolean
+  readonly format: number
+}
+
+/** Why a file cannot be used. */
+export class Fault {
+  /** `damaged`: it is not what was written. With the others it may be: the folder does not give it, or the key. */
+  readonly kind: 'damaged' | 'unavailable' | 'key'
+  readonly error: Error
+
+  constructor (kind: Fault['kind'], error: Error) {
+    this.kind = kind
+    this.error = error
+  }
+
+  /** The cause may be the same for all files. */
+  get mayBeGeneral (): boolean { return this.kind !== 'damaged' || isUnread(this.error) }
+}
+
+type Read = readonly [ArchiveFile, Opened | Fault]
+
+export interface Listing {
+  /** All files, and those that restores use: the ones that `prune()` has not marked. */
+  readonly all: Catalog
+  readonly catalog: Catalog
+  readonly gone: ReadonlyArray<{ readonly file: ArchiveFile, readonly names: readonly string[] }>
+}
+
+/** Reads the files of an archive. */
+export class Reader {
+  readonly #folder: Folder
+  readonly #key: Uint8Array | null
+
+  constructor (folder: Folder, key: Uint8Array | null) {
+    this.#folder = folder
+    this.#key = key
+  }
+
+  async catalog (): Promise<Catalog> {
+    return (await this.listing()).catalog
+  }
+
+  async listing (): Promise<Listing> {
+    const all = await Catalog.of(await this.#folder.list())
+    if (all.files.length === 0) {
+      throw new ReplicatorError(codes.archiveGap, `There is no archive in ${this.#folder.toString()}`)
+    }
+    const gone: Array<Listing['gone'][number]> = []
+    for await (const [file, content] of this.readEach(all.files.filter(({ kind }) => kind === 'gone'), 1)) {
+      // Without it, files are looked at that nobody needs: that is no reason to do without the others.
+      if (!(content instanceof Fault)) gone.push({ file, names: content.head.files ?? [] })
+    }
+    return { all, catalog: gone.length === 0 ? all : all.without(new Set(gone.flatMap(({ names }) => names))), gone }
+  }
+
+  /** Rejects with LEVEL_ARCHIVE_DAMAGED if the file was changed, and with the error of a folder that fails. */
+  async read (file: ArchiveFile): Promise<Opened> {
+    const content = await this.tryRead(file)
+    if (content instanceof Fault) throw content.error
+    return content
+  }
+
+  async tryRead ({ name, kind, after, end }: ArchiveFile): Promise<Opened | Fault> {
+    let bytes: Uint8Array
+    try {
+      bytes = await this.#folder.read(name)
+    } catch (error) {
+      // A bad sector, or a file system with checksums: the other files may do.
+      return isUnreadable(error)
+        ? new Fault('damaged', damagedError(name, 'the disk cannot read it', error))
+        : new Fault('unavailable', error as Error)
+    }
+    try {
+      const content = readContent(name, await unseal(name, bytes, this.#key))
+      const [first, last] = [content.writes[0], content.writes[content.writes.length - 1]]
+      const isInside = first === undefined || last === undefined ||
+        (last.number <= end.number && (kind !== 'log' || first.number > after.number))
+      if (!isInside) throw damagedError(name, 'its content is that of another file')
+      return { ...content, isUnencrypted: this.#key !== null && !isEncrypted(bytes), format: formatOf(bytes) }
+    } catch (error) {
+      if ((error as { code?: unknown }).code !== codes.archiveDamaged) throw error
+      return new Fault(error instanceof KeyError ? 'key' : 'damaged', error as Error)
+    }
+  }
+
+  /** In this order. At most `atOnce` files are being read, or wait in memory. */
+  async * readEach (files: Iterable<ArchiveFile>, atOnce = AHEAD): AsyncGenerator<Read> {
+    const ahead: Array<Promise<Read>> = []
+    for (const file of files) {
+      const read = this.tryRead(file).then((content): Read => [file, content])
+      // An `await` below gets the error.
+      read.catch(() => {})
+      if (ahead.push(read) >= atOnce) yield await (ahead.shift() as Promise<Read>)
+    }
+    for (const read of ahead) yield await read
+  }
+}
+
+/** Whether `read()` has rejected because of an I/O error. */
+export function isUnread ({ cause }: Error): boolean {
+  return isUnreadable(cause)
+}
+
+function isUnreadable (error: unknown): boolean {
+  return (error as { code?: unknown } | undefined)?.code === 'EIO'
+}

@@ -1,0 +1,87 @@
+import type { Replicated as Lockable } from '../lock/index.ts'
+import type { Operation } from '../../wire/operations.ts'
+
+type Bytes = Uint8Array
+
+/** Of a key that goes by itself. */
+interface Lasts {
+  readonly ttlMs?: number
+  readonly ephemeral?: true
+}
+
+interface Placed {
+  readonly position: string
+  readonly time: number
+  readonly number: number
+  readonly line: string
+}
+
+interface Put extends Lasts {
+  readonly type: 'put'
+  readonly key: Bytes
+  readonly value: Bytes
+}
+
+interface Deletion {
+  readonly type: 'del'
+  readonly key: Bytes
+}
+
+interface Piece extends Placed {
+  readonly range: { readonly gte?: Bytes, readonly lt?: Bytes }
+  readonly entries: ReadonlyArray<readonly [key: Bytes, value: Bytes, lasts?: Lasts]>
+}
+
+/** What the feed of a replicator gives: the state, in pieces, and what is written after each. */
+export type Item = Piece | Placed & { readonly changes: ReadonlyArray<Put | Deletion> }
+
+/** Writes of one group of the log. */
+export interface Logged {
+  readonly line: string
+  readonly number: number
+  readonly time: number
+  readonly writes: ReadonlyArray<{ readonly number: number, readonly key: string, readonly body: Bytes }>
+  position (): string
+}
+
+/** The end of the log, so far. `late` resolves when the log is about to leave the reader behind. */
+export interface Rest {
+  readonly late: Promise<void>
+}
+
+interface FeedOptions {
+  readonly keyEncoding: 'view'
+  readonly valueEncoding: 'view'
+  readonly signal?: AbortSignal
+}
+
+interface Fed {
+  changes (options: FeedOptions): AsyncIterable<Item>
+  /** `local`: the other nodes may be shutting down, too. */
+  log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
+  lineage (): Array<{ readonly line: string, readonly from: number }>
+  stats (): ReturnType<Lockable['stats']> &
+    { readonly logStart: number, readonly status?: string, readonly epoch?: number }
+  ready (): Promise<void>
+  sync (): Promise<void>
+}
+
+/** The part of a replicator that an archive uses. */
+export type Replicated = Omit<Lockable, 'stats'> & Fed
+
+/** The operations that a file keeps. */
+export function operationsIn (item: Item): Operation[] {
+  if ('entries' in item) return item.entries.map(([key, value, lasts]) => toPut(key, value, lasts))
+  return item.changes.map(change =>
+    change.type === 'put' ? toPut(change.key, change.value, change) : { type: 'del', key: change.key }
+  )
+}
+
+function toPut (key: Bytes, value: Bytes, { ttlMs, ephemeral }: Lasts = {}): Operation {
+  return {
+    type: 'put',
+    key,
+    value,
+    ...ephemeral === true ? { lasts: 'owned' } : ttlMs === undefined ? {} : { lasts: ttlMs }
+  }
+}

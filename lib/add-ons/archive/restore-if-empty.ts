@@ -1,0 +1,76 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Catalog } from './catalog.ts'
+import { ContentWriter } from './content.ts'
+import type { Folder } from './folder.ts'
+import { DirectoryFolder } from './folder.ts'
+import { randomId } from './uploader.ts'
+import { nameFile } from './names.ts'
+import { originsOf } from './origin.ts'
+import type { Restored, RestoreOptions } from './restore.ts'
+import { readRestoreOptions, restore } from './restore.ts'
+import { readKey, seal } from './seal.ts'
+import { Source } from './source.ts'
+import { Target } from './target.ts'
+import { timelinesOf } from './timelines.ts'
+
+/** An empty directory looks like the mount point of a disk that is away. A file of this name says that it is not. */
+const MOUNTED = 'ARCHIVE'
+
+/**
+ * For each start of a process that may have lost its disk: restores into an empty database if the folder has a backup.
+ * Resolves with null if the database is in use, or the folder certainly has no backup. In any doubt, it rejects.
+ */
+export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored | null> {
+  readRestoreOptions(options)
+  const { folder } = new Source(options)
+  if (await new Target(options.into).isInUse()) return null
+  const names = await folder.list()
+  const catalog = await Catalog.of(names)
+  const timelines = timelinesOf(catalog)
+  // The backup is that of this very cluster: it is empty because its keys were deleted.
+  if (lineageOf(options.into).some(({ line }) => timelines.some(({ history }) => history.has(line)))) return null
+  // Parts of a first snapshot whose writer died are no backup.
+  if (!catalog.files.some(({ kind, isLast }) => kind !== 'state' || isLast)) {
+    assertUnused(folder, names, catalog)
+    return null
+  }
+  const restored = await restore({ ...options, folder })
+  await storeOrigin(options, folder, restored).catch(({ message }: Error) => {
+    process.emitWarning(`The restore is complete, but could not be noted in ${folder.toString()}: ${message}`)
+  })
+  return restored
+}
+
+/** The process may die before its first snapshot. The next one finds the database in use, and this in the folder. */
+async function storeOrigin ({ into, key }: RestoreOptions, folder: Folder, { time }: Restored): Promise<void> {
+  const newest = lineageOf(into).at(-1)
+  if (newest === undefined) return
+  const end = { line: newest.line, number: newest.from }
+  for (const after of originsOf(new Target(into).db, folder, new Map())) {
+    const { name } = nameFile({ kind: 'origin', time: time.getTime(), after, end, id: randomId() })
+    await folder.create(name, await seal(name, new ContentWriter().finish({}), readKey(key)))
+  }
+}
+
+/** Empty for a plain database. */
+function lineageOf (into: object): Array<{ line: string, from: number }> {
+  return (into as { lineage?: () => Array<{ line: string, from: number }> }).lineage?.() ?? []
+}
+
+function assertUnused (folder: Folder, names: readonly string[], { files }: Catalog): void {
+  const known = new Set(files.map(({ name }) => name))
+  const unknown = names.find(name => name.endsWith('.qla') && !known.has(name))
+  if (unknown !== undefined) {
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `${folder.toString()} has files of an archive that cannot be used under their names, such as ${unknown}`
+    )
+  }
+  if (folder instanceof DirectoryFolder && files.length === 0 && !names.includes(MOUNTED)) {
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `There is no archive in ${folder.toString()}, and its disk may not be mounted. If this is the first start, ` +
+        `create an empty file named ${MOUNTED} in that directory`
+    )
+  }
+}

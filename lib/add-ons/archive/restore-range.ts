@@ -1,0 +1,225 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { bounds, flag, number, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
+import { isHidden } from '../../store/keys.ts'
+import { isArchiveKey } from '../../store/own-keys.ts'
+import type { Operation } from '../../wire/operations.ts'
+import type { Operations } from './batches.ts'
+import { Batches } from './batches.ts'
+import type { ArchiveFile } from './names.ts'
+import type { RangeTarget, Running } from './range-target.ts'
+import { rangeTargetOf } from './range-target.ts'
+import type { Restored } from './restore.ts'
+import { restoredBy } from './restore.ts'
+import type { Checked, SourceOptions } from './source.ts'
+import { Source, sourceOptions } from './source.ts'
+import { age, toBatch } from './target.ts'
+
+export interface RestoreRangeOptions extends SourceOptions {
+  /** The replicator of any node of the running cluster. */
+  into: Running
+  /** A sublevel of its database. Default: all of the database. */
+  db?: AnyLevel<any, any> | undefined
+  /** Bounds of the keys, as `db.iterator()` takes them. */
+  gt?: unknown
+  gte?: unknown
+  lt?: unknown
+  lte?: unknown
+  /** Also writes the keys that have another value now. Default: only those that are missing. */
+  overwrite?: boolean | undefined
+  /** Counts, and writes nothing. */
+  dryRun?: boolean | undefined
+  /** About so many bytes of keys and values are held at once. A larger range takes several passes. Default: 64 MiB. */
+  memoryBytes?: number | undefined
+}
+
+/** Of the keys that the range had at that moment: how many the database lacked, had otherwise, and had the same. */
+export interface RestoredRange extends Restored {
+  missing: number
+  changed: number
+  same: number
+  /** How many were written; in a dry run, would be. */
+  written: number
+}
+
+type Put = Extract<Operation, { type: 'put' }>
+
+/** Keys are latin1 strings here, which sort like their bytes. `lt` null: there is no upper bound. */
+export interface Span {
+  readonly gte: string
+  readonly lt: string | null
+}
+
+interface SpanOptions extends Pick<RestoreRangeOptions, 'overwrite' | 'dryRun' | 'memoryBytes'> {
+  /** After each file that is checked. */
+  onFile?: (files: number, of: number) => void
+  /** With the number of keys that are compared so far. */
+  onCompared?: (keys: number) => void
+}
+
+const MEMORY_BYTES = 64 * 2 ** 20
+
+const readOptions = optionsOf<RestoreRangeOptions>()({
+  ...sourceOptions,
+  ...bounds,
+  into: withMethod('transaction', 'a replicator'),
+  db: unchecked,
+  overwrite: flag,
+  dryRun: flag,
+  memoryBytes: optional(number({ min: 1, infinity: true, error: RangeError }), MEMORY_BYTES)
+})
+
+/** What an entry costs beside its key and its value. */
+const ENTRY_BYTES = 400
+/** So many are compared with the database at once. */
+const COMPARED = 128
+
+/**
+ * Writes the entries that a range or sublevel had at some moment into the running cluster, byte for byte. It deletes
+ * nothing. It is not atomic: if it was interrupted, call it again.
+ */
+export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
+  const { into, overwrite, dryRun, memoryBytes } = readOptions(options)
+  const span = spanOf(into.db as AnyLevel, options)
+  return await restoreSpan(new Source(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
+}
+
+/** `restoreRange()`, once its options are checked. */
+export async function restoreSpan (
+  source: Source, span: Span, into: RangeTarget, options: SpanOptions
+): Promise<RestoredRange> {
+  const { overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES, onFile, onCompared } = options
+  const catalog = await source.reader.catalog()
+  const wish = await source.wish(catalog)
+  const checked = await source.check(catalog, wish, onFile)
+
+  const counts = { missing: 0, changed: 0, same: 0, written: 0 }
+  const batches = new Batches<Operations[number]>({
+    async batch (operations) {
+      const written = dryRun ? operations.length : await into.write(operations, overwrite)
+      counts.written += written
+    }
+  })
+  for await (const puts of entriesIn(source, checked, span, wish.time ?? checked.time, memoryBytes)) {
+    const values = await into.getMany(puts.map(({ key }) => key))
+    for (const [i, put] of puts.entries()) {
+      const value = values[i]
+      const found = value === undefined ? 'missing' : Buffer.compare(value, put.value) === 0 ? 'same' : 'changed'
+      counts[found]++
+      if (found === 'missing' || (found === 'changed' && overwrite)) {
+        await batches.add(toBatch(put), put.key.length + put.value.length)
+      }
+    }
+    onCompared?.(counts.missing + counts.changed + counts.same)
+  }
+  await batches.flush()
+  return { ...restoredBy(checked), ...counts }
+}
+
+/**
+ * The entries of a span at the moment of the plan, in order, some at a time. Only their last values may reach a running
+ * cluster, so each pass replays the files for as many of the next keys as fit into memory.
+ */
+async function * entriesIn (
+  source: Source, checked: Checked, span: Span, now: number, memoryBytes: number
+): AsyncGenerator<Put[]> {
+  /** For each file that was read, the lowest and highest key of the span that it has; null if none. */
+  const rests = new Map<ArchiveFile, readonly [string, string] | null>()
+  for (let gte: string | null = span.gte; gte !== null;) {
+    const pass: Pass = new Pass({ gte, lt: span.lt }, memoryBytes)
+    const isNeeded = (file: ArchiveFile): boolean => {
+      const rest = rests.get(file)
+      return rest === undefined || (rest !== null && rest[1] >= pass.gte && !pass.isBelow(rest[0]))
+    }
+    for await (const { file, writes } of source.writes(checked, isNeeded)) {
+      let rest: [string, string] | null = null
+      for (const { time, operations } of writes) {
+        for (const operation of operations) {
+          const key = textOf(operation.key)
+          if (key < pass.gte || (span.lt !== null && key >= span.lt)) continue
+          if (isArchiveKey(operation.key) || isHidden(operation.key)) continue
+          rest ??= [key, key]
+          if (key < rest[0]) rest[0] = key
+          if (key > rest[1]) rest[1] = key
+          pass.apply(key, age(operation, time, now))
+        }
+      }
+      rests.set(file, rest)
+    }
+    const puts = pass.sorted().map(([, put]) => put)
+    for (let i = 0; i < puts.length; i += COMPARED) yield puts.slice(i, i + COMPARED)
+    gte = pass.lt === span.lt ? null : pass.lt
+  }
+}
+
+/** The lowest keys of a span. When they take too much memory, it lowers its upper bound. */
+class Pass {
+  readonly gte: string
+  lt: string | null
+  readonly #bytesMax: number
+  readonly #puts = new Map<string, Put>()
+  #bytes = 0
+
+  constructor ({ gte, lt }: Span, bytesMax: number) {
+    this.gte = gte
+    this.lt = lt
+    this.#bytesMax = bytesMax
+  }
+
+  /** Whether it ends before this key. */
+  isBelow (key: string): boolean {
+    return this.lt !== null && key >= this.lt
+  }
+
+  apply (key: string, operation: Operation): void {
+    if (this.isBelow(key)) return
+    this.#delete(key)
+    if (operation.type === 'del') return
+    // Copies: a view would keep all of its file in memory.
+    this.#puts.set(key, { ...operation, key: new Uint8Array(operation.key), value: new Uint8Array(operation.value) })
+    this.#bytes += sizeOf(operation)
+    if (this.#bytes <= this.#bytesMax) return
+    // The lowest stays, however large it is.
+    for (const [highest] of this.sorted().slice(1).reverse()) {
+      if (this.#bytes <= this.#bytesMax * 0.75) break
+      this.#delete(highest)
+      this.lt = highest
+    }
+  }
+
+  sorted (): Array<[string, Put]> {
+    return [...this.#puts].sort(([a], [b]) => a < b ? -1 : 1)
+  }
+
+  #delete (key: string): void {
+    const put = this.#puts.get(key)
+    if (put !== undefined && this.#puts.delete(key)) this.#bytes -= sizeOf(put)
+  }
+}
+
+function sizeOf ({ key, value }: Put): number {
+  return 2 * key.length + value.length + ENTRY_BYTES
+}
+
+function textOf (key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
+}
+
+/** The bounds of the options, as keys of the replicated database. */
+function spanOf (root: AnyLevel, { db = root, gt, gte, lt, lte }: RestoreRangeOptions): Span {
+  let prefix: Uint8Array = new Uint8Array(0)
+  for (let level: AnyLevel | null | undefined = db; level !== root; level = (level as { parent?: AnyLevel }).parent) {
+    if (typeof level?.prefixKey !== 'function') {
+      throw new TypeError("The option 'db' must be a sublevel of the replicated database")
+    }
+    prefix = level.prefixKey(prefix, 'view', true)
+  }
+  const start = textOf(prefix)
+  const encode = (key: unknown): string =>
+    start + textOf(key instanceof Uint8Array ? key : Buffer.from(db.keyEncoding().encode(key) as string))
+  // A prefix ends with its separator, which is ASCII.
+  const end = start === '' ? null : start.slice(0, -1) + String.fromCharCode(start.charCodeAt(start.length - 1) + 1)
+  return {
+    gte: gte !== undefined ? encode(gte) : gt !== undefined ? `${encode(gt)}\0` : start,
+    lt: lte !== undefined ? `${encode(lte)}\0` : lt !== undefined ? encode(lt) : end
+  }
+}

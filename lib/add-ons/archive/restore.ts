@@ -1,0 +1,73 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { optionsOf, unchecked } from '../../base/options.ts'
+import { noteOrigin } from './origin.ts'
+import { filesOf } from './plan.ts'
+import type { Checked, SourceOptions } from './source.ts'
+import { Source, sourceOptions } from './source.ts'
+import type { Replicated } from './target.ts'
+import { Target } from './target.ts'
+import { replacedBy } from './timelines.ts'
+
+export interface RestoreOptions extends SourceOptions {
+  /** An empty database, or its replicator. Only a replicator gets back TTLs, idempotency keys and exchanges. */
+  into: AnyLevel | Replicated
+  /** Called after each file. Each counts twice: first all are checked, then their contents are written. */
+  onProgress?: ((progress: { files: number, of: number }) => void) | undefined
+}
+
+/** What was restored: everything up to this write. */
+export interface Restored {
+  time: Date
+  position: number
+  branch: string
+  /** With a `key`: the files that were used although they are not encrypted, if there are any. */
+  unencrypted?: string[]
+}
+
+// A misspelt moment must not restore the newest.
+export const readRestoreOptions = optionsOf<RestoreOptions>()({
+  ...sourceOptions, into: unchecked, onProgress: unchecked
+})
+
+/**
+ * Restores the data of some moment into an empty database. It reads and checks all files that it needs before it writes
+ * anything. If it was interrupted, call it again: it goes on.
+ */
+export async function restore (options: RestoreOptions): Promise<Restored> {
+  const { to, branch, onProgress = () => {} } = readRestoreOptions(options)
+  const source = new Source(options)
+  const target = new Target(options.into)
+  const asked = JSON.stringify([to ?? null, branch ?? null])
+  const before = await target.begin(asked)
+  const catalog = await source.reader.catalog()
+  const wish = before === null ? await source.wish(catalog) : { ...before.end, branch: before.branch }
+  const checked = await source.check(catalog, wish, (files, of) => { onProgress({ files, of: 2 * of }) })
+  const { plan, end } = checked
+  const files = filesOf(plan)
+  if (checked.hasExchange) await target.prepareExchange()
+  // If it began with other files, it begins again.
+  const done = before === null ? 0 : files.findIndex(({ name }) => name === before.file) + 1
+  if (before !== null && done === 0) {
+    // If this is interrupted, too, the next call may choose the first files again.
+    await target.start({ ...before, file: '' })
+    await target.clear()
+  }
+  const progress = { asked, branch: plan.timeline.branch, end, time: before?.time ?? wish.time ?? checked.time }
+  if (done === 0) await target.start({ ...progress, file: '' })
+  let count = files.length + done
+  for await (const { file, writes } of source.writes(checked, (file, i) => i >= done)) {
+    await target.write(writes, { ...progress, file: file.name })
+    onProgress({ files: ++count, of: 2 * files.length })
+  }
+  // What was archived while this was interrupted is not given up: nobody has decided that.
+  const isOvertaken = before !== null && to === undefined &&
+    plan.timeline.files.some(({ after }) => after.number >= end.number)
+  if (!isOvertaken) noteOrigin(target.db, source.folder, replacedBy(catalog, progress.branch))
+  await target.end()
+  return restoredBy(checked)
+}
+
+export function restoredBy ({ plan, end, time, unencrypted }: Checked): Restored {
+  const restored = { time: new Date(time), position: end.number, branch: plan.timeline.branch }
+  return unencrypted.length === 0 ? restored : { ...restored, unencrypted }
+}

@@ -1,0 +1,261 @@
+import { codes } from '../../base/errors.ts'
+import { Conditions, onAbort, Positions, retry } from '../../base/wait.ts'
+import type { ArchiveStats } from './archive-options.ts'
+import type { History } from './catalog.ts'
+import { dropOldCheckpoints } from './checkpoint.ts'
+import type { Folder } from './folder.ts'
+import { Inventory } from './inventory.ts'
+import type { Uploader } from './uploader.ts'
+import { ATTEMPTS } from './uploader.ts'
+import type { Reader } from './reader.ts'
+import type { Replicated } from './replicated.ts'
+import { Turn } from './turn.ts'
+import { Writer } from './writer.ts'
+
+export interface Schedule {
+  readonly delayMs: number
+  readonly stateEveryMs: number
+  prune (history: History): Promise<unknown>
+}
+
+/** The least and the most time between two looks of a node that does not write. */
+const LOOK_MS = [1000, 60_000] as const
+/** The files that the newest restore needs are checked every so many times `delayMs`, within these limits. */
+const CHECK_DELAYS = 30
+const CHECK_MS = [1000, 300_000] as const
+/** The time for an upload, after which a folder without new files counts as having no writer. */
+const UPLOAD_MS = 10_000
+
+/**
+ * The same on every node: look at the folder, and store what it lacks if that is this node's turn, if nobody else does,
+ * or if a caller waits. See `spec/archive-writer.md`.
+ */
+export class Rounds {
+  readonly #replicator: Replicated
+  readonly #uploader: Uploader
+  readonly #schedule: Schedule
+  readonly #inventory: Inventory
+  readonly #writer: Writer
+  readonly #turn: Turn
+  readonly #changed: Conditions
+  /** The calls of `flush()`, by their numbers. */
+  readonly #flushes: Positions
+  #asked = 0
+  /** The folder was seen to have all writes up to `number` (-1: nothing); later ones were made after `time`. */
+  #safe: { readonly number: number, readonly time: number }
+  #checkedAt = -Infinity
+  /** Since when this node has waited for another one to write. -Infinity: it has given up, and writes itself. */
+  #waitingSince = 0
+  #running = false
+  /** The regular snapshot, which is stored while the logs go on. */
+  #aside: Promise<void> | null = null
+  /** The checkpoints among the user's keys are deleted, or being deleted. */
+  #isTidy = false
+  /** `onError` has been told of another cluster in the folder. */
+  #isConflictReported = false
+  /** What was applied when the archive was told to close. */
+  #closedAt: number | null = null
+
+  constructor (replicator: Replicated, folder: Folder, reader: Reader, uploader: Uploader, schedule: Schedule) {
+    this.#replicator = replicator
+    this.#uploader = uploader
+    this.#schedule = schedule
+    this.#changed = new Conditions(uploader.timers)
+    const wake = (): void => { this.#changed.check() }
+    this.#flushes = new Positions(uploader.timers, wake)
+    this.#inventory = new Inventory(folder, reader, uploader)
+    this.#writer = new Writer(replicator, folder, uploader, this.#inventory, wake)
+    this.#turn = new Turn(replicator, folder.toString(), error => { error ? uploader.report(error) : wake() })
+    this.#safe = { number: -1, time: this.#now }
+  }
+
+  get #now (): number { return this.#uploader.env.wall() }
+
+  /** The folder is known to have a snapshot from which the log goes on. */
+  get hasSnapshot (): boolean { return this.#inventory.place !== null }
+
+  /** A clock that is set back must not put off a check. */
+  #since (time: number): number { return Math.abs(this.#now - time) }
+
+  stats (): Omit<ArchiveStats, 'folder' | 'error'> {
+    const { applied, logStart } = this.#replicator.stats()
+    const { number, time } = this.#safe
+    const since = this.#writer.reach.since(logStart)
+    const behindEntries = Math.max(0, applied - number)
+    return {
+      position: this.#inventory.place?.last.end.number ?? 0,
+      behindMs: behindEntries === 0 ? 0 : Math.max(1, this.#now - time),
+      behindEntries,
+      coveredMs: since === null ? 0 : Math.max(0, this.#now - since),
+      running: this.#running,
+      conflict: this.#inventory.conflict?.message ?? null
+    }
+  }
+
+  async flush (): Promise<void> { await this.#flushes.reach(++this.#asked) }
+
+  /** The last round may be under way already, for a shutdown: it is followed by one for the writes up to now. */
+  onClose (): void { this.#closedAt ??= this.#replicator.stats().applied }
+
+  refuse (error: Error): void { this.#flushes.rejectAll(error) }
+
+  /** Until `ending` aborts and all is stored. Rejects if it could not be, or if the node fails. */
+  async run (ending: AbortSignal): Promise<void> {
+    const uploader = this.#uploader
+    const unlisten = onAbort(ending, () => { this.#changed.check() })
+    let lastAttempts = 0
+    const when = (error: Error & { code?: unknown }): boolean => {
+      this.#writer.stop()
+      this.#checkedAt = -Infinity
+      const { status } = this.#replicator.stats()
+      if (status === 'failed' || status === 'closed') return false
+      if (ending.aborted && (++lastAttempts >= ATTEMPTS || error.code === codes.timeout)) return false
+      uploader.report(error)
+      // The writer has the same time to repair a loss as to begin.
+      if (error.code === codes.archiveGap && !this.#running) this.#waitingSince = this.#now
+      if (uploader.failures >= ATTEMPTS) this.#resign()
+      return true
+    }
+    this.#waitingSince = this.#now
+    try {
+      for (;;) {
+        if (!ending.aborted) this.#tidy(ending)
+        const [asked, isLast, { applied }] = [this.#asked, ending.aborted, this.#replicator.stats()]
+        const wanted = isLast || this.#flushes.size > 0 ? applied : null
+        const isDone = await retry(() => this.#round(wanted, ending), { when, pause: () => uploader.pause(ending) })
+        uploader.failures = 0
+        if (this.#aside === null) uploader.clearError()
+        if (isDone) this.#flushes.advance(asked)
+        if (isDone && isLast && applied >= (this.#closedAt ?? 0)) return
+        if (isLast && ++lastAttempts >= ATTEMPTS) throw new Error('The folder does not show what was stored')
+        await this.#rest(isDone ? asked : this.#asked, ending)
+      }
+    } finally {
+      unlisten()
+      this.#writer.stop()
+      this.#resign()
+      await this.#aside
+    }
+  }
+
+  /** In the background: the cluster may be away. */
+  #tidy (ending: AbortSignal): void {
+    if (this.#isTidy) return
+    this.#isTidy = true
+    dropOldCheckpoints(this.#replicator).then(isDone => { this.#isTidy = isDone }, (error: Error) => {
+      this.#isTidy = false
+      // The next round tries again.
+      if (!ending.aborted && this.#replicator.stats().status === 'ready') this.#uploader.report(error)
+    })
+  }
+
+  #resign (): void {
+    this.#turn.pass()
+    this.#running = false
+    this.#waitingSince = this.#now
+  }
+
+  async #rest (asked: number, ending: AbortSignal): Promise<void> {
+    const hadTurn = ending.aborted || this.#turn.claim()
+    const { delayMs } = this.#schedule
+    const isUrgent = this.#flushes.size > 0 || this.#safe.number < 0
+    const timeoutMs = isUrgent ? LOOK_MS[0] : this.#running ? delayMs : clamp(delayMs, LOOK_MS)
+    const isDue = (): boolean => ending.aborted || this.#asked > asked || this.#writer.isLate ||
+      ((!hadTurn || !this.#running) && this.#turn.claim())
+    await this.#changed.until(isDue, { timeoutMs })
+  }
+
+  /** `wanted`: a caller waits for the writes up to there. Resolves with whether they were checked to be restorable. */
+  async #round (wanted: number | null, ending: AbortSignal): Promise<boolean> {
+    const { delayMs } = this.#schedule
+    const hasTurn = !ending.aborted && this.#turn.claim()
+    if (hasTurn) this.#waitingSince = this.#now
+    const mustCheck = wanted !== null || this.#since(this.#checkedAt) >= clamp(CHECK_DELAYS * delayMs, CHECK_MS)
+    if (!this.#running || !hasTurn || this.#checkedAt === -Infinity) {
+      const hasNews = await this.#look(mustCheck || this.#safe.number < 0 ? 'needed' : 'new', ending)
+      const lacks = await this.#measure(ending)
+      if (hasNews || (lacks === 'nothing' && !this.#running)) this.#waitingSince = this.#now
+      // A writer begins a snapshot at once, and collects writes for `delayMs`.
+      const patienceMs = UPLOAD_MS + (lacks === 'state' ? 0 : 2 * delayMs)
+      if (this.#since(this.#waitingSince) > patienceMs) this.#waitingSince = -Infinity
+      this.#running = hasTurn || this.#waitingSince === -Infinity
+      const isStored = wanted !== null && this.#safe.number >= wanted
+      // For a caller, it stores a few writes rather than wait; a second snapshot only if there is no later.
+      const helps = wanted !== null && !isStored && (lacks !== 'state' || ending.aborted)
+      if (!this.#running && !helps) return isStored
+      if (isStored && ending.aborted) return true
+    }
+    await this.#store(ending)
+    if (!this.#running) this.#writer.stop()
+    if (mustCheck) await this.#look('needed', ending)
+    await this.#measure(ending)
+    if (this.#running && !ending.aborted) this.#storeStateIfDue(ending)
+    return wanted !== null && this.#safe.number >= wanted
+  }
+
+  async #look (scope: 'new' | 'needed' | 'all', ending: AbortSignal): Promise<boolean> {
+    if (scope !== 'new') this.#checkedAt = this.#now
+    try {
+      return await this.#inventory.look(scope, this.#writer.history, this.#replicator.stats().logStart, ending)
+    } finally {
+      if (this.#inventory.place === null) this.#lack(-1)
+      const { conflict } = this.#inventory
+      if (conflict !== null && !this.#isConflictReported) this.#uploader.notify(conflict)
+      this.#isConflictReported = conflict !== null
+    }
+  }
+
+  /** Compares the inventory with the log. Nothing else declares a write safe. */
+  async #measure (ending: AbortSignal): Promise<'nothing' | 'log' | 'state'> {
+    const { place, loose } = this.#inventory
+    const seen = { number: this.#replicator.stats().applied, time: this.#now }
+    const first = place === null ? 'gone' : await this.#writer.firstAfter(place, ending)
+    if (first === 'gone' || loose.some(({ number }) => number <= (place?.last.end.number ?? 0))) this.#lack(-1)
+    else if (first === 'none') this.#safe = seen
+    else this.#lack(first.number - 1, first.time)
+    return first === 'gone' ? 'state' : this.#safe === seen ? 'nothing' : 'log'
+  }
+
+  /** The time of the log may be ahead of this clock: a write is at least as old as the look that found it missing. */
+  #lack (number: number, time = Infinity): void {
+    const isSame = number <= this.#safe.number
+    this.#safe = { number, time: Math.min(time, isSame ? this.#safe.time : this.#now) }
+  }
+
+  async #store (ending: AbortSignal): Promise<void> {
+    const inventory = this.#inventory
+    if (inventory.place === null || !await this.#writer.storeLog(inventory.place, ending)) {
+      inventory.abandonPlace()
+      await this.#writer.storeState(ending)
+      await this.#look('all', ending)
+      if (inventory.place !== null) await this.#writer.storeLog(inventory.place, ending)
+      // A container that is restarted often never comes to a regular one.
+      if (!ending.aborted && this.#aside === null) this.#prune(Promise.resolve(), ending)
+    }
+    await this.#writer.storeLinks(ending)
+  }
+
+  #storeStateIfDue (ending: AbortSignal): void {
+    const { place, stateTime } = this.#inventory
+    // Until the next look, the inventory does not know of a snapshot that has just been stored.
+    if (this.#aside !== null || this.#checkedAt === -Infinity) return
+    if (place === null || place.last.time - stateTime < this.#schedule.stateEveryMs) return
+    this.#prune(this.#writer.storeState(ending, ending).then(() => { this.#checkedAt = -Infinity }), ending)
+  }
+
+  /** In the background, once a snapshot is stored. */
+  #prune (stored: Promise<void>, ending: AbortSignal): void {
+    this.#aside = stored
+      .then(async () => { await this.#uploader.inTime(this.#schedule.prune(this.#writer.history), ending) })
+      .catch(async (error: Error) => {
+        if (ending.aborted) return
+        this.#uploader.report(error)
+        await this.#uploader.pause(ending)
+      })
+      .finally(() => { this.#aside = null })
+  }
+}
+
+function clamp (value: number, [least, most]: readonly [number, number]): number {
+  return Math.min(most, Math.max(least, value))
+}

@@ -1,0 +1,239 @@
+/** Signs and sends the requests for one bucket, and retries them. */
+import { realEnvironment } from '../../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
+import { checked, oneOf, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { abortable, retry, sleep } from '../../base/wait.ts'
+import type { Address } from './s3-address.ts'
+import { bucketUrl, DEFAULT_REGION, isRegion } from './s3-address.ts'
+import type { Answer } from './s3-answer.ts'
+import { BucketError, RefusedError, valuesOf } from './s3-answer.ts'
+
+export interface Credentials {
+  accessKeyId: string
+  secretAccessKey: string
+  sessionToken?: string | undefined
+}
+
+export interface BucketOptions extends Address {
+  /** Or a function that returns them, or a promise of them, like the AWS SDK's providers: called for each request. */
+  credentials: Credentials | (() => Credentials | Promise<Credentials>)
+  /** The timeout of the credentials, of an answer, and of each piece of it. Default: 60 s. */
+  timeoutMs?: number | undefined
+}
+
+export interface Upload {
+  readonly body: Uint8Array
+  /** In base64. */
+  readonly md5: string
+}
+
+const TRIES = 5
+/** A request that has timed out is tried once more, so that a mute service is reported within minutes. */
+const TIMEOUTS_MAX = 2
+const FIRST_PAUSE_MS = 100
+const TIMEOUT_MS = 60_000
+/** An upload adds to the timeout. */
+const SLOWEST_BYTES_PER_MS = 64
+/** Transient, although their status is 4xx. A digest is wrong if the body was damaged on its way. */
+const TRANSIENT = ['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch', 'OperationAborted']
+const SKEWED = ['RequestTimeTooSkewed', 'RequestExpired', 'RequestInTheFuture']
+const EXPIRED = ['ExpiredToken', 'TokenRefreshRequired']
+
+const HINTS: ReadonlyMap<string, string> = new Map([
+  ...EXPIRED.map(code => [code, 'Renew the session token, or use role credentials, which renew themselves'] as const),
+  ...SKEWED.map(code => [code, 'Set the clock of this machine'] as const),
+  ['InvalidObjectState', 'The file is in cold storage, like Glacier: restore it there first']
+])
+
+/** `checkAddress()` checks the options that depend on each other. */
+const readOptions = optionsOf<BucketOptions>('any option')({
+  bucket: unchecked,
+  endpoint: unchecked,
+  region: unchecked,
+  prefix: unchecked,
+  addressing: optional(oneOf('path', 'virtual')),
+  credentials: checked(
+    'an object with accessKeyId and secretAccessKey, or a function',
+    credentials => typeof credentials === 'function' || areCredentials(credentials)
+  ),
+  timeoutMs: optional(checked('a positive number', ms => typeof ms === 'number' && ms > 0), TIMEOUT_MS)
+})
+
+export class S3Client {
+  readonly #name: string
+  readonly #options: BucketOptions
+  readonly #timeoutMs: number
+  #region: string
+  /** How far the clock of the service is ahead of ours. */
+  #skewMs = 0
+
+  /** `name`: of the bucket, for messages. */
+  constructor (name: string, options: BucketOptions) {
+    const { timeoutMs, region = DEFAULT_REGION } = readOptions(options)
+    this.#name = name
+    this.#options = { ...options }
+    this.#timeoutMs = timeoutMs
+    this.#region = region
+  }
+
+  /** Rejects if no request could be signed. Sends nothing to the service. */
+  async check (): Promise<void> {
+    await this.#sign('GET', this.#url(''), await this.#credentials())
+  }
+
+  /** Resolves with an answer of status 2xx, which the caller still has to recognize as that of S3. */
+  async send (method: string, path: string, upload?: Upload, bytesMax = Infinity): Promise<Answer> {
+    let [tries, timeouts] = [0, 0]
+    let isTransient = true
+    return await retry(async () => {
+      const [region, skewMs] = [this.#region, this.#skewMs]
+      tries++
+      try {
+        return await this.#sendOnce(method, path, upload, bytesMax)
+      } catch (error) {
+        isTransient = region !== this.#region || skewMs !== this.#skewMs || this.#isTransient(error)
+        throw error
+      }
+    }, {
+      when: ({ code }) => isTransient && tries < TRIES && (code !== 'ETIMEDOUT' || ++timeouts < TIMEOUTS_MAX),
+      pause: failures => sleep(realEnvironment, FIRST_PAUSE_MS * 4 ** (failures - 1) * (0.5 + Math.random()))
+    })
+  }
+
+  #isTransient (error: unknown): boolean {
+    if (!(error instanceof RefusedError)) return error instanceof BucketError && error.code !== 'InvalidCredentials'
+    const { status, code } = error
+    if (EXPIRED.includes(code)) return typeof this.#options.credentials === 'function'
+    return status >= 500 || status === 429 || status === 408 || TRANSIENT.includes(code)
+  }
+
+  #url (path: string): URL {
+    return new URL(bucketUrl({ ...this.#options, region: this.#region }) + path)
+  }
+
+  async #sendOnce (method: string, path: string, upload: Upload | undefined, bytesMax: number): Promise<Answer> {
+    const credentials = await this.#credentials()
+    const url = this.#url(path)
+    const request = await this.#sign(method, url, credentials, upload)
+    const what = `${method} ${path.startsWith('?') ? 'of the listing' : path}`
+    const sendingMs = Math.ceil((upload?.body.length ?? 0) / SLOWEST_BYTES_PER_MS)
+    const answer = await this.#fetch(request, `${what} at ${url.host}`, sendingMs, bytesMax)
+    if (answer.status >= 200 && answer.status < 300) return answer
+
+    const xml = answer.body.toString()
+    const [code = `HTTP ${answer.status}`] = valuesOf('Code', xml)
+    const [message] = valuesOf('Message', xml)
+    const region = answer.headers.get('x-amz-bucket-region') ?? valuesOf('Region', xml)[0]
+    const isElsewhere = isRegion(region) && answer.status <= 400
+    // The next URL is built from the region. A Location is never followed: it would get the data and the token.
+    if (isElsewhere) this.#region = region
+    const time = Date.parse(valuesOf('ServerTime', xml)[0] ?? answer.headers.get('date') ?? '')
+    if (SKEWED.includes(code) && !Number.isNaN(time)) this.#skewMs = time - Date.now()
+    const sentences = [
+      `${this.#name} refuses ${what}: ${code}${message ? ` (${message})` : ''}, from ${url.host}`,
+      answer.status < 400 ? redirectOf(answer, url) : HINTS.get(code),
+      isElsewhere ? `The bucket is in the region ${region}` : undefined
+    ]
+    throw new RefusedError(code, withoutSecrets(sentences.filter(Boolean).join('. '), credentials), answer.status)
+  }
+
+  async #credentials (): Promise<Credentials> {
+    const { credentials } = this.#options
+    const controller = new AbortController()
+    const timer = realEnvironment.setTimer(() => { controller.abort() }, this.#timeoutMs)
+    let given: unknown
+    try {
+      const asked = typeof credentials === 'function' ? credentials() : credentials
+      given = await abortable(Promise.resolve(asked), controller.signal)
+    } catch (error) {
+      if (controller.signal.aborted) {
+        throw new BucketError('ETIMEDOUT', `${this.#name} got no credentials within ${secondsOf(this.#timeoutMs)}`)
+      }
+      const { code, message = String(error) } = Object(error) as Partial<NodeJS.ErrnoException>
+      const kind = code === 'InvalidCredentials' ? code : 'CredentialsUnavailable'
+      throw new BucketError(kind, `${this.#name} got no credentials: ${message}`, { cause: error })
+    } finally {
+      timer.cancel()
+    }
+    // Checked here, because `Headers` repeats a value that it refuses in its error.
+    if (areCredentials(given) && /^[ -~]*$/.test(given.accessKeyId + (given.sessionToken ?? '').trim())) return given
+    throw new BucketError(
+      'InvalidCredentials',
+      `The credentials of ${this.#name} need accessKeyId and secretAccessKey, in ASCII and without line breaks`
+    )
+  }
+
+  async #sign (method: string, url: URL, credentials: Credentials, upload?: Upload): Promise<Request> {
+    const [region, skewMs] = [this.#region, this.#skewMs]
+    const { AwsClient } = await import('aws4fetch').catch((cause: unknown) => {
+      throw new ReplicatorError(codes.notSupported, `${this.#name} needs aws4fetch: install that package`, { cause })
+    })
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials
+    const client = new AwsClient({
+      accessKeyId, secretAccessKey, region, service: 's3', ...sessionToken === undefined ? {} : { sessionToken }
+    })
+    const aws = { datetime: new Date(Date.now() + skewMs).toISOString().replace(/[:-]|\.\d{3}/g, '') }
+    if (upload === undefined) return await client.sign(url, { method, aws })
+    const body = new Uint8Array(upload.body)
+    const sha256 = Buffer.from(await crypto.subtle.digest('SHA-256', body)).toString('hex')
+    // Object Lock refuses an upload without Content-MD5.
+    const headers = { 'Content-MD5': upload.md5, 'X-Amz-Content-Sha256': sha256 }
+    return await client.sign(url, { method, aws, body, headers })
+  }
+
+  /** A large file may take long, on a slow line or beside others, as long as more of it comes. */
+  async #fetch (signed: Request, request: string, sendingMs: number, bytesMax: number): Promise<Answer> {
+    const controller = new AbortController()
+    const wait = (ms: number): { cancel (): void } => realEnvironment.setTimer(() => {
+      controller.abort(new BucketError('ETIMEDOUT', `${this.#name} has sent nothing for ${secondsOf(ms)}: ${request}`))
+    }, ms, false)
+    let timer = wait(this.#timeoutMs + sendingMs)
+    try {
+      const { status, headers, body } = await fetch(signed, { signal: controller.signal, redirect: 'manual' })
+      const pieces: Uint8Array[] = []
+      let bytes = 0
+      for await (const piece of body ?? []) {
+        if ((bytes += piece.length) > bytesMax) {
+          throw new ReplicatorError(codes.tooLarge, `${request} gives more than ${bytesMax} bytes`)
+        }
+        timer.cancel()
+        timer = wait(this.#timeoutMs)
+        pieces.push(piece)
+      }
+      return { request, status, headers, body: Buffer.concat(pieces) }
+    } catch (error) {
+      if (controller.signal.aborted) throw controller.signal.reason
+      if (error instanceof ReplicatorError) throw error
+      const { code = 'ConnectionFailed', message } = rootCauseOf(error as Error)
+      const cause = message.includes(code) ? message : `${message} (${code})`
+      throw new BucketError(code, `${this.#name} cannot be reached for ${request}: ${cause.trim()}`, { cause: error })
+    } finally {
+      timer.cancel()
+    }
+  }
+}
+
+function areCredentials (value: unknown): value is Credentials {
+  const { accessKeyId, secretAccessKey } = Object(value) as Partial<Credentials>
+  return typeof accessKeyId === 'string' && typeof secretAccessKey === 'string'
+}
+
+/** `fetch()` only says "fetch failed". With several addresses, the cause is an AggregateError without a message. */
+function rootCauseOf (error: Error): NodeJS.ErrnoException {
+  const inner: unknown = error instanceof AggregateError ? error.errors[0] : error.cause
+  return inner instanceof Error ? rootCauseOf(inner) : error
+}
+
+/** Names only the host: the rest of a Location may hold a token. */
+function redirectOf ({ headers }: Answer, url: URL): string {
+  const location = headers.get('location')
+  const to = location !== null && URL.canParse(location, url.href) ? ` to ${new URL(location, url).origin}` : ''
+  return `Its redirect${to} is not followed: check the endpoint and the region`
+}
+
+/** A service or a proxy may quote the request in its error. */
+function withoutSecrets (text: string, { secretAccessKey, sessionToken }: Credentials): string {
+  // Shorter ones are placeholders, and would match parts of words.
+  const secrets = [secretAccessKey, sessionToken ?? ''].filter(({ length }) => length >= 8)
+  return secrets.reduce((text, secret) => text.replaceAll(secret, '***'), text.replace(/(Signature=)\w+/g, '$1***'))
+}

@@ -1,0 +1,226 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Declarations } from '../../base/options.ts'
+import { boolean, checked, optional, unchecked } from '../../base/options.ts'
+import { isOwnedBy } from '../../store/keys.ts'
+import type { Catalog } from './catalog.ts'
+import { isIn } from './catalog.ts'
+import { checkpointOf } from './checkpoint.ts'
+import type { Wish } from './choice.ts'
+import { assertAgreed, choose, timelinesNamed } from './choice.ts'
+import type { Write } from './content.ts'
+import type { Folder } from './folder.ts'
+import { folderOf } from './folder.ts'
+import type { ArchiveFile, Point } from './names.ts'
+import type { Plan } from './plan.ts'
+import { filesOf } from './plan.ts'
+import type { Opened } from './reader.ts'
+import { Fault, Reader, UNREAD_MAX } from './reader.ts'
+import type { Key } from './seal.ts'
+import { damagedError, HIDDEN_FORMAT, readKey } from './seal.ts'
+import { readTime } from './time.ts'
+
+/** Which moment of which archive. */
+export interface SourceOptions {
+  /** Where the archive is. */
+  folder: Folder | string
+  /**
+   * A time, also as text like `'10 minutes ago'`; the name of a checkpoint; or a position of the log. Default: the
+   * newest state that there is.
+   */
+  to?: Date | string | number | undefined
+  /** Which history, if there are several: see `branches()`. */
+  branch?: string | undefined
+  /** The key that encrypted the files. */
+  key?: Key | undefined
+  /**
+   * With a `key`: whether files without encryption are used. Default: with a warning, and only before the first
+   * encrypted one, as in a folder that got its key later.
+   */
+  allowUnencrypted?: boolean | undefined
+}
+
+const isMoment = (to: unknown): boolean => typeof to === 'string' ||
+  (to instanceof Date ? !Number.isNaN(to.getTime()) : Number.isSafeInteger(to) && (to as number) > 0)
+
+export const sourceOptions = {
+  folder: unchecked,
+  to: optional(checked('a time, the name of a checkpoint, or a position of the log', isMoment)),
+  branch: optional(checked('a string', branch => typeof branch === 'string')),
+  key: readKey,
+  allowUnencrypted: optional(boolean)
+} satisfies Declarations<SourceOptions>
+
+/** A plan of which each file was read, and the last write before its moment. */
+export interface Checked {
+  readonly plan: Plan
+  readonly end: Point
+  readonly time: number
+  /** The names of its files that lack encryption although there is a key. */
+  readonly unencrypted: string[]
+  /** Its writes have records of an exchange. */
+  readonly hasExchange: boolean
+}
+
+type OnFile = (count: number, of: number) => void
+
+/** The archive that a restore reads. */
+export class Source {
+  readonly folder: Folder
+  readonly reader: Reader
+  readonly #to: SourceOptions['to']
+  readonly #branch: string | undefined
+  readonly #allowUnencrypted: boolean | undefined
+
+  constructor ({ folder, to, branch, key, allowUnencrypted }: SourceOptions) {
+    this.folder = folderOf(folder)
+    this.reader = new Reader(this.folder, readKey(key))
+    this.#to = to
+    this.#branch = branch
+    this.#allowUnencrypted = allowUnencrypted
+  }
+
+  /** What the options ask for. */
+  async wish (catalog: Catalog): Promise<Wish> {
+    const [to, branch] = [this.#to, this.#branch]
+    if (to === undefined) return { branch }
+    if (typeof to === 'number') return { number: to, branch }
+    if (to instanceof Date) return { time: to.getTime(), branch }
+    const found = await findCheckpoint(this.reader, catalog, to, branch)
+    if (found !== null && !(found instanceof Fault)) return { ...found, branch }
+    const time = readTime(to, new Date())
+    if (time !== null) return { time: time.getTime(), branch }
+    throw found?.error ??
+      new ReplicatorError(codes.archiveGap, `The archive has no checkpoint ${JSON.stringify(to)}, and that is no time`)
+  }
+
+  /** Reads all files that the wish needs. Does without those that cannot be used, if there is another way. */
+  async check (catalog: Catalog, wish: Wish, onFile: OnFile = () => {}): Promise<Checked> {
+    const faults = new Map<string, Fault>()
+    for (;;) {
+      const all: Checked[] = []
+      const plans = chooseWithout(faults, catalog, wish)
+      for (const plan of plans) {
+        const checked = await this.#checkPlan(plan, faults, onFile)
+        if (checked === null) break
+        all.push(checked)
+      }
+      if (all.length < plans.length) continue
+      if (wish.time !== undefined) {
+        assertAgreed(catalog, wish, new Map(all.map(({ plan, end }) => [plan.timeline, end.number])))
+      }
+      const [checked] = all as [Checked]
+      if (checked.unencrypted.length > 0 && this.#allowUnencrypted === undefined) {
+        process.emitWarning(
+          `${checked.unencrypted.length} files that are restored from ${this.folder.toString()} are not encrypted, ` +
+            "so the key does not prove who wrote them. The option 'allowUnencrypted' accepts or refuses such files",
+          'UnencryptedArchiveWarning'
+        )
+      }
+      return checked
+    }
+  }
+
+  /** Null if a file cannot be used: that is in `faults` then. */
+  async #checkPlan (plan: Plan, faults: Map<string, Fault>, onFile: OnFile): Promise<Checked | null> {
+    const files = filesOf(plan)
+    const unencrypted: string[] = []
+    let { end, time } = plan.state
+    let count = 0
+    let hasExchange = false
+    for await (const [file, read] of this.reader.readEach(files)) {
+      const content = refused(file, read, this.#allowUnencrypted ?? unencrypted.length === count)
+      if (content instanceof Fault) {
+        faults.set(file.name, content)
+        const unavailable = [...faults.values()].filter(({ kind }) => kind === 'unavailable')
+        if (content.kind === 'key' || unavailable.length >= UNREAD_MAX) throw content.error
+        return null
+      }
+      if (content.isUnencrypted) unencrypted.push(file.name)
+      const writes = wanted(plan, files, count, content)
+      hasExchange ||= content.format === HIDDEN_FORMAT &&
+        writes.some(({ operations }) => [...operations].some(({ key }) => isOwnedBy('exchange', key)))
+      const last = file.kind === 'log' ? writes.at(-1) : undefined
+      if (last !== undefined) {
+        end = { line: file.end.line, number: last.number }
+        time = last.time
+      }
+      onFile(++count, files.length)
+    }
+    return { plan, end, time, unencrypted, hasExchange }
+  }
+
+  /** The writes to restore, from the files of the plan that `isNeeded` accepts when it is their turn. */
+  async * writes (
+    { plan, unencrypted }: Checked, isNeeded: (file: ArchiveFile, index: number) => boolean
+  ): AsyncGenerator<{ readonly file: ArchiveFile, readonly writes: readonly Write[] }> {
+    const files = filesOf(plan)
+    const indexes = new Map(files.map((file, i) => [file, i]))
+    const allowed = new Set(unencrypted)
+    function * needed (): Generator<ArchiveFile> {
+      for (const [i, file] of files.entries()) if (isNeeded(file, i)) yield file
+    }
+    for await (const [file, read] of this.reader.readEach(needed())) {
+      const content = refused(file, read, allowed.has(file.name))
+      if (content instanceof Fault) throw content.error
+      yield { file, writes: wanted(plan, files, indexes.get(file) as number, content) }
+    }
+  }
+}
+
+/**
+ * Where the newest checkpoint of this name is; null if there is none. A fault if none was found, but a file that cannot
+ * be read may name it.
+ */
+export async function findCheckpoint (
+  reader: Reader, catalog: Catalog, name: string, branch?: string
+): Promise<Point | Fault | null> {
+  const timelines = [...timelinesNamed(catalog, branch)].reverse()
+  const marks = new Set(timelines.flatMap(({ history }) =>
+    catalog.proofsIn(history).filter(({ kind }) => kind === 'mark').sort((a, b) => b.end.number - a.end.number)))
+  const faults: Fault[] = []
+  for await (const [{ end }, mark] of reader.readEach([...marks])) {
+    if (mark instanceof Fault && mark.kind === 'key') throw mark.error
+    const found = mark instanceof Fault ? await checkpointAt(reader, catalog, end) : mark.head.checkpoint
+    if (found === name) return end
+    if (found === null && faults.push(mark as Fault) >= UNREAD_MAX && (mark as Fault).mayBeGeneral) break
+  }
+  return faults[0] ?? null
+}
+
+/** The name of a checkpoint is in the log, too. Null if that cannot be read either. */
+async function checkpointAt (reader: Reader, catalog: Catalog, point: Point): Promise<string | null> {
+  const { number } = point
+  const logs = catalog.files.filter(({ kind, after, end }) =>
+    kind === 'log' && after.number < number && isIn(new Map([[end.line, end.number]]), point))
+  for await (const [, log] of reader.readEach(logs, 1)) {
+    if (log instanceof Fault) continue
+    return checkpointOf(log.writes.find(write => write.number === number)?.operations ?? [])
+  }
+  return null
+}
+
+function refused ({ name }: ArchiveFile, content: Opened | Fault, mayBeUnencrypted: boolean): Opened | Fault {
+  if (content instanceof Fault || !content.isUnencrypted || mayBeUnencrypted) return content
+  const why = "it is not encrypted, although there is a key (if you trust it, set the option 'allowUnencrypted')"
+  return new Fault('damaged', damagedError(name, why))
+}
+
+/** Those writes of a file that the ones before it lack, up to the moment of the plan. */
+function wanted ({ until }: Plan, files: readonly ArchiveFile[], index: number, { writes }: Opened): readonly Write[] {
+  if (files[index]?.kind === 'state') return writes
+  const reached = files[index - 1]?.end.number ?? 0
+  return writes.filter(({ number, time }) => number > reached && number <= until.number && time <= until.time)
+}
+
+function chooseWithout (faults: ReadonlyMap<string, Fault>, catalog: Catalog, wish: Wish): Plan[] {
+  if (faults.size === 0) return choose(catalog, wish)
+  try {
+    return choose(catalog, wish, catalog.without(new Set(faults.keys())))
+  } catch (error) {
+    // Nothing may be wrong with the archive.
+    const unavailable = [...faults.values()].find(({ kind }) => kind === 'unavailable')
+    if (unavailable !== undefined) throw unavailable.error
+    const messages = [...faults.values(), { error: error as Error }].map(({ error }) => error.message)
+    throw new ReplicatorError(codes.archiveDamaged, messages.join('. '), { cause: error })
+  }
+}

@@ -1,0 +1,215 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
+import { hiddenRange } from '../../replicator/kernel/hidden.ts'
+import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import { isHidden, isOwnedBy, RESERVED } from '../../store/keys.ts'
+import { isArchiveKey } from '../../store/own-keys.ts'
+import type { Operation } from '../../wire/operations.ts'
+import { operationBytes } from '../../wire/operations.ts'
+import type { Operations } from './batches.ts'
+import { Batches } from './batches.ts'
+import type { Write } from './content.ts'
+import type { Point } from './names.ts'
+import type { OwnKeys } from './own-keys.ts'
+import { ownKeysOf } from './own-keys.ts'
+
+/** The replicator of the first node of a new cluster. */
+export interface Replicated {
+  readonly db: unknown
+  ready (): Promise<void>
+}
+
+/** The progress of a restore. The database has it until the restore ends. */
+export interface Progress {
+  /** The options of the call. */
+  readonly asked: string
+  readonly branch: string
+  readonly end: Point
+  /** The time left to keys counts from there. */
+  readonly time: number
+  /** The last file that is in the data; empty: none is. */
+  readonly file: string
+}
+
+const PROGRESS = 'restoring'
+const EXCHANGES = hiddenRange('exchange')
+/** Its registration and its head. */
+const EMPTY_EXCHANGE_RECORDS = 2
+/** For so long, a cluster remembers an `idempotencyKey`. */
+const REPEATS_MS = 600_000
+const REPEATS_AT_ONCE = 256
+
+/** The database that a restore writes into. */
+export class Target {
+  readonly #db: AnyLevel
+  readonly #replicator: Replicated | null
+  readonly #own: OwnKeys
+  /** Null unless the database is replicated. */
+  readonly #space: HiddenSpace | null
+  readonly #isEventual: boolean
+
+  constructor (into: AnyLevel | Replicated) {
+    this.#replicator = typeof (into as Partial<Replicated>)?.ready === 'function' ? into as Replicated : null
+    this.#db = (this.#replicator?.db ?? into) as AnyLevel
+    if (typeof this.#db?.sublevel !== 'function') {
+      throw new TypeError("The option 'into' must be a database, or its replicator")
+    }
+    this.#own = ownKeysOf(this.#db)
+    const kernel = kernelOf({ db: this.#db })
+    this.#space = kernel?.hidden ?? null
+    this.#isEventual = kernel?.settings.consistency === 'eventual'
+  }
+
+  get db (): AnyLevel { return this.#db }
+
+  /** Whether it has data that are not those of an interrupted restore. */
+  async isInUse (): Promise<boolean> {
+    await this.#replicator?.ready()
+    return await this.#own.get(PROGRESS) === undefined && (await this.#db.keys({ limit: 1 }).all()).length > 0
+  }
+
+  /**
+   * How far this restore came before; null if it has not begun. Rejects with LEVEL_HAS_DATA if there is anything else.
+   */
+  async begin (asked: string): Promise<Progress | null> {
+    await this.#replicator?.ready()
+    const progress = await this.#own.get(PROGRESS) as Progress | undefined
+    if (progress !== undefined && progress.asked !== asked) {
+      throw new ReplicatorError(
+        codes.hasData,
+        'The database has a part of what was restored with other options: call it with those again, ' +
+          'or begin with an empty database'
+      )
+    }
+    // Its records, which a database without one does not hide. Other nodes may have a copy of what is here.
+    const isNode = this.#replicator === null &&
+      (await this.#db.keys<Uint8Array>({ gte: RESERVED, keyEncoding: 'view', limit: 1 }).all()).length > 0
+    if (isNode) {
+      throw new ReplicatorError(
+        codes.hasData,
+        'A node uses this database: restore into its replicator, or begin with an empty database'
+      )
+    }
+    if (await this.isInUse()) {
+      throw new ReplicatorError(codes.hasData, 'The database has data, and only an empty one can be restored into')
+    }
+    return progress ?? null
+  }
+
+  /** The records of an exchange will come. Only a replicator takes them. */
+  async prepareExchange (): Promise<void> {
+    if (this.#replicator !== null) await this.#space?.create('The records of an exchange in this archive')
+  }
+
+  /**
+   * Notes, before anything is written, that what is there comes from this restore. An exchange waits for as long as
+   * that note is there. One that has begun before would take the restore for writes of its site, so that is refused.
+   */
+  async start (progress: Progress): Promise<void> {
+    const space = this.#space
+    // Level 1 has no transactions.
+    if (space === null || space.level === 1) return await this.#own.put(PROGRESS, progress)
+    await space.transaction(async tx => {
+      const isResumed = await tx.get(PROGRESS, { db: this.#own }) !== undefined
+      if (!isResumed) await this.#dropEmptyExchange(space, tx)
+      await tx.put(PROGRESS, progress, { db: this.#own })
+    })
+  }
+
+  /** The exchange of an eventual node begins with the node. Until it has a version, it can begin again. */
+  async #dropEmptyExchange (space: HiddenSpace, tx: Parameters<HiddenSpace['lastIn']>[0]): Promise<void> {
+    for (let left = this.#isEventual ? EMPTY_EXCHANGE_RECORDS : 0; ; left--) {
+      const key = await space.lastIn(tx, EXCHANGES)
+      if (key === undefined) return
+      if (left === 0) throw exchangeError(this.#isEventual)
+      space.writeIn(tx, { type: 'del', key })
+    }
+  }
+
+  /** Deletes all but the progress: this may be interrupted, too. */
+  async clear (): Promise<void> {
+    const key = this.#own.prefixKey(PROGRESS, 'utf8', true)
+    await this.#db.clear({ lt: key, keyEncoding: 'utf8' })
+    await this.#db.clear({ gt: key, keyEncoding: 'utf8' })
+    if (this.#space?.exists === true) await this.#space.clear(EXCHANGES)
+  }
+
+  async write (writes: readonly Write[], progress: Progress): Promise<void> {
+    if (this.#replicator !== null) await this.#remember(writes, progress.time)
+    const batches = new Batches<Operations[number]>(this.#db)
+    const space = this.#replicator === null ? null : this.#space
+    const exchanges = space && new Batches<Operation>({ batch: operations => space.write(operations) })
+    for (const { time, operations } of writes) {
+      for (const operation of operations) {
+        const { key } = operation
+        // Locks and archives of that database have made the others.
+        if (isArchiveKey(key) || (isHidden(key) && !isOwnedBy('exchange', key))) continue
+        const [aged, size] = [age(operation, time, progress.time), operationBytes(operation)]
+        const flushed = isHidden(key) ? exchanges?.add(aged, size) : batches.add(toBatch(aged), size)
+        if (flushed != null) await flushed
+      }
+    }
+    await exchanges?.flush()
+    await batches.add({
+      type: 'put',
+      sublevel: this.#own,
+      key: PROGRESS,
+      value: progress,
+      keyEncoding: 'utf8',
+      valueEncoding: 'json'
+    }, 0)
+    await batches.flush()
+  }
+
+  /**
+   * Makes the writes that may be repeated, so that the cluster knows them. That does nothing if it does already, from
+   * an earlier restore: so they are written again with all others.
+   */
+  async #remember (writes: readonly Write[], now: number): Promise<void> {
+    const underWay: Array<Promise<void>> = []
+    for (const { time, key, operations } of writes) {
+      if (key === '' || time <= now - REPEATS_MS || [...operations].some(isUnrepeatable)) continue
+      // Only the same write, whole, counts as a repetition.
+      underWay.push(this.#db.batch([...operations].map(toBatch), { idempotencyKey: key }).catch(unlessRefused))
+      if (underWay.length >= REPEATS_AT_ONCE) await Promise.all(underWay.splice(0))
+    }
+    await Promise.all(underWay)
+  }
+
+  async end (): Promise<void> {
+    await this.#own.del(PROGRESS)
+  }
+}
+
+function exchangeError (isEventual: boolean): ReplicatorError {
+  const when = isEventual ? 'before it writes or connects to a peer' : 'before exchange() is called'
+  const message = `The database has the records of an exchange: restore into a new one, ${when}`
+  return new ReplicatorError(codes.hasData, message)
+}
+
+/** Where it is too large, or its key is that of a newer write, nobody can repeat it either. */
+function unlessRefused (error: { code?: unknown }): void {
+  if (error.code !== codes.tooLarge && error.code !== codes.keyReused) throw error
+}
+
+/** An expiring key keeps the time it had left. An ephemeral one goes: its node is gone. */
+export function age (operation: Operation, written: number, now: number): Operation {
+  if (operation.type === 'del' || operation.lasts === undefined) return operation
+  const { key, value, lasts } = operation
+  return lasts === 'owned'
+    ? { type: 'del', key }
+    : { type: 'put', key, value, lasts: Math.max(1, written + lasts - now) }
+}
+
+function isUnrepeatable (operation: Operation): boolean {
+  return (operation.type === 'put' && operation.lasts === 'owned') || isHidden(operation.key)
+}
+
+/** With its encodings: abstract-level takes twice as long for a batch that has them as options. */
+export function toBatch (operation: Operation): Operations[number] {
+  if (operation.type === 'del') return { type: 'del', key: operation.key, keyEncoding: 'view' }
+  const { key, value, lasts } = operation
+  const put = { type: 'put', key, value, keyEncoding: 'view', valueEncoding: 'view' } as const
+  return typeof lasts === 'number' ? { ...put, ttlMs: lasts } as Operations[number] : put
+}

@@ -1,0 +1,175 @@
+import { flag, integer, optional, optionsOf } from '../../base/options.ts'
+import type { Catalog } from './catalog.ts'
+import { isIn } from './catalog.ts'
+import { checkpointOf } from './checkpoint.ts'
+import type { Branch } from './choice.ts'
+import { gapsOf } from './choice.ts'
+import type { Folder } from './folder.ts'
+import { folderOf } from './folder.ts'
+import type { ArchiveFile, Point } from './names.ts'
+import { describeSharing } from './other-clusters.ts'
+import { covers, momentsOf } from './plan.ts'
+import { Fault, Reader } from './reader.ts'
+import type { Key } from './seal.ts'
+import { readKey } from './seal.ts'
+import { isCurrent, timelinesOf } from './timelines.ts'
+
+export interface VerifyOptions {
+  key?: Key | undefined
+  /** With a `key`: files without encryption do not count against `whole`. */
+  allowUnencrypted?: boolean | undefined
+  /** How many files are read at once, and so held in memory. Default: 16. */
+  concurrency?: number | undefined
+}
+
+export interface Verified {
+  /** There are no `problems`: each file was read, and each history can be restored from its first file to its last. */
+  whole: boolean
+  /** The histories, with the moments that can be restored. Between two stretches, the archive lacks something. */
+  branches: Branch[]
+  files: number
+  writes: number
+  /** Files that are not as they were written, and why. */
+  damaged: Array<{ file: string, why: string }>
+  /** Files that the folder lists and does not give, such as those in cold storage. */
+  unavailable: Array<{ file: string, why: string }>
+  /** With a `key`: the files that were written without one. */
+  unencrypted: string[]
+  /** Several histories are current: `restore()` needs the option `branch`. */
+  forked: boolean
+  /** A second cluster has written to the folder within the last day. */
+  shared: boolean
+  /** All reasons why it is not whole, in words. */
+  problems: string[]
+}
+
+const readBranchesOptions = optionsOf<Pick<VerifyOptions, 'key'>>('any option')({ key: readKey })
+
+const readVerifyOptions = optionsOf<VerifyOptions>('any option')({
+  key: readKey,
+  allowUnencrypted: flag,
+  concurrency: optional(integer({ min: 1, error: RangeError }), 16)
+})
+
+/** After so many files in a row that the folder does not give, it has to show that it is still there. */
+const FAILURES_MAX = 16
+
+/** Lists the histories of an archive, by the names of its files. It reads only those of checkpoints: that is cheap. */
+export async function branches (folder: Folder | string, options: { key?: Key | undefined } = {}): Promise<Branch[]> {
+  return (await survey(folder, options)).branches
+}
+
+/** The histories, and in `sharing` the problem that a second cluster writes to the folder. */
+export async function survey (
+  folder: Folder | string, options: Pick<VerifyOptions, 'key'>
+): Promise<{ branches: Branch[], sharing: string[] }> {
+  const reader = new Reader(folderOf(folder), readBranchesOptions(options).key)
+  const catalog = await reader.catalog()
+  const marks = new Map<ArchiveFile, string>()
+  for await (const [file, content] of reader.readEach(catalog.files.filter(({ kind }) => kind === 'mark'))) {
+    // It works without the key, and `verify()` is there to report files.
+    if (!(content instanceof Fault) && content.head.checkpoint !== undefined) marks.set(file, content.head.checkpoint)
+  }
+  return { branches: branchesOf(catalog, catalog, marks), sharing: describeSharing(catalog, Date.now()) }
+}
+
+/** Reads all of an archive, and proves that it can be restored. */
+export async function verify (folder: Folder | string, options: VerifyOptions = {}): Promise<Verified> {
+  const { key, allowUnencrypted, concurrency } = readVerifyOptions(options)
+  const reader = new Reader(folderOf(folder), key)
+  const catalog = await reader.catalog()
+  const { faults, unencrypted, marks, checkpoints, writes } = await readAll(reader, catalog, concurrency)
+  const branches = branchesOf(catalog, catalog.without(new Set(faults.keys())), marks)
+  const listed = (...kinds: Array<Fault['kind']>): Verified['damaged'] => [...faults]
+    .filter(([, { kind }]) => kinds.includes(kind))
+    .map(([file, { error }]) => ({ file, why: error.message }))
+    .reverse()
+  const [damaged, unavailable] = [listed('damaged', 'key'), listed('unavailable')]
+  const sharing = describeSharing(catalog, Date.now())
+  const problems = [
+    ...branches.length === 0 ? ['There is no complete snapshot: nothing can be restored'] : branches.flatMap(gapsOf),
+    ...sharing,
+    ...unmarked(catalog, branches, checkpoints),
+    ...damaged.map(({ why }) => why),
+    ...unavailable.map(({ file, why }) => `The file ${file} of the archive is unavailable: ${why}`),
+    ...unencrypted.length === 0 || allowUnencrypted
+      ? []
+      : [`${unencrypted.length} files are not encrypted, although there is a key; the newest is ${unencrypted[0]}`]
+  ]
+  return {
+    whole: problems.length === 0,
+    branches,
+    files: catalog.files.length,
+    writes,
+    damaged,
+    unavailable,
+    unencrypted: unencrypted.reverse(),
+    forked: branches.filter(({ replaced }) => !replaced).length > 1,
+    shared: sharing.length > 0,
+    problems
+  }
+}
+
+interface Findings {
+  readonly faults: Map<string, Fault>
+  readonly unencrypted: string[]
+  /** The names of checkpoints: as their marks have them, and as the logs do. */
+  readonly marks: Map<ArchiveFile, string>
+  readonly checkpoints: Array<Point & { readonly name: string }>
+  writes: number
+}
+
+/** The newest first: cold storage has the oldest. Rejects if it is the folder that fails, or the key. */
+async function readAll (reader: Reader, catalog: Catalog, concurrency: number): Promise<Findings> {
+  const found: Findings = { faults: new Map(), unencrypted: [], marks: new Map(), checkpoints: [], writes: 0 }
+  const files = [...catalog.files].sort((a, b) => b.time - a.time)
+  let sound: ArchiveFile | null = null
+  let failures = 0
+  for await (const [file, content] of reader.readEach(files, concurrency)) {
+    if (content instanceof Fault) {
+      found.faults.set(file.name, content)
+      if (content.kind !== 'unavailable' || ++failures % FAILURES_MAX !== 0) continue
+      if (sound === null) throw content.error
+      await reader.read(sound)
+      continue
+    }
+    sound = file
+    failures = 0
+    found.writes += content.writes.length
+    if (content.isUnencrypted) found.unencrypted.push(file.name)
+    if (content.head.checkpoint !== undefined) found.marks.set(file, content.head.checkpoint)
+    for (const { number, operations } of file.kind === 'log' ? content.writes : []) {
+      const name = checkpointOf(operations)
+      if (name !== null) found.checkpoints.push({ name, line: file.end.line, number })
+    }
+  }
+  const general = [...found.faults.values()].find(({ mayBeGeneral }) => mayBeGeneral)
+  if (sound === null && general !== undefined) throw general.error
+  return found
+}
+
+function branchesOf (catalog: Catalog, usable: Catalog, marks: ReadonlyMap<ArchiveFile, string>): Branch[] {
+  return timelinesOf(catalog).map(timeline => {
+    const { branch, history, oldest, newest } = timeline
+    const moments = momentsOf(usable, timeline)
+    // Two writers may have marked the same one.
+    const byPosition = new Map(catalog.proofsIn(history).flatMap(file => {
+      const [name, position] = [marks.get(file), file.end.number]
+      if (name === undefined || !covers(moments, position)) return []
+      return [[position, { name, time: new Date(file.time), position }] as const]
+    }))
+    const checkpoints = [...byPosition.values()].sort((a, b) => a.position - b.position)
+    return { branch, moments, newest, oldest, checkpoints, replaced: !isCurrent(timeline) }
+  })
+}
+
+/** Checkpoints that a log has, and whose name `restore()` would not find. */
+function unmarked (catalog: Catalog, branches: readonly Branch[], checkpoints: Findings['checkpoints']): string[] {
+  const textOf = ({ line, number }: Point): string => `${line}-${number}`
+  const marked = new Set(catalog.files.filter(({ kind }) => kind === 'mark').map(({ end }) => textOf(end)))
+  const isRestorable = (point: Point): boolean =>
+    branches.some(({ branch, moments }) => covers(moments, point.number) && isIn(catalog.historyOf(branch), point))
+  return [...new Set(checkpoints
+    .filter(point => !marked.has(textOf(point)) && isRestorable(point))
+    .map(({ name, number }) => `The file of the checkpoint ${JSON.stringify(name)} at position ${number} is missing`))]
+}

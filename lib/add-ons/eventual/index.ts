@@ -1,0 +1,26 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { EventualOptions } from './options.ts'
+import { EventualReplicator } from './replicator.ts'
+
+export { ReplicatorError } from '../../base/errors.ts'
+export type { Counters, Sets } from '../exchange/data-types.ts'
+export type { OwnExchange } from './replicator.ts'
+export type { EventualOptions, EventualReplicator }
+
+/** Makes eventual replicators, with or without `new`. */
+export interface EventualReplicatorConstructor {
+  <T extends AnyLevel>(db: T, opts?: EventualOptions): EventualReplicator<T>
+  new <T extends AnyLevel>(db: T, opts?: EventualOptions): EventualReplicator<T>
+  readonly prototype: EventualReplicator
+}
+
+/**
+ * Replicates an abstract-level database eventually: each node writes alone, and nodes that have seen the same writes
+ * hold the same data. Throws like the `Replicator()` of the main entry point.
+ */
+export const Replicator = function (db: AnyLevel, opts?: EventualOptions): EventualReplicator {
+  return new EventualReplicator<AnyLevel>(db, opts)
+} as unknown as EventualReplicatorConstructor
+
+Object.defineProperty(Replicator, 'prototype', { value: EventualReplicator.prototype })
+export type Replicator<T = AnyLevel> = EventualReplicator<T>

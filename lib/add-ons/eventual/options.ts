@@ -1,0 +1,56 @@
+import { HIDDEN_LEVEL } from '../../core/model/level.ts'
+import type { ExchangeOptions } from '../exchange/options.ts'
+import { assertTcp } from '../../net/tcp.ts'
+import type { ReplicatorOptions } from '../../config/options.ts'
+import { readOptions } from '../../config/read-options.ts'
+
+/** Only a cluster has a use for them. */
+const clusterOptions = [
+  'sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'autopilot', 'coordinator', 'demotion', 'observersMax'
+] as const
+
+export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
+  /**
+   * Makes one value of several that were written concurrently, the oldest first. It gets them in the encodings of the
+   * wrapped database. It must be synchronous, deterministic, and the same on all nodes. Default: the last write wins.
+   */
+  merge?: ExchangeOptions['merge']
+}
+
+/**
+ * Divides the options between the node and its exchange. Throws on all that either would refuse, because the exchange
+ * is made when the database is wrapped already.
+ */
+export function splitOptions (options: EventualOptions = {}): { node: ReplicatorOptions, exchange: ExchangeOptions } {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    throw new TypeError("The second argument 'opts' must be an object")
+  }
+  const { merge, ...common }: EventualOptions & ReplicatorOptions = options
+  if (merge !== undefined && typeof merge !== 'function') throw new TypeError("The option 'merge' must be a function")
+  const settings = readOptions(common)
+  if (settings.consistency === 'strong') {
+    throw new TypeError("For consistency: 'strong', import Replicator from 'quorum-level', not 'quorum-level/eventual'")
+  }
+  if (settings.role !== 'member') throw clusterError(`role: '${settings.role}'`)
+  if ((settings.minConsensus ?? 0) > 0) throw clusterError(`minConsensus: ${settings.minConsensus}`)
+  for (const option of clusterOptions) if (common[option] !== undefined) throw clusterError(`'${option}'`)
+  if (settings.level < HIDDEN_LEVEL) {
+    throw new TypeError(`The option 'level' must be at least ${HIDDEN_LEVEL} for eventual consistency`)
+  }
+  if (settings.transport === null && settings.peers.length + settings.discovery.length > 0) assertTcp()
+
+  const { peers, transport, secret, host, port, failAfter, ...own } = common
+  // A name may have lone surrogates, and a label may not.
+  const site = new TextDecoder().decode(new TextEncoder().encode(settings.name)) || undefined
+  return {
+    node: { ...own, minConsensus: 0, consistency: 'eventual' },
+    exchange: { site, merge, peers, transport, secret, host, port, failAfter, failureTimeoutMs: own.failureTimeoutMs }
+  }
+}
+
+function clusterError (option: string): TypeError {
+  return new TypeError(
+    `The option ${option} is for clusters, and with eventual consistency each node writes alone: ` +
+      "leave it out, or say consistency: 'strong'"
+  )
+}

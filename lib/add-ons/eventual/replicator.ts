@@ -1,0 +1,80 @@
+import type { Duplex } from 'node:stream'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Exchange } from '../exchange/exchange.ts'
+import type { Internals, ServedNetwork } from '../../replicator/internals.ts'
+import { realInternals } from '../../replicator/internals.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { EVENTUAL_NAME } from '../../net/kinds.ts'
+import type { Listener } from '../../net/stream-network.ts'
+import type { ListenTarget, PeerAddress } from '../../config/options.ts'
+import { DatabaseReplicator } from '../../replicator/replicator.ts'
+import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
+import type { EventualOptions } from './options.ts'
+import { splitOptions } from './options.ts'
+import { tabLockOf } from './tab-lock.ts'
+
+/** The exchange of an eventual replicator. The replicator makes its connections, and closes it. */
+export type OwnExchange<K = any, V = any> =
+  Pick<Exchange<K, V>, 'flush' | 'conflicts' | 'resolve' | 'counters' | 'sets' | 'accept' | 'reset' | 'stats'>
+
+/** The node is alone, whatever addresses its disk remembers. */
+const noNetwork: ServedNetwork = {
+  start () {},
+  dial () {},
+  undial () {},
+  async close () {},
+  createServer () { throw clusterError('A connection to the node itself') },
+  async listen () { throw clusterError('A connection to the node itself') }
+}
+
+/** A single node, and an exchange of all its data with its peers. */
+export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
+  readonly #exchange: Exchange<KeyOf<T>, ValueOf<T>>
+  readonly #kernel: Kernel
+
+  constructor (db: AnyLevel, options?: EventualOptions, internals: Internals = realInternals) {
+    const { node, exchange } = splitOptions(options)
+    super(db, node, {
+      ...internals,
+      // Only the settings of the node say that, not those of an exchange.
+      network: (settings, env) => settings.consistency === 'eventual' ? noNetwork : internals.network(settings, env),
+      directory: (...args) => internals.directory?.(...args) ?? tabLockOf(db, internals.env)
+    })
+    this.#kernel = requireKernel(this)
+    this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)
+  }
+
+  /** Waits for the other nodes, shows and resolves conflicts, and has counters and sets. */
+  get exchange (): OwnExchange<KeyOf<T>, ValueOf<T>> { return this.#exchange }
+
+  override createServer (): Duplex { return this.#exchange.createServer() }
+
+  override async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
+    if (others.length > 0) this.#kernel.warn('listen() takes one argument: a port, or { port, host }')
+    this.#kernel.assertNotFailed()
+    return await this.#exchange.listen(options)
+  }
+
+  /** Connects to one more node. */
+  override addPeer (peer: PeerAddress): void { this.#exchange.addPeer(peer) }
+
+  /** Rejects with LEVEL_NOT_SUPPORTED. */
+  override async leave (_options?: { force?: boolean }): Promise<never> {
+    throw clusterError('leave()', 'call exchange.flush(), and then close()')
+  }
+
+  /** Rejects with LEVEL_NOT_SUPPORTED. */
+  override async removePeer (_member: string, _options?: { force?: boolean }): Promise<never> {
+    throw clusterError('removePeer()', "take the address out of 'peers'")
+  }
+
+  /** Rejects with LEVEL_NOT_SUPPORTED. */
+  override async recover (_members: readonly string[]): Promise<never> { throw clusterError('recover()') }
+}
+
+function clusterError (what: string, advice = 'no node needs another'): ReplicatorError {
+  const message = `${what} is for clusters, and with eventual consistency there are no members: ${advice}`
+  return new ReplicatorError(codes.notSupported, message)
+}

@@ -1,0 +1,128 @@
+/** Writes a site's new data to a folder, and the repairs and compactions that are its turn. */
+import { backoff, retry } from '../../../base/wait.ts'
+import type { Outgoing, Replica, Standing } from '../courier.ts'
+import type { Vector } from '../model/vector.ts'
+import { covers } from '../model/vector.ts'
+import type { Catalog } from './catalog.ts'
+import type { Entry, StoredDelta } from './entry.ts'
+import { newId } from './files.ts'
+import { memo } from './memo.ts'
+import type { Patience } from './patience.ts'
+import { allowanceFor, nextCompaction } from './plan.ts'
+import { Repairs } from './repairs.ts'
+import type { Spool } from './spool.ts'
+import { Uploader } from './uploader.ts'
+
+/** A delta is arriving if it has got a file within this many intervals. */
+const ARRIVING_INTERVALS = 10
+const YIELD_MS_MAX = 600_000
+const PIECE_ATTEMPTS = 4
+
+export class Exporter {
+  /** The ids of the deltas that this node has failed to write. */
+  readonly abandoned = new Set<string>()
+  readonly repairs: Repairs
+  readonly #catalog: Catalog
+  readonly #replica: Replica
+  readonly #patience: Patience
+  readonly #stop: AbortSignal
+  readonly #uploader: Uploader
+  /** The deltas that were arriving when this node first had a large one to write. */
+  #awaited: { readonly entries: readonly Entry[], readonly until: number } | null = null
+  readonly #covers = memo(covers)
+
+  constructor (catalog: Catalog, replica: Replica, spool: Spool, patience: Patience, stop: AbortSignal) {
+    this.repairs = new Repairs(catalog, patience)
+    this.#catalog = catalog
+    this.#replica = replica
+    this.#patience = patience
+    this.#stop = stop
+    this.#uploader = new Uploader(catalog, replica, spool, this.abandoned, (...piece) => this.#writePiece(...piece))
+  }
+
+  /** Finishes an upload that was interrupted. Call it before `run()`. */
+  async resume (): Promise<void> { await this.#uploader.resume() }
+
+  async run ({ vector, bytes }: Standing, isUrgent: boolean): Promise<void> {
+    const catalog = this.#catalog
+    const repair = this.repairs.next(vector, isUrgent)
+    if (repair !== null) {
+      const wasLost = catalog.view.lost.length > 0
+      if (await this.#write(repair, isUrgent) !== null) this.repairs.onRepaired(wasLost)
+    }
+    if (this.#covers(catalog.published, vector)) {
+      if (repair === null) this.#awaited = null
+      return
+    }
+    const news = await this.#write(catalog.published, isUrgent, true)
+    if (news === null) return
+    // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
+    const allowance = allowanceFor(news.bytes, this.#patience.chance())
+    const deltas = catalog.view.deltas.filter(({ isUsable, isReplaced }) => isUsable && !isReplaced)
+    const since = nextCompaction({ vector: news.vector, bytes, deltas }, allowance)
+    if (since !== null) await this.#write(since, false)
+  }
+
+  /** Null if the site has nothing beyond `since`, or waits for a delta that is arriving. */
+  async #write (since: Vector, isUrgent: boolean, maySpool = false): Promise<StoredDelta | null> {
+    if (!isUrgent && this.#isWaiting()) return null
+    const id = newId(this.#replica.cluster, this.#replica.env)
+    const outgoing = await this.#replica.export(since, id)
+    if (outgoing === null) return null
+    try {
+      const first = await outgoing.piece(0)
+      if (!first.isLast && !isUrgent && this.#yields()) return null
+      this.#awaited = null
+      if (first.isLast || !maySpool || !await this.#uploader.spool(outgoing)) {
+        const body = first.isLast ? first.bytes : await this.#writePieces(outgoing, first.bytes)
+        return await this.#catalog.createHead({ header: outgoing.header, body })
+      }
+    } catch (error) {
+      this.abandoned.add(id)
+      throw error
+    } finally {
+      await outgoing.close()
+    }
+    return await this.#uploader.resume()
+  }
+
+  /** A large delta that is arriving may be the same data, from another node of this site or from a compaction. */
+  #yields (): boolean {
+    this.#awaited ??= {
+      entries: this.#catalog.view.irregular.filter(entry => this.#isArriving(entry)),
+      until: this.#replica.env.now() + YIELD_MS_MAX
+    }
+    return this.#isWaiting()
+  }
+
+  #isWaiting (): boolean {
+    if (this.#awaited === null || this.#replica.env.now() > this.#awaited.until) return false
+    return this.#awaited.entries.some(entry => this.#isArriving(entry))
+  }
+
+  #isArriving ({ id, parts, delta, isOwn, isMarked, isRefused, changedAt }: Entry): boolean {
+    if (parts.size === 0 || delta?.isComplete === true || delta?.isReplaced === true) return false
+    if (isMarked || isRefused || this.abandoned.has(id)) return false
+    // In a site of one node, its own pieces are those of an earlier run.
+    if (isOwn && this.#replica.members === 1) return false
+    return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#patience.intervalMs
+  }
+
+  async #writePieces (outgoing: Outgoing, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {
+    let [piece, bytes] = [{ bytes: first, isLast: false }, 0]
+    for (let number = 0; ; piece = await outgoing.piece(++number)) {
+      await this.#writePiece(outgoing.header.id, number, piece.bytes)
+      bytes += piece.bytes.length
+      if (piece.isLast) return { pieces: number + 1, bytes }
+    }
+  }
+
+  async #writePiece (id: string, number: number, piece: Uint8Array): Promise<void> {
+    const pause = backoff(this.#replica.env, this.#patience.intervalMs, Infinity)
+    // One failure on a bad line must not cost all earlier pieces.
+    await this.#catalog.createPiece(id, number, piece, async create => {
+      let attempts = 0
+      await retry(create, { when: () => ++attempts < PIECE_ATTEMPTS, pause, signal: this.#stop })
+    })
+  }
+}

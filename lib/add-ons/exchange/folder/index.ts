@@ -1,0 +1,32 @@
+/** The courier that carries deltas through a directory or a bucket. */
+import type { Folder } from '../../archive/folder.ts'
+import { DirectoryFolder, folderOf } from '../../archive/folder.ts'
+import type { Key } from '../../archive/seal.ts'
+import { readKey } from '../../archive/seal.ts'
+import { both, checked, number, optional } from '../../../base/options.ts'
+import type { Courier, FolderHost } from '../courier.ts'
+import { FolderCourier } from './courier.ts'
+
+export { s3 } from '../../archive/s3.ts'
+export type { BucketOptions, Credentials } from '../../archive/s3.ts'
+export type { Folder, Key }
+
+export interface FolderOptions {
+  /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
+  readonly folder: Folder | string
+  /** Encrypts the files. All sites need the same. */
+  readonly key?: Key | undefined
+  /** The pause between two rounds of reading and writing. Default: 1000 for a directory, otherwise 5000. */
+  readonly intervalMs?: number | undefined
+}
+
+const interval = optional(
+  both(checked('a number', ms => typeof ms === 'number'), number({ min: 1, error: RangeError }))
+)
+
+/** Throws if an option is invalid, before anything has started. */
+export function folderCourier (host: FolderHost, options: FolderOptions): Courier {
+  const [folder, key] = [folderOf(options.folder, process.env, true), readKey(options.key)]
+  const intervalMs = interval(options.intervalMs, 'intervalMs') ?? (folder instanceof DirectoryFolder ? 1000 : 5000)
+  return new FolderCourier(host, folder, key, intervalMs)
+}

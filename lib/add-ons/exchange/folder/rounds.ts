@@ -1,0 +1,175 @@
+/** One round with a folder: list, import, verify, export, clean up, and say what is wrong. */
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import type { FolderHost, Standing } from '../courier.ts'
+import type { Vector } from '../model/vector.ts'
+import { covers, EMPTY } from '../model/vector.ts'
+import { Catalog } from './catalog.ts'
+import { Cleaner } from './cleaner.ts'
+import type { EncryptedFolder } from './encrypted-folder.ts'
+import type { Entry, Fault } from './entry.ts'
+import { faultOf, topicOf } from './entry.ts'
+import { Exporter } from './exporter.ts'
+import { nameOf, WrongKeyError } from './files.ts'
+import { Importer } from './importer.ts'
+import { memo } from './memo.ts'
+import { Patience } from './patience.ts'
+import { Spool } from './spool.ts'
+import { Verifier } from './verifier.ts'
+
+/** Files arrive in any order, so one that is missing is reported only after this many intervals. */
+const GAP_INTERVALS = 300
+/** After a start, a site waits for so many listings for headers that it cannot read: some of them, or all. */
+const [SOME_UNREAD_LISTINGS, ALL_UNREAD_LISTINGS] = [2, 60]
+
+export interface Outcome {
+  /** The folder's vector; null if the round has failed before it had listed the folder. */
+  readonly reach: Vector | null
+  /** The site's vector after the import. */
+  readonly vector: Vector
+  /** Whether nothing has kept the round from its end. */
+  readonly isDone: boolean
+  /** The folder has had files, and lists none: it may be an empty mount point. */
+  readonly hasVanished: boolean
+  /** The listed deltas that the site is to import and lacks, by id, with their vectors; null for an unread header. */
+  readonly lacking: ReadonlyMap<string, Vector | null>
+  /** The worst first. */
+  readonly faults: readonly Fault[]
+}
+
+export class Rounds {
+  readonly #host: FolderHost
+  readonly #folder: EncryptedFolder
+  readonly #patience: Patience
+  readonly #catalog: Catalog
+  readonly #importer: Importer
+  readonly #verifier: Verifier
+  readonly #exporter: Exporter
+  readonly #cleaner: Cleaner
+  #known: { readonly revision: number, readonly standing: Standing } | null = null
+  /** It remembers, so that an idle round compares no vectors. */
+  readonly #lacking = memo((vector: Vector, entries: readonly Entry[]) => entries.filter(entry =>
+    entry.delta === null ? entry.isUnread : !entry.isRefused && !covers(vector, entry.delta.vector)))
+
+  constructor (host: FolderHost, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
+    const { replica } = host
+    this.#host = host
+    this.#folder = folder
+    this.#patience = new Patience(replica.env, intervalMs)
+    this.#catalog = new Catalog(folder, replica, this.#patience)
+    this.#importer = new Importer(this.#catalog, replica, stop)
+    this.#verifier = new Verifier(this.#catalog, this.#patience)
+    this.#exporter = new Exporter(this.#catalog, replica, new Spool(host.records), this.#patience, stop)
+    this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
+  }
+
+  get heard (): Catalog['heard'] { return this.#catalog.heard }
+
+  /** Never rejects. `isUrgent`: somebody waits for it. */
+  async run (isUrgent: boolean): Promise<Outcome> {
+    const { direction } = this.#host
+    const catalog = this.#catalog
+    const failures: Fault[] = []
+    const onFailure = (error: unknown): void => {
+      failures.push({ kind: 'unreadable', error: error as Error, topic: topicOf(error as Error) })
+    }
+    let [isListed, isDone, vector] = [false, false, EMPTY]
+    try {
+      if (isUrgent) this.#known = null
+      // First: it may take minutes at a first start, and until then a node does not know the schema of its site.
+      let standing = await this.#standing()
+      ;({ vector } = standing)
+      await catalog.refresh(isUrgent)
+      isListed = true
+      if (direction !== 'push' && await this.#importer.run(vector) !== vector) {
+        this.#known = null
+        standing = await this.#standing()
+        ;({ vector } = standing)
+      }
+      await this.#verifier.findDamage()
+      if (direction !== 'pull') await this.#send(standing, isUrgent)
+      isDone = true
+    } catch (error) {
+      onFailure(error)
+    }
+    catalog.dropPieces()
+    if (!isListed) return { reach: null, vector, isDone, hasVanished: false, lacking: new Map(), faults: failures }
+
+    // A pull-only site may have no right to write, and reports the damaged file in any case.
+    await this.#cleaner.mark().catch((error: unknown) => { if (direction !== 'pull') onFailure(error) })
+    if (direction !== 'pull') await this.#sweep(vector, isUrgent).catch(onFailure)
+    const { entries, irregular, reach } = catalog.view
+    const hasVanished = entries.length === 0 && catalog.published.size > 0
+    const lacking = direction === 'push' ? [] : this.#lacking(vector, entries)
+    const faults = irregular.map(entry => this.#faultOf(entry, vector)).filter(fault => fault !== null)
+    faults.sort((a, b) => Number(b.kind === 'refused') - Number(a.kind === 'refused'))
+    return {
+      reach,
+      vector,
+      isDone,
+      hasVanished,
+      lacking: new Map(lacking.map(({ id, delta }) => [id, delta?.vector ?? null])),
+      faults: [...failures, ...faults, ...isDone ? this.#gaps(lacking, hasVanished) : []]
+    }
+  }
+
+  async #standing (): Promise<Standing> {
+    const { replica } = this.#host
+    const { revision } = replica
+    if (this.#known?.revision !== revision) this.#known = { revision, standing: await replica.standing() }
+    return this.#known.standing
+  }
+
+  async #send (standing: Standing, isUrgent: boolean): Promise<void> {
+    const marked = this.#catalog.view.irregular
+      .flatMap(({ delta, isMarked, isRefused }) => isMarked && !isRefused ? delta ?? [] : [])
+    await this.#verifier.verify(marked.filter(({ vector }) => covers(standing.vector, vector)), isUrgent)
+    // A torn head file of this site may be the last file of the upload that is to be finished.
+    if (this.#mayWrite(isUrgent, ({ isOwn, hasTornHead }) => isOwn && hasTornHead)) await this.#exporter.resume()
+    if (this.#mayWrite(isUrgent)) await this.#exporter.run(standing, isUrgent)
+    await this.#verifier.scrub(standing.vector)
+  }
+
+  async #sweep (vector: Vector, isUrgent: boolean): Promise<void> {
+    await this.#verifier.verify(this.#cleaner.unverified, isUrgent)
+    await this.#cleaner.sweep(vector, this.#exporter.abandoned)
+  }
+
+  #mayWrite (isUrgent: boolean, isIgnored = (_entry: Entry): boolean => false): boolean {
+    const { listings, view: { irregular: entries, deltas } } = this.#catalog
+    // A site whose key was forgotten must not put its data in the clear where all others are encrypted.
+    const isEncrypted = ({ failure }: Entry): boolean => failure?.error.cause instanceof WrongKeyError
+    if (!this.#folder.hasKey && deltas.length === 0 && entries.some(isEncrypted)) return false
+    // Without one header, the folder may seem to lack everything.
+    const limit = deltas.length === 0 && !isUrgent ? ALL_UNREAD_LISTINGS : SOME_UNREAD_LISTINGS
+    return listings > limit || !entries.some(entry => entry.isUnread && !isIgnored(entry))
+  }
+
+  #faultOf ({ delta, objection, failure }: Entry, vector: Vector): Fault | null {
+    if (objection === null && failure === null) return null
+    if (objection !== null && (objection.error as ReplicatorError).code === codes.exchangeMismatch) return objection
+    // What this site does not need is not its problem.
+    if (delta !== null && (this.#host.direction === 'push' || covers(vector, delta.vector))) return null
+    // A torn file may be one that is being copied, and a first failure to read a listing that lags behind a deletion.
+    const isCopying = failure?.kind === 'torn' && !failure.isDamage
+    return objection ?? (isCopying || (failure?.kind === 'unreadable' && failure.count === 1) ? null : failure)
+  }
+
+  /** Data that this site lacks and cannot import, and data that it has and the folder has lost. */
+  #gaps (lacking: readonly Entry[], hasVanished: boolean): Fault[] {
+    const folder = String(this.#folder)
+    const { listedAt } = this.#catalog
+    const isOld = (since: number | null): boolean =>
+      since !== null && listedAt - since >= GAP_INTERVALS * this.#patience.intervalMs
+    const fault = (topic: string): Fault =>
+      ({ kind: 'invalid', topic, error: new ReplicatorError(codes.exchangeDamaged, topic) })
+    if (hasVanished) return [fault(`All files of the exchange have vanished from ${folder}`)]
+    const blocked = lacking.find(({ blockedSince }) => isOld(blockedSince))
+    if (blocked !== undefined) {
+      const why = 'files that it depends on are missing. A site that has their data writes them again'
+      const cause = new ReplicatorError(codes.exchangeDamaged, why)
+      return [{ ...faultOf(folder, nameOf(blocked.id, 'head'), cause), topic: why }]
+    }
+    if (!isOld(this.#exporter.repairs.missingSince)) return []
+    return [fault(`Files are missing from ${folder}. If they are not just late, restart this exchange to write them`)]
+  }
+}

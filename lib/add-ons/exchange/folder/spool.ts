@@ -1,0 +1,76 @@
+/** A copy of one outgoing delta in the database, from which its upload continues after a restart. */
+import { ByteReader, ByteWriter, setU32 } from '../../../wire/bytes.ts'
+import { crc32c } from '../../../wire/crc32c.ts'
+import type { Outgoing, SpoolRecords } from '../courier.ts'
+import type { Header } from '../model/delta.ts'
+import { decodeHeader, encodeHeader } from '../model/delta.ts'
+
+/** A larger delta is not copied. */
+const SPOOL_BYTES_MAX = 2 ** 30
+const CHECKSUM_BYTES = 4
+
+/** A delta in the spool, with the count and the bytes of its pieces. */
+export interface Spooled {
+  readonly header: Header
+  readonly pieces: number
+  readonly bytes: number
+}
+
+/** Record 0 describes the delta. It is written last, and deleted first. The pieces follow it. */
+export class Spool {
+  readonly #records: SpoolRecords
+
+  constructor (records: SpoolRecords) {
+    this.#records = records
+  }
+
+  /** Null unless a whole delta is stored. */
+  async load (): Promise<Spooled | null> {
+    const content = await this.#get(0, '')
+    if (content === null) return null
+    const reader = new ByteReader(content)
+    return { header: decodeHeader(reader.bytes()), pieces: reader.varint(), bytes: reader.varint() }
+  }
+
+  /** The spool must be empty. False if the delta is too large: then a part of it is stored. */
+  async store (outgoing: Outgoing): Promise<boolean> {
+    let [pieces, bytes] = [0, 0]
+    for (let isLast = false; !isLast;) {
+      const piece = await outgoing.piece(pieces)
+      bytes += piece.bytes.length
+      if (bytes > SPOOL_BYTES_MAX) return false
+      await this.#put(++pieces, outgoing.header.id, piece.bytes)
+      ;({ isLast } = piece)
+    }
+    const out = new ByteWriter(256)
+    out.bytes(encodeHeader(outgoing.header))
+    out.varint(pieces)
+    out.varint(bytes)
+    await this.#put(0, '', out.finish())
+    return true
+  }
+
+  /** Null if it is damaged, or gone, as after a reset. The site then sends its data in a new delta. */
+  piece (id: string, number: number): Promise<Uint8Array | null> { return this.#get(number + 1, id) }
+
+  clear (): Promise<void> { return this.#records.clear() }
+
+  async #put (number: number, id: string, content: Uint8Array): Promise<void> {
+    const record = new Uint8Array(CHECKSUM_BYTES + content.length)
+    setU32(record, 0, checksumOf(id, content))
+    record.set(content, CHECKSUM_BYTES)
+    await this.#records.put(number, record)
+  }
+
+  async #get (number: number, id: string): Promise<Uint8Array | null> {
+    const record = await this.#records.get(number)
+    if (record === undefined || record.length < CHECKSUM_BYTES) return null
+    const content = record.subarray(CHECKSUM_BYTES)
+    return new ByteReader(record).u32() === checksumOf(id, content) ? content : null
+  }
+}
+
+/** With the id, so that the piece of another delta does not pass. */
+function checksumOf (id: string, content: Uint8Array): number {
+  return crc32c(content, crc32c(new TextEncoder().encode(id)))
+}

@@ -1,0 +1,24 @@
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
+import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
+import { Exchange } from './exchange.ts'
+import { folderCourier } from './folder/index.ts'
+import type { ExchangeOptions } from './options.ts'
+
+export { s3 } from './folder/index.ts'
+export type { BucketOptions, Credentials, Folder, Key } from './folder/index.ts'
+export type { ExchangeStats, LinkStats, SiteStats } from '../../replicator/exchange-stats.ts'
+export type { Conflict } from './conflicts.ts'
+export type { Counters, Sets } from './data-types.ts'
+export type { Direction } from './courier.ts'
+export type { Exchange, FlushOptions } from './exchange.ts'
+export type { ExchangeOptions }
+
+/**
+ * Makes this database, or a range of it, converge with the same at other sites, through a folder or streams. No write
+ * waits for another site. Call it on every member of the site. Throws a TypeError on a wrong option.
+ */
+export function exchange<T, K = KeyOf<T>, V = ValueOf<T>> (
+  replicator: DatabaseReplicator<T>, options: ExchangeOptions<K, V> = {}
+): Exchange<K, V> {
+  return new Exchange(replicator, options, {}, folderCourier)
+}

@@ -1,0 +1,153 @@
+/** The part of a step that gives local writes their versions: from the log, or else by comparing the data. */
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { GapError } from '../../replicator/feeds/log-reader.ts'
+import { isLegacyOwnKey } from '../../store/own-keys.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Lasting } from '../../wire/operations.ts'
+import type { DataChecks } from './data-checks.ts'
+import { UncheckedError } from './data-checks.ts'
+import type { Draft, Slot } from './draft.ts'
+import { nameOf } from './draft.ts'
+import { beginAudit, isSuspect } from './model/head.ts'
+import { after } from './model/records.ts'
+import type { LocalPut, Version } from './model/row.ts'
+import { afterExpiry, afterWrite, differenceOf, distinctTime, isDeletable } from './model/row.ts'
+import type { LocalGroup } from '../../replicator/kernel/raw-snapshot.ts'
+
+/** A group that takes several steps, so that it is not read from the log for each. */
+export interface Unfinished {
+  group: (LocalGroup & { readonly line: string }) | null
+}
+
+/** Resolves with true if every local write up to the step's snapshot has its version now. */
+export async function versionLocalWrites (draft: Draft, unfinished: Unfinished, checks: DataChecks): Promise<boolean> {
+  const { head } = draft
+  if (!await followLog(draft, unfinished)) return false
+  if (head.scan !== null && !checks.mayRescan) throw new UncheckedError()
+  if (head.scan !== null) await compare(draft, head.scan)
+  if (head.scan !== null) return false
+  if (head.audit !== null && isSuspect(head.audit)) head.isHeld = draft.isDirty = true
+  head.audit = null
+  return true
+}
+
+async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean> {
+  const { head, snapshot, scope: { range } } = draft
+  try {
+    if (!snapshot.knows(head.place)) throw new GapError()
+    const { taken, isEnd } = await takeWrites(draft, unfinished)
+    const slots = await draft.load(taken.flatMap(({ changes }) => changes.map(({ operation }) => operation.key)))
+    let i = 0
+    for (const { changes, time, age } of taken) {
+      for (const { operation, isExpiry } of changes) {
+        const slot = slots[i++] as Slot
+        if (isLegacyOwnKey(slot.key)) continue
+        const put = operation.type === 'put' ? putOf(operation.value, operation.lasts, age + head.offset) : null
+        if (isExpiry) expire(draft, slot)
+        else write(draft, slot, put, Math.max(1, time))
+      }
+    }
+    const last = taken.at(-1)
+    if (!isEnd && last !== undefined) Object.assign(head, { time: last.time, now: Math.max(1, last.age + head.offset) })
+    draft.isDirty ||= !isEnd
+    if (!isEnd) return false
+  } catch (error) {
+    if (!(error instanceof GapError)) throw error
+    // The writes since the place are unknown. An adoption that is interrupted stays one.
+    head.scan = { from: range[0], time: Math.min(head.scan?.time ?? Infinity, Math.max(1, head.time)) }
+    beginAudit(head)
+    draft.isDirty = true
+  }
+  head.place = snapshot.placeAt(snapshot.position + 1)
+  head.time = snapshot.stamp.time
+  head.now = Math.max(1, snapshot.stamp.age + head.offset)
+  return true
+}
+
+/** As many as fit, in whole groups unless the first is too large. If these are not all, moves the place behind them. */
+async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ taken: LocalGroup[], isEnd: boolean }> {
+  const { head, snapshot } = draft
+  const { line, first, done } = head.place
+  const known = unfinished.group?.first === first && unfinished.group.line === line ? unfinished.group : null
+  async function * groups (): AsyncGenerator<LocalGroup> {
+    if (known !== null) yield known
+    for await (const group of snapshot.localWrites(draft.scope.range, first)) {
+      if (group.first !== known?.first) yield group
+    }
+  }
+  const costAt = ({ changes }: LocalGroup, i: number): number => {
+    const { operation } = changes[i] as LocalGroup['changes'][number]
+    return draft.costOf(operation.key, operation.type === 'put' ? operation.value.length : 0)
+  }
+  const taken: LocalGroup[] = []
+  for await (const group of groups()) {
+    const start = group.first === first ? done : 0
+    const fits = taken.length === 0 || draft.hasRoom(group.changes.reduce((sum, _, i) => sum + costAt(group, i), 0))
+    let end = start
+    if (fits) while (end < group.changes.length && draft.take(costAt(group, end))) end++
+    if (end > start) taken.push({ ...group, changes: group.changes.slice(start, end) })
+    if (end === group.changes.length) continue
+    head.place = snapshot.placeAt(group.first, end)
+    unfinished.group = { ...group, line: head.place.line }
+    return { taken, isEnd: false }
+  }
+  unfinished.group = null
+  return { taken, isEnd: true }
+}
+
+/** Compares the next keys with their rows. */
+async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
+  const { head, snapshot, scope: { keys, range, batchKeys } } = draft
+  const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
+  let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
+  const rows = await snapshot.entries([keys.row(from), keys.row(end)], 2 * batchKeys)
+  if (!rows.isEnd) end = after(keys.keyOfRow(rows.entries.at(-1)?.[0] as Uint8Array))
+  const part: KeyRange = [from, end]
+
+  const found = new Map<string, [key: Uint8Array, value: Uint8Array | null]>()
+  for (const [record] of rows.entries) found.set(nameOf(keys.keyOfRow(record)), [keys.keyOfRow(record), null])
+  for (const entry of data.entries) if (compareBytes(entry[0], end) < 0) found.set(nameOf(entry[0]), entry)
+  const entries = [...found.values()].filter(([key]) => !isLegacyOwnKey(key)).sort((a, b) => compareBytes(a[0], b[0]))
+  const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), snapshot.lastingIn(part)])
+  for (const [i, [key, value]] of entries.entries()) {
+    const slot = slots[i] as Slot
+    const lasts = lasting.size === 0 ? undefined : lasting.get(toHex(key))
+    const put = value === null ? null : putOf(value, lasts, draft.author.now)
+    const difference = differenceOf(slot.row, put, draft.author.now)
+    if (difference === null) continue
+    if (!draft.take(draft.costOf(key, value?.length ?? 0))) {
+      end = key
+      break
+    }
+    if (difference === 'expiry') expire(draft, slot)
+    else write(draft, slot, put, time)
+  }
+  head.scan = compareBytes(end, range[1]) >= 0 ? null : { from: end, time }
+  draft.isDirty = true
+}
+
+function putOf (value: Uint8Array, lasts: Lasting | undefined, now: number): LocalPut {
+  return { value, lasts: lasts === 'owned' ? lasts : lasts === undefined ? 0 : Math.max(1, now + lasts) }
+}
+
+/** `logTime`: 0 for adopted data. */
+function write (draft: Draft, slot: Slot, put: LocalPut | null, logTime: number): void {
+  // Before its adoption, a key has no row, and another site may have adopted it.
+  if (put === null && !isDeletable(slot.row) && draft.head.scan === null) return
+  const { audit } = draft.head
+  if (put === null && audit !== null && slot.row.shown !== null) {
+    const began = draft.snapshot.wallTime(audit.time)
+    const isNew = slot.row.versions.some(version => version.isOwn && version.time > began)
+    if (!isNew) draft.head.audit = { ...audit, deleted: audit.deleted + 1 }
+  }
+  const time = logTime === 0 ? 0 : distinctTime(slot.stored, Math.max(1, draft.snapshot.wallTime(logTime)))
+  const row = afterWrite(slot.row, put, time, draft.author)
+  // Of a key that is written again and again, only the last value is needed.
+  slot.values.length = 0
+  draft.update(slot, row, put === null ? undefined : { dot: row.versions.at(-1) as Version, value: put.value })
+}
+
+function expire (draft: Draft, slot: Slot): void {
+  if (slot.row.shown !== null) draft.update(slot, afterExpiry(slot.row, draft.author))
+}

@@ -1,0 +1,223 @@
+/** The record that every step reads and writes, which is how steps exclude each other on all nodes of a site. */
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
+import { fromHex, toHex } from '../../../wire/hex.ts'
+import type { HeaderBase } from './delta.ts'
+import { FORMAT, ID_BYTES } from './delta.ts'
+import type { List } from './records.ts'
+import { LISTS, NUMBER_MAX } from './records.ts'
+import type { Vector } from './vector.ts'
+import { changesOf, EMPTY, readVector, writeVector } from './vector.ts'
+
+/** Where in the log the local writes begin that have no version yet. */
+export interface Place {
+  /** The name of the log just before `first`. */
+  readonly line: string
+  /** The first position of a group. */
+  readonly first: number
+  /** How many changes of that group have their versions. */
+  readonly done: number
+}
+
+/** A delta of several pieces. Its header and pieces are records of their own. */
+export interface Inbox {
+  readonly id: string
+  readonly pieces: number
+  /** When the last piece came. */
+  readonly at: number
+  /** For so long after that, no other delta takes its place. */
+  readonly patienceMs: number
+  /** In a full delta: while it arrives, its last key so far; while it is applied, the first key that is not. */
+  readonly key: Uint8Array
+  /** Null while it arrives; else the next item to apply. */
+  readonly next: { readonly piece: number, readonly item: number } | null
+  /** The number under which its first piece is stored. Earlier segments come before it. Absent: 0. */
+  readonly first?: number
+  /** The first piece of the earliest segment with the same `since`. Absent with `first`. */
+  readonly phase?: number
+}
+
+/** An interrupted delta that has left the inbox. `end`: the number that follows its last piece. */
+export interface Parked extends Required<Pick<Inbox, 'id' | 'at' | 'key' | 'phase'>> {
+  readonly end: number
+}
+
+export interface Head {
+  /** Tells all heads of one exchange apart. */
+  stamp: string
+  place: Place
+  /** The time of the log at `place`. */
+  time: number
+  /** The site's clock is the age of its log plus `offset`, and was `now` at `place`. */
+  now: number
+  offset: number
+  vector: Vector
+  horizon: Vector
+  /** The keys from `from` on are yet to be compared with their rows. Differences are dated at `time`. */
+  scan: { readonly from: Uint8Array, readonly time: number } | null
+  /** While a start or a comparison catches up: how many keys there were at `time`, and how many of them are deleted. */
+  audit: { readonly keys: number, readonly deleted: number, readonly time: number } | null
+  isHeld: boolean
+  /** The state is being deleted; for `'reset'` the data, too. */
+  wiping: 'reset' | 'purge' | null
+  inbox: Inbox | null
+  /** The oldest first. */
+  parked?: readonly Parked[]
+  /** How many keys have a value, and the bytes of all keys and values that are stored. */
+  keys: number
+  bytes: number
+  /** How many rows each list has, and a time that none of them is before. */
+  lists: Record<List, { readonly count: number, readonly first: number }>
+}
+
+/** Vectors are stored as differences from this record, so that a step writes little however many writers there are. */
+export interface Base extends HeaderBase {
+  /** The stamp of the head that it was written with; zeros: there is no record. */
+  readonly id: string
+}
+
+export const FIRST_BASE: Base = { id: '0'.repeat(2 * ID_BYTES), vector: EMPTY, horizon: EMPTY }
+const DIFFERENCES_MAX = 64
+/** No exchange is held for fewer deletions. */
+const HELD_KEYS_MIN = 100
+const WIPING = [null, 'reset', 'purge'] as const
+
+/** That of a site that begins to adopt its data, from this key on. */
+export function firstHead (place: Place, time: number, now: number, from: Uint8Array): Head {
+  const none = { count: 0, first: NUMBER_MAX }
+  return {
+    stamp: FIRST_BASE.id,
+    place,
+    time,
+    now,
+    offset: 0,
+    vector: EMPTY,
+    horizon: EMPTY,
+    scan: { from, time: 0 },
+    audit: null,
+    isHeld: false,
+    wiping: null,
+    inbox: null,
+    keys: 0,
+    bytes: 0,
+    lists: { pending: none, ended: none, ephemeral: none, conflicts: none, expiring: none }
+  }
+}
+
+/** The rows and the vector describe one state of the site, with no part of a write or a delta. */
+export function isWhole ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
+  return place.done === 0 && scan === null && audit === null && !isHeld && wiping === null && inbox?.next == null
+}
+
+export function beginAudit (head: Head): void {
+  head.audit ??= { keys: head.keys, deleted: 0, time: head.time }
+}
+
+/** So much is deleted that it may be an accident. */
+export function isSuspect ({ keys, deleted }: NonNullable<Head['audit']>): boolean {
+  return deleted > HELD_KEYS_MIN && 2 * deleted > keys
+}
+
+/** The base for this head: the same one, or one that has to be stored with it. */
+export function baseFor (head: Head, base: Base): Base {
+  const differences = changesOf(head.vector, base.vector).length + changesOf(head.horizon, base.horizon).length
+  return differences <= DIFFERENCES_MAX ? base : { id: head.stamp, vector: head.vector, horizon: head.horizon }
+}
+
+export function encodeBase ({ id, vector, horizon }: Base): Uint8Array {
+  const out = new ByteWriter()
+  out.raw(fromHex(id))
+  writeVector(out, vector)
+  writeVector(out, horizon)
+  return out.finish()
+}
+
+export function decodeBase (bytes: Uint8Array): Base {
+  const reader = new ByteReader(bytes)
+  const base = { id: toHex(reader.raw(ID_BYTES)), vector: readOwn(reader, EMPTY), horizon: readOwn(reader, EMPTY) }
+  reader.end()
+  return base
+}
+
+export function encodeHead (head: Head, base: Base): Uint8Array {
+  const { place, scan, audit, inbox } = head
+  const out = new ByteWriter(256)
+  out.u8(FORMAT)
+  for (const id of [base.id, head.stamp, place.line]) out.raw(fromHex(id))
+  const offsets = [Math.max(0, head.offset), Math.max(0, -head.offset)]
+  for (const number of [place.first, place.done, head.time, head.now, ...offsets, head.keys, head.bytes]) {
+    out.varint(number)
+  }
+  writeVector(out, head.vector, base.vector)
+  writeVector(out, head.horizon, base.horizon)
+  for (const list of LISTS) for (const number of [head.lists[list].count, head.lists[list].first]) out.varint(number)
+  out.flag(head.isHeld)
+  out.u8(WIPING.indexOf(head.wiping))
+  out.optionalBytes(scan?.from ?? null)
+  if (scan !== null) out.varint(scan.time)
+  out.flag(audit !== null)
+  if (audit !== null) for (const number of [audit.keys, audit.deleted, audit.time]) out.varint(number)
+  out.optionalBytes(inbox?.key ?? null)
+  if (inbox !== null) {
+    out.raw(fromHex(inbox.id))
+    for (const number of [inbox.pieces, inbox.at, inbox.patienceMs]) out.varint(number)
+    out.flag(inbox.next !== null)
+    if (inbox.next !== null) for (const number of [inbox.next.piece, inbox.next.item]) out.varint(number)
+  }
+  const { parked = [] } = head
+  // Without these, it is a head that 0.3.0 reads.
+  if (inbox?.first === undefined && parked.length === 0) return out.finish()
+  for (const number of [inbox?.first ?? 0, inbox?.phase ?? 0, parked.length]) out.varint(number)
+  for (const { id, key, at, phase, end } of parked) {
+    out.raw(fromHex(id))
+    out.bytes(key)
+    for (const number of [at, phase, end]) out.varint(number)
+  }
+  return out.finish()
+}
+
+/** The id of the base that a head needs. Throws LEVEL_LOG_FORMAT if a later version wrote it. */
+export function baseIdOf (bytes: Uint8Array): string {
+  const reader = new ByteReader(bytes)
+  if (reader.u8() > FORMAT) {
+    throw new ReplicatorError(codes.logFormat, 'A later version of quorum-level has stored this exchange: upgrade')
+  }
+  return toHex(reader.raw(ID_BYTES))
+}
+
+export function decodeHead (bytes: Uint8Array, base: Base): Head {
+  const reader = new ByteReader(bytes)
+  const id = (): string => toHex(reader.raw(ID_BYTES))
+  const number = (): number => reader.varint()
+  if (reader.u8() !== FORMAT || id() !== base.id) reader.fail('another format or base')
+  const stamp = id()
+  const place = { line: id(), first: number(), done: number() }
+  const [time, now, offset, keys, stored] = [number(), number(), number() - number(), number(), number()]
+  const [vector, horizon] = [readOwn(reader, base.vector), readOwn(reader, base.horizon)]
+  const lists = Object.fromEntries(LISTS.map(list => [list, { count: number(), first: number() }])) as Head['lists']
+  const isHeld = reader.flag()
+  const wiping = WIPING[reader.u8()]
+  if (wiping === undefined) return reader.fail('unknown state')
+  const from = reader.optionalBytes()
+  const scan = from === null ? null : { from, time: number() }
+  const audit = reader.flag() ? { keys: number(), deleted: number(), time: number() } : null
+  const key = reader.optionalBytes()
+  const arrival = key === null ? null : { key, id: id(), pieces: number(), at: number(), patienceMs: number() }
+  const inbox = arrival && { ...arrival, next: reader.flag() ? { piece: number(), item: number() } : null }
+  const head: Head = {
+    stamp, place, time, now, offset, vector, horizon, scan, audit, isHeld, wiping, inbox, keys, bytes: stored, lists
+  }
+  if (reader.remaining === 0) return head
+  const [first, phase, parked] = [number(), number(), [] as Parked[]]
+  for (let left = reader.count(ID_BYTES + 4); left > 0; left--) {
+    parked.push({ id: id(), key: reader.bytes(), at: number(), phase: number(), end: number() })
+  }
+  if (phase > first || (first === 0 ? parked.length === 0 : inbox === null)) reader.fail('impossible segments')
+  reader.end()
+  return { ...head, inbox: inbox && first > 0 ? { ...inbox, first, phase } : inbox, parked }
+}
+
+/** Whatever a site has stored, it can read: the limit of writers is for deltas. */
+function readOwn (reader: ByteReader, base: Vector): Vector {
+  return readVector(reader, base, Infinity)
+}

@@ -1,0 +1,146 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import {
+  bounds, callback, checked, integer, nullable, oneOf, optional, optionsOf, sublevelOptions, unchecked
+} from '../../base/options.ts'
+import { PARKING_LEVEL } from '../../core/model/level.ts'
+import type { Decoder } from '../../database/decoder.ts'
+import { decoderOf, keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { assertEncoded, toBytes } from '../../database/formats.ts'
+import { privateApi } from '../../database/private-api.ts'
+import type { ChangesOptions } from '../../replicator/feeds/changes.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Direction } from './courier.ts'
+import type { FolderOptions } from './folder/index.ts'
+import { NAME_BYTES_MAX, PIECE_ITEMS } from './model/delta.ts'
+import { Keys } from './model/records.ts'
+import type { Scope } from './scope.ts'
+import { PREFIX } from './steps.ts'
+import type { StreamOptions } from './stream/index.ts'
+
+/** What `exchange()` takes. The sublevel, bounds and encodings are as for `changes()`. */
+export interface ExchangeOptions<K = any, V = any>
+  extends StreamOptions, Omit<FolderOptions, 'folder'>, Omit<ChangesOptions<K, V>, 'since' | 'live' | 'signal'> {
+  /** The same at all sites. Default: `'default'`. */
+  name?: string | undefined
+  /** Labels the writes of this site. Default: the first digits of its cluster's id. */
+  site?: string | undefined
+  /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
+  folder?: FolderOptions['folder'] | undefined
+  /** `'push'`: this site only sends. `'pull'`: it only receives. Default: `'both'`. */
+  direction?: Direction | undefined
+  /**
+   * Makes one value of several that were written concurrently, the oldest first. It must be synchronous, deterministic,
+   * and the same at all sites. Default: the last write wins.
+   */
+  merge?: ((key: K, values: V[]) => V) | undefined
+  /** How long deleted keys are remembered. A site that is away for longer gets all keys listed. Default: 30 days. */
+  keepMs?: number | undefined
+  /** How long other sites keep an ephemeral key without hearing from this one. Default: 60,000. */
+  leaseMs?: number | undefined
+  /** Gets each error once; the exchange retries by itself. Default: the replicator's event `'error'`. */
+  onError?: ((error: Error) => void) | undefined
+}
+
+export interface Encoder<K, V> {
+  key (key: K): Uint8Array
+  value (value: V): Uint8Array
+}
+
+export const streamOptions = ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs'] as const
+
+export const DURATION_MS_MAX = 2 ** 42
+
+const label = checked(`a string of 1 to ${NAME_BYTES_MAX} bytes`, text => {
+  const bytes = typeof text === 'string' ? new TextEncoder().encode(text) : new Uint8Array(0)
+  return bytes.length > 0 && bytes.length <= NAME_BYTES_MAX && new TextDecoder().decode(bytes) === text
+})
+
+const readOptions = optionsOf<ExchangeOptions>()({
+  ...sublevelOptions,
+  ...bounds,
+  valueEncoding: unchecked,
+  name: optional(label, 'default'),
+  site: optional(label),
+  direction: optional(oneOf('both', 'push', 'pull'), 'both'),
+  merge: nullable(callback),
+  keepMs: optional(integer({ min: 1, max: DURATION_MS_MAX }), 30 * 86_400_000),
+  leaseMs: optional(integer({ min: 30, max: DURATION_MS_MAX }), 60_000),
+  onError: nullable(callback),
+  // The couriers check their own options.
+  folder: unchecked,
+  key: unchecked,
+  intervalMs: unchecked,
+  ...Object.fromEntries(streamOptions.map(name => [name, unchecked])) as Record<keyof StreamOptions, typeof unchecked>
+})
+
+/** Throws on a wrong option, except those of the couriers. */
+export function readScope<K, V> (
+  kernel: Kernel, options: ExchangeOptions<K, V>, onError: (error: Error) => void
+): { scope: Scope, decoder: Decoder<K, V>, encoder: Encoder<K, V>, direction: Direction } {
+  const { name, site, direction, merge, keepMs, leaseMs } = readOptions(options)
+  const { settings, db } = kernel
+  if (options.folder === undefined && options.key !== undefined) {
+    throw new TypeError("The option 'key' encrypts the files of a 'folder'. To encrypt streams, use a TLS 'transport'")
+  }
+  if (settings.role !== 'member') {
+    const message = `An exchange runs on the members of a site that hold data, not with the role '${settings.role}'`
+    throw new ReplicatorError(codes.notSupported, message)
+  }
+
+  const level: AnyLevel = namedIn(options) ?? db
+  const decoder = decoderOf<K, V>(level, db, options)
+  const { range } = decoder
+  if (compareBytes(range[0], range[1]) >= 0) throw new RangeError('The range of the exchange has no keys')
+  const valueBytesMax = Math.min(settings.valueBytesMax, settings.writeBytesMax)
+  const encoding = privateApi(level).valueEncoding(options.valueEncoding)
+
+  const encoder: Encoder<unknown, unknown> = {
+    key: key => keyBytesOf(level, db, key, options.keyEncoding),
+    value (value) {
+      const encoded = encoding.encode(value)
+      assertEncoded(encoded, 'value')
+      return new Uint8Array(toBytes(encoded))
+    }
+  }
+
+  const merged = (key: Uint8Array, values: readonly Uint8Array[]): Uint8Array | null => {
+    if (merge === undefined) return null
+    // Copies: the function may change what it is given, and what it returns.
+    const value: unknown = merge(decoder.key(key), values.map(bytes => decoder.value(new Uint8Array(bytes))))
+    if (value === undefined || value === null) throw new TypeError('It has returned nothing')
+    if (value instanceof Promise) {
+      value.catch(onError)
+      throw new TypeError('It has returned a promise, and must be synchronous')
+    }
+    const bytes = encoder.value(value)
+    if (bytes.length > valueBytesMax) throw new RangeError(`Its result has more than ${valueBytesMax} bytes`)
+    return bytes
+  }
+  const scope: Scope = {
+    name,
+    get site () { return site ?? kernel.cluster.slice(0, 8) },
+    get schema () { return { current: kernel.schema, oldest: settings.schema.oldest } },
+    get canPark () { return kernel.hidden.level >= PARKING_LEVEL },
+    range,
+    keys: new Keys(PREFIX, name),
+    env: kernel.env,
+    keepMs,
+    leaseMs,
+    batchKeys: PIECE_ITEMS,
+    keyBytesMax: settings.keyBytesMax,
+    valueBytesMax,
+    merge (key, values) {
+      try {
+        return merged(key, values)
+      } catch (cause) {
+        const why = cause instanceof Error ? cause.message : String(cause)
+        const message = `The merge of the exchange ${JSON.stringify(name)} has failed, so the last write wins: ${why}`
+        onError(new ReplicatorError(codes.mergeFailed, message, { cause }))
+        return null
+      }
+    }
+  }
+  return { scope, decoder, encoder, direction }
+}

@@ -1,0 +1,46 @@
+import type { SiteStats } from '../../replicator/exchange-stats.ts'
+import type { Courier, Link } from './courier.ts'
+import type { Vector } from './model/vector.ts'
+import { EMPTY, union } from './model/vector.ts'
+
+const SITES_MAX = 1000
+
+/** What a node knows of the other sites, including those whose connections have ended. */
+export class OtherSites {
+  /** The last contact with each site on a connection that has ended, the oldest first. */
+  readonly #departed = new Map<string, number | null>()
+  #vector: Vector = EMPTY
+
+  onConfirmed (vector: Vector): void { this.#vector = union(this.#vector, vector) }
+
+  onDeparted ({ site, lastContact, vector }: Pick<Link, 'site' | 'lastContact' | 'vector'>): void {
+    this.onConfirmed(vector ?? EMPTY)
+    if (site === null) return
+    this.#departed.delete(site)
+    this.#departed.set(site, lastContact)
+    if (this.#departed.size > SITES_MAX) this.#departed.delete(this.#departed.keys().next().value as string)
+  }
+
+  /** The writes that at least one other side has confirmed to have. */
+  copied (couriers: readonly Courier[]): Vector { return this.vectors(couriers).reduce(union) }
+
+  /** What the other sides have confirmed: those that have gone, and each link. */
+  vectors (couriers: readonly Courier[]): Vector[] {
+    return [this.#vector, ...couriers.flatMap(({ links }) => links).map(({ vector }) => vector ?? EMPTY)]
+  }
+
+  /** The sites that were heard most recently, by name. */
+  stats (couriers: readonly Courier[]): SiteStats[] {
+    const times = new Map(this.#departed)
+    for (const { heard = [], links } of couriers) {
+      for (const [site, at] of [...heard, ...links.map(({ site, lastContact }) => [site, lastContact] as const)]) {
+        if (site !== null && (at ?? 0) >= (times.get(site) ?? 0)) times.set(site, at)
+      }
+    }
+    return [...times]
+      .map(([site, lastHeard]) => ({ site, lastHeard }))
+      .sort((a, b) => (b.lastHeard ?? 0) - (a.lastHeard ?? 0))
+      .slice(0, SITES_MAX)
+      .sort((a, b) => a.site < b.site ? -1 : 1)
+  }
+}

@@ -1,0 +1,223 @@
+import { assert, closedError, codes } from '../../base/errors.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import type { Environment } from '../../base/env.ts'
+import { abortable, backgroundTimers, Conditions, sleep, withSignal } from '../../base/wait.ts'
+import type { ErrorReporter } from '../../base/error-reporter.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { ConfirmedVersions } from './confirmed.ts'
+import type { Courier, CourierHost, FolderHost } from './courier.ts'
+import type { FolderOptions } from './folder/index.ts'
+import type { Head } from './model/head.ts'
+import { after } from './model/records.ts'
+import type { Vector } from './model/vector.ts'
+import { covers } from './model/vector.ts'
+import type { ExchangeOptions } from './options.ts'
+import { streamOptions } from './options.ts'
+import type { OtherSites } from './other-sites.ts'
+import { hasOwnWritesBeyond } from './own-writes.ts'
+import type { Scope } from './scope.ts'
+import { Site } from './site.ts'
+import { spoolRecordsOf } from './spool-records.ts'
+import type { StreamEvents } from './stream/index.ts'
+import { StreamCourier } from './stream/index.ts'
+
+/** Local writes that no courier asks for get their versions within this time, and a step that fails is retried. */
+const PAUSE_MS = 1000
+/** For so long, the end of a run waits for the other sides that can be reached. */
+const LAST_FLUSH_MS = 2000
+
+export interface RunHost extends Omit<CourierHost, 'replica'> {
+  readonly kernel: Kernel
+  readonly scope: Scope
+  readonly options: ExchangeOptions
+  readonly events: StreamEvents
+  readonly others: OtherSites
+  /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
+  readonly errors: ErrorReporter
+  /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
+  readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => Courier) | undefined
+  onHead (head: Head): void
+}
+
+/** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
+export class ExchangeRun {
+  readonly site: Site
+  readonly couriers: Courier[] = []
+  /** Why the site's own work fails now. */
+  error: Error | null = null
+  readonly #host: RunHost
+  readonly #over = new AbortController()
+  readonly #timers: Pick<Environment, 'setTimer'>
+  readonly #pauses: Conditions
+  readonly #sessions: Conditions
+  readonly #courierHost: CourierHost
+  /** Only an eventual node needs them. */
+  readonly #confirmed: ConfirmedVersions | null
+  #stream: StreamCourier | null = null
+
+  /** Throws on a wrong option of a courier. */
+  constructor (host: RunHost) {
+    const { kernel, scope, options, direction, onError, folderCourier } = host
+    this.#host = host
+    this.#timers = backgroundTimers(scope.env)
+    this.#pauses = new Conditions(this.#timers)
+    this.#sessions = new Conditions(this.#timers)
+    this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
+    this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
+    this.#courierHost = { replica: this.site, direction, onError }
+    const { folder, key, intervalMs } = options
+    try {
+      if (streamOptions.some(option => options[option] !== undefined)) this.stream()
+      if (folder === undefined) return
+      assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
+      const records = spoolRecordsOf(this.site, scope)
+      this.couriers.push(folderCourier({ ...this.#courierHost, records }, { folder, key, intervalMs }))
+    } catch (error) {
+      void this.end()
+      throw error
+    }
+  }
+
+  /** Made when it is first needed. */
+  stream (): StreamCourier {
+    if (this.#stream !== null) return this.#stream
+    const { options, kernel, others } = this.#host
+    const events: StreamEvents = {
+      ...this.#host.events,
+      onSession: () => { this.#sessions.check() },
+      onSessionEnd: link => { others.onDeparted(link) }
+    }
+    this.couriers.push(this.#stream = new StreamCourier(this.#courierHost, options, kernel.internals, events))
+    if (this.signal.aborted) void this.#stream.close()
+    return this.#stream
+  }
+
+  /** Aborts when the run has ended. */
+  get signal (): AbortSignal { return this.#over.signal }
+
+  /** Works until `signal` aborts, and then sends what it can. Rejects if the node fails before. */
+  async run (signal: AbortSignal): Promise<void> {
+    const { range, keys: { head } } = this.#host.scope
+    const watching = [this.#watch(range), this.#watch([head, after(head)])]
+    try {
+      await withSignal([signal], working => Promise.race([...watching, this.#work(working)]))
+      await this.#sendLastWrites()
+    } finally {
+      await this.end()
+      await Promise.allSettled(watching)
+    }
+  }
+
+  /** `needsCopy`: if no other side has the writes and none is connected, it waits for one. */
+  async flush (signal: AbortSignal, needsCopy: boolean, couriers = this.couriers): Promise<void> {
+    const { vector } = await abortable(this.site.settle(), signal)
+    for (;;) {
+      await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
+      if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
+      await this.#sessions.until(() => couriers.some(isReached), { signal })
+    }
+    // So that stats() and conflicts() tell what other nodes of this site have imported.
+    await abortable(this.site.settle(), signal)
+  }
+
+  /** Resolves when nothing of it runs any more. Idempotent. */
+  async end (): Promise<void> {
+    const closing = this.couriers.map(courier => courier.close())
+    this.#over.abort(closedError('replicator'))
+    await Promise.all(closing)
+    await this.site.steps.alone(() => this.site.steps.handOverWriter())
+  }
+
+  /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */
+  async #isCopied (vector: Vector): Promise<boolean> {
+    const { others, scope } = this.#host
+    await this.#loadConfirmed()
+    const copied = others.copied(this.couriers)
+    return covers(copied, vector) || !await hasOwnWritesBeyond(this.site, scope, copied)
+  }
+
+  async #loadConfirmed (): Promise<void> {
+    if (this.#confirmed !== null) this.#host.others.onConfirmed(await this.#confirmed.load())
+  }
+
+  async #saveConfirmed (): Promise<void> {
+    if (this.#confirmed?.isBehind === true) await this.#confirmed.save(this.#host.others.vectors(this.couriers))
+  }
+
+  async #watch (range: KeyRange): Promise<void> {
+    const watch = this.#host.kernel.watch(range, this.signal)
+    for (;;) {
+      if ((await watch.next()).isLate) this.site.isLate = true
+      this.site.onChange()
+      this.#pauses.check()
+    }
+  }
+
+  async #work (signal: AbortSignal): Promise<void> {
+    const { site } = this
+    const pauseMs = Math.min(PAUSE_MS, this.#host.scope.leaseMs / 6)
+    /** The schema in which results of `merge` were last made; the function, too, may be new at a start. */
+    let merged = 0
+    while (!signal.aborted) {
+      const { revision } = site
+      let waitMs = 0
+      const turn = async (): Promise<void> => {
+        const dueMs = await site.upkeep()
+        if (merged === 0) await this.#loadConfirmed()
+        await this.#saveConfirmed()
+        const schema = this.#host.scope.schema.current
+        if (merged !== schema && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
+        merged = schema
+        if (site.head?.lists.pending.count === 0) waitMs = dueMs
+        else await site.showAll('pending')
+      }
+      try {
+        await abortable(turn(), signal)
+        this.#host.errors.clear(this.error)
+        this.error = null
+      } catch (error) {
+        if (!signal.aborted) this.#fail(error as ReplicatorError)
+      }
+      // These reject only when they are aborted.
+      await Promise.allSettled([
+        withSignal([signal], signal => Promise.race([
+          sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal),
+          site.changed(revision, { signal }),
+          // A connected node is about to confirm what it gets.
+          this.#sessions.until(() => this.#confirmed?.isBehind === true && this.couriers.some(isReached), { signal })
+        ])),
+        this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
+      ])
+    }
+  }
+
+  #fail (error: ReplicatorError): void {
+    this.error = error
+    // An eventual node cannot start its exchange after a restore, so waiting for one is no fault.
+    const isRestoring = error.code === codes.incomplete && this.#host.kernel.settings.consistency === 'eventual'
+    if (!isRestoring) this.#host.errors.report(error)
+  }
+
+  /** What is not sent now is stored here, and sent after the next start: so a timeout is no error. */
+  async #sendLastWrites (): Promise<void> {
+    const { kernel, errors } = this.#host
+    if (this.error !== null || kernel.status !== 'ready') return
+    const isReachable = ({ links }: Courier): boolean =>
+      links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
+    const flush = async (late: AbortSignal): Promise<void> => {
+      await abortable(this.site.edits.drained, late)
+      await this.flush(late, false, this.couriers.filter(isReachable))
+    }
+    const attempt = (work: typeof flush): Promise<void> =>
+      withSignal([], late => work(late).catch((error: ReplicatorError) => {
+        if (!late.aborted && error.code !== codes.closed) errors.report(error)
+      }), { env: kernel.env, ms: LAST_FLUSH_MS })
+    await attempt(flush)
+    if (this.#confirmed !== null) await attempt(late => abortable(this.#saveConfirmed(), late))
+  }
+}
+
+function isReached ({ links }: Courier): boolean {
+  return links.some(({ connected, sends }) => connected && sends)
+}

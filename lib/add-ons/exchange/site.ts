@@ -1,0 +1,295 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { WaitOptions } from '../../base/wait.ts'
+import { Conditions } from '../../base/wait.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { isLegacyOwnKey } from '../../store/own-keys.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
+import { DataChecks, UncheckedError } from './data-checks.ts'
+import type { Draft } from './draft.ts'
+import { EditQueue } from './edits.ts'
+import { Export, exportLatest } from './export.ts'
+import { applyInbox, restoreInbox, takePiece } from './inbox.ts'
+import type { Unfinished } from './local.ts'
+import { versionLocalWrites } from './local.ts'
+import { checkHeader, checkPiece } from './model/admission.ts'
+import type { Header, Remainder } from './model/delta.ts'
+import { canContinue, decodePiece, ID_BYTES } from './model/delta.ts'
+import type { Head } from './model/head.ts'
+import { beginAudit, isWhole } from './model/head.ts'
+import { after } from './model/records.ts'
+import type { Vector } from './model/vector.ts'
+import { covers, EMPTY, intersection } from './model/vector.ts'
+import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
+import { interruptedIn, remainderFor } from './parked.ts'
+import type { Scope } from './scope.ts'
+import type { Work } from './steps.ts'
+import { newHead, Steps } from './steps.ts'
+import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
+
+/** After so many conflicts, an import stores its versions without showing them. */
+const CONFLICTS_MAX = 3
+/** What a version takes in a delta beside its key and value. */
+const ITEM_BYTES = 24
+
+/** Called when the step has nothing more urgent to do. Null: it has no room, so try another. */
+type Task<Result> = (draft: Draft, attempt: number) => Promise<Result | null>
+
+/** One exchange on one node, while its database is open: decides what each step does. */
+export class Site implements Replica {
+  readonly steps: Steps
+  readonly edits: EditQueue = new EditQueue(this)
+  revision = 0
+  /** The newest that this node has seen. */
+  head: Head | null = null
+  /** The log may soon leave the head behind, so the next step stores it. */
+  isLate = false
+  readonly #kernel: Kernel
+  readonly #scope: Scope
+  readonly #signal: AbortSignal
+  readonly #changed: Conditions
+  readonly #checks: DataChecks
+  readonly #unfinished: Unfinished = { group: null }
+  /** The next call of `settle()`, until it begins: callers until then share it. */
+  #settling: Promise<Head> | null = null
+
+  /** `signal`: no step begins once it has aborted. */
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+    this.#kernel = kernel
+    this.#scope = scope
+    this.#signal = signal
+    this.#changed = new Conditions(scope.env)
+    this.#checks = new DataChecks(kernel, scope, signal)
+    this.steps = new Steps(kernel, scope, signal, head => {
+      this.head = head
+      if (head.scan === null) this.#checks.mayRescan = false
+      onHead(head)
+    })
+  }
+
+  get name (): string { return this.#scope.name }
+
+  get site (): string { return this.#scope.site }
+
+  get cluster (): string { return this.#kernel.cluster }
+
+  get members (): number { return this.#kernel.members }
+
+  get env (): Scope['env'] { return this.#scope.env }
+
+  /** The range or the head was written. */
+  onChange (): void {
+    this.revision++
+    this.#changed.check()
+  }
+
+  changed (revision: number, options?: WaitOptions): Promise<boolean> {
+    return this.#changed.until(() => this.revision !== revision, options)
+  }
+
+  /** Resolves with a whole head that has a version of every write before the call. */
+  settle (): Promise<Head> {
+    const { current } = this.steps
+    if (current !== null && isWhole(current) && !this.isLate) return Promise.resolve(current)
+    this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
+      for (let target: number | undefined; ;) {
+        const { head, snapshot } = await this.#step(null)
+        target ??= snapshot.position
+        assertNotHeld(head, this.name)
+        if (isWhole(head) && head.place.first > target) return head
+      }
+    })
+    return this.#settling
+  }
+
+  async standing (): Promise<Standing> {
+    const { vector, bytes, keys, inbox, parked = [] } = await this.settle()
+    const arriving = inbox && { id: inbox.id, pieces: inbox.pieces }
+    return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: arriving, parked: parked.map(({ id }) => id) }
+  }
+
+  unpark (id: string): Promise<number> { return this.perform(draft => restoreInbox(draft, id)) }
+
+  async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<Outgoing | null> {
+    for (;;) {
+      const head = await this.settle()
+      if (covers(since, head.vector)) return null
+      const { latest } = this.steps
+      const isLatest = latest?.draft.head.stamp === head.stamp
+      const quick = isLatest ? exportLatest(latest, this.#headerOf(head, since, id)) : null
+      if (quick !== null) return quick
+      await this.#checks.beforeExport(since, head.vector)
+      const outgoing = await this.steps.export(snapshot => this.#exportAt(snapshot, since, id))
+      if (outgoing !== null) return outgoing
+    }
+  }
+
+  check (header: Header): void { checkHeader(header, this.#scope) }
+
+  get hasInterrupted (): boolean {
+    return this.#scope.canPark && this.head !== null && interruptedIn(this.head).length > 0
+  }
+
+  remainder (sender: Vector): Promise<Remainder | null> {
+    return this.steps.alone(() => this.steps.read(async snapshot => {
+      const stored = await this.steps.heads.at(snapshot)
+      return stored?.head.wiping === null ? await remainderFor(snapshot, this.#scope.keys, stored.head, sender) : null
+    }))
+  }
+
+  async exportRemainder (remainder: Remainder): Promise<Outgoing | null> {
+    const { since, rest } = remainder
+    const open = async (snapshot: RawSnapshot): Promise<Outgoing | null> => {
+      const { head } = await this.steps.heads.at(snapshot) ?? {}
+      if (head === undefined || !isWhole(head) || !canContinue(remainder, head)) return null
+      const header = this.#headerOf(head, since, toHex(this.env.randomBytes(ID_BYTES)))
+      return new Export(snapshot, this.#scope, header, head.offset, rest)
+    }
+    for (let head = await this.settle(); canContinue(remainder, head); head = await this.settle()) {
+      if (covers(since, head.vector)) break
+      await this.#checks.beforeExport(since, head.vector)
+      const outgoing = await this.steps.export(open)
+      if (outgoing !== null) return outgoing
+    }
+    return null
+  }
+
+  async receive (header: Header, bytes: Uint8Array, continues?: Remainder): Promise<Receipt> {
+    const piece = decodePiece(bytes)
+    let isChecked = false
+    const receipt = await this.perform(async draft => {
+      // The site's schema is known only now.
+      this.check(header)
+      if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
+      isChecked = true
+      return await takePiece(draft, header, piece, bytes, continues)
+    })
+    if (receipt !== 'applied') return receipt
+    const head = covers(this.head?.vector ?? EMPTY, header.vector) ? this.head as Head : await this.settle()
+    if (head.lists.pending.count > 0) await this.showAll('pending')
+    // A reset may have come in between.
+    return covers(head.vector, header.vector) ? receipt : 'stale'
+  }
+
+  /** Does all that is due, and resolves with the milliseconds until more is. */
+  async upkeep (): Promise<number> {
+    for (;;) {
+      const { head, author } = await this.perform(async draft => {
+        await doWhatIsDue(draft)
+        return draft
+      })
+      const waitMs = nextDue(head, this.#scope) - author.now
+      if (waitMs > 0) return waitMs
+    }
+  }
+
+  /** Shows each row of a list once. A batch that conflicts is halved, so a hot key holds up no other. */
+  async showAll (list: 'pending' | 'conflicts'): Promise<void> {
+    let from: Uint8Array | null = this.#scope.range[0]
+    while (from !== null) {
+      const start: Uint8Array = from
+      ;({ from } = await this.perform(async (draft, attempt): Promise<{ from: Uint8Array | null } | null> => {
+        const share = this.#scope.batchKeys / 2 ** attempt
+        const limit = Math.ceil(share)
+        const keys = draft.head.lists[list].count === 0 ? [] : await listedFrom(draft, list, start, limit)
+        if (keys.length === 0) return { from: null }
+        const isHot = share < 2 ** -CONFLICTS_MAX
+        const last = keys[isHot ? 0 : await draft.show(await draft.load(keys)) - 1]
+        return last === undefined ? null : { from: after(last) }
+      }))
+    }
+  }
+
+  /** Goes on, whatever was deleted before the call. */
+  async accept (): Promise<void> {
+    await this.settle().catch((error: ReplicatorError) => { if (error.code !== codes.exchangeHeld) throw error })
+    await this.steps.run(async draft => {
+      if (draft.head.isHeld) draft.isDirty = true
+      draft.head.isHeld = false
+      return undefined
+    })
+  }
+
+  /** Deletes the state; for a reset, the data too. If this is interrupted, any later step goes on with it. */
+  async wipe (kind: 'reset' | 'purge'): Promise<void> {
+    let { head } = await this.steps.run(draft => this.#wipe(draft), kind)
+    while (head.wiping !== null) {
+      // Another node may have finished it.
+      const work: Work = async draft => draft.head.wiping === null ? undefined : await this.#wipe(draft)
+      ;({ head } = await this.steps.run(work, kind === 'purge' ? kind : null))
+    }
+  }
+
+  /** Runs steps until one has done the task. */
+  async perform<Result> (task: Task<Result>): Promise<Result> {
+    for (;;) {
+      const { head, result } = await this.#step(task)
+      assertNotHeld(head, this.name)
+      if (result !== null) return result
+    }
+  }
+
+  async #step<Result> (
+    task: Task<Result> | null
+  ): Promise<{ head: Head, snapshot: RawSnapshot, result: Result | null }> {
+    let result: Result | null = null
+    const { head, snapshot } = await this.#runChecked(async (draft, attempt) => {
+      const { head } = draft
+      result = null
+      draft.isDirty ||= this.isLate
+      this.isLate = false
+      if (head.wiping !== null) return await this.#wipe(draft)
+      const wasAuditing = head.audit !== null
+      // What was written while this node ran no exchange may be an accident.
+      if (this.head === null) beginAudit(head)
+      const isCurrent = await versionLocalWrites(draft, this.#unfinished, this.#checks)
+      draft.isDirty ||= wasAuditing
+      if (!isCurrent || head.isHeld) return undefined
+      if (head.inbox?.next != null) await applyInbox(draft, head.inbox, head.inbox.next)
+      else if (task !== null) result = await task(draft, attempt)
+      if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
+      return undefined
+    })
+    return { head, snapshot, result }
+  }
+
+  async #runChecked (work: Work): Promise<Draft> {
+    for (;;) {
+      try {
+        return await this.steps.run(work)
+      } catch (error) {
+        if (!(error instanceof UncheckedError)) throw error
+      }
+      await this.#checks.beforeRescan()
+    }
+  }
+
+  async #wipe (draft: Draft): Promise<'erase' | undefined> {
+    if (!await wipe(draft)) return undefined
+    if (draft.head.wiping === 'purge') return 'erase'
+    Object.assign(draft.head, newHead(draft.snapshot, this.#scope))
+    return undefined
+  }
+
+  /** Null if a step has come in between, and left no whole head. */
+  async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<Outgoing | null> {
+    const { head } = await this.steps.heads.at(snapshot) ?? {}
+    if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
+    return new Export(snapshot, this.#scope, this.#headerOf(head, known, id), head.offset)
+  }
+
+  #headerOf ({ vector, horizon }: Head, known: Vector, id: string): Header {
+    const { name, range, site, schema } = this.#scope
+    const since = intersection(vector, known)
+    return { id, name, range, schema: schema.current, site, since, vector, horizon }
+  }
+}
+
+function assertNotHeld ({ isHeld }: Head, name: string): void {
+  if (!isHeld) return
+  throw new ReplicatorError(
+    codes.exchangeHeld,
+    `Most keys of the exchange ${JSON.stringify(name)} were deleted while it was not running: ` +
+      'call accept() to delete them at all sites, or reset() to get them back'
+  )
+}

@@ -1,0 +1,223 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { sleep } from '../../base/wait.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
+import { compareBytes, WireError } from '../../wire/bytes.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Outgoing } from './courier.ts'
+import { Draft } from './draft.ts'
+import type { Latest } from './export.ts'
+import { latestOf, spooled } from './export.ts'
+import type { Stored } from './heads.ts'
+import { Heads, register, RESTORING } from './heads.ts'
+import { ID_BYTES } from './model/delta.ts'
+import type { Head } from './model/head.ts'
+import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
+import { union, WRITER_BYTES } from './model/vector.ts'
+import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
+import type { Scope } from './scope.ts'
+
+/** The records of all exchanges begin with this. */
+export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
+const CLAIM_MS_MIN = 50
+const PAUSE_MS_MAX = 50
+
+/** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
+export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefined>
+
+/**
+ * Runs the one kind of transaction that changes an exchange. Each reads and writes the head, so steps exclude each
+ * other on all nodes of the site, without a lock. On this node they run one after the other.
+ */
+export class Steps {
+  readonly heads: Heads
+  latest: Latest | null = null
+  readonly #kernel: Kernel
+  readonly #scope: Scope
+  readonly #signal: AbortSignal
+  readonly #onHead: (head: Head) => void
+  /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
+  #began: number | null = null
+  /** Never stored in the database: a site that is restored or cloned must not use its dots again. */
+  #lastDot = { writer: '', counter: -1 }
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** `signal`: ends the step that is under way, and no other begins. */
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+    this.heads = new Heads(kernel, scope, signal)
+    this.#kernel = kernel
+    this.#scope = scope
+    this.#signal = signal
+    this.#onHead = onHead
+    // If this rejects, the run has ended before its first step.
+    kernel.readyPosition(signal).then(position => { this.#began ??= position }, () => {})
+  }
+
+  /** The head, if nothing can have been written since its last step; else null. */
+  get current (): Head | null {
+    const { head } = this.heads.last ?? {}
+    const isCurrent = head !== undefined && head.place.first - 1 === this.#kernel.currentPosition
+    return isCurrent && !this.#signal.aborted ? head : null
+  }
+
+  /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
+  alone<Result> (fn: () => Promise<Result>): Promise<Result> {
+    const result = this.#last.then(fn)
+    this.#last = Promise.allSettled([result])
+    return result
+  }
+
+  /** One step, which runs again after a conflict. `wiping`: it begins that, whatever head is stored. */
+  run (work: Work, wiping: Head['wiping'] = null): Promise<Draft> {
+    return this.alone(async () => {
+      for (let attempt = 0; ; attempt++) {
+        this.#signal.throwIfAborted()
+        const draft = await this.read(async snapshot => await this.#attempt(snapshot, work, attempt, wiping))
+        if (draft !== null) return draft
+        if (attempt > 1) await sleep(this.#scope.env, Math.min(attempt, PAUSE_MS_MAX), this.#signal)
+      }
+    })
+  }
+
+  /** Calls `fn` with a new snapshot, and closes that. Null if another node has changed the exchange under it. */
+  async read<Result> (fn: (snapshot: RawSnapshot) => Promise<Result>): Promise<Result | null> {
+    const snapshot = await this.#kernel.snapshot(this.#signal)
+    try {
+      const before = snapshot.isIsolated ? null : await this.heads.bytesAt(snapshot)
+      const [outcome] = await Promise.allSettled([fn(snapshot)])
+      // A step that has committed was validated by the coordinator. One that may have must not run a second time.
+      const isValid = before === null ||
+        (outcome.status === 'fulfilled' ? snapshot.hasCommitted : outcome.reason?.outcome === 'unknown')
+      if (!isValid && compareBytes(before, await this.heads.bytesAt(snapshot)) !== 0) return null
+      if (outcome.status === 'fulfilled') return outcome.value
+      throw outcome.reason instanceof WireError ? corruptError(outcome.reason) : outcome.reason
+    } finally {
+      await snapshot.close()
+    }
+  }
+
+  /** Opens a delta on a new snapshot, which it then owns. On a store without snapshots, reads it all into memory. */
+  async export (open: (snapshot: RawSnapshot) => Promise<Outgoing | null>): Promise<Outgoing | null> {
+    if (this.#kernel.db.supports.explicitSnapshots !== true) {
+      return await this.alone(() => this.read(async snapshot => {
+        const source = await open(snapshot)
+        return source && await spooled(source)
+      }))
+    }
+    const snapshot = await this.#kernel.snapshot(this.#signal)
+    let outgoing: Outgoing | null = null
+    try {
+      return (outgoing = await open(snapshot))
+    } finally {
+      if (outgoing === null) await snapshot.close()
+    }
+  }
+
+  /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
+  async handOverWriter (): Promise<void> {
+    const { writer, counter } = this.#lastDot
+    this.#lastDot = { writer: '', counter: -1 }
+    if (counter > 0) await this.#kernel.tickets.issue(this.#scope.name, `${writer} ${counter}`)
+  }
+
+  /** The writer of the last run, if that has ended cleanly. Only one copy of the database can get it. */
+  async #inheritWriter (): Promise<void> {
+    const ticket = await this.#kernel.tickets.redeem(this.#scope.name)
+    const [, writer, counter] = /^([0-9a-f]{16}) (\d+)$/.exec(ticket ?? '') ?? []
+    if (writer !== undefined) this.#lastDot = { writer, counter: Number(counter) }
+  }
+
+  /** Null after a conflict. */
+  async #attempt (snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
+    const { env, keys } = this.#scope
+    const began = env.now()
+    const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
+    const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
+    if (this.#lastDot.counter === -1) await this.#inheritWriter()
+    if ((head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter) this.#drawWriter()
+    const last = { ...this.#lastDot }
+    const draft = new Draft(snapshot, this.#scope, head, last)
+    // There is nothing left to purge.
+    if (wiping === 'purge' && head.wiping === null) return draft
+    const isErased = await work(draft, attempt) === 'erase'
+    if (stored === null && wiping !== 'purge') await register(draft)
+    if (!draft.isDirty && stored !== null) {
+      this.#keep({ ...stored, head }, snapshot, snapshot.position)
+      return draft
+    }
+
+    head.stamp = toHex(env.randomBytes(ID_BYTES))
+    if (last.counter > this.#lastDot.counter) head.vector = union(head.vector, new Map([[last.writer, last.counter]]))
+    const out = draft.finish()
+    const base = head.wiping === null ? baseFor(head, stored?.base ?? FIRST_BASE) : FIRST_BASE
+    if (base.id === head.stamp) out.add(keys.base, encodeBase(base))
+    const bytes = encodeHead(head, base)
+    out.add(keys.head, isErased ? null : bytes)
+    if (isErased) out.add(keys.registration, null)
+    // Transactions of the program, and steps of other nodes, cannot keep it out for long.
+    const claimMs = attempt === 0 ? 0 : Math.ceil(2 * (env.now() - began)) + CLAIM_MS_MIN
+    try {
+      await snapshot.commit(out.finish(), [keys.head, RESTORING, ...draft.guarded], draft.ranges, claimMs)
+    } catch (error) {
+      const { code, outcome } = error as ReplicatorError
+      if (code === codes.conflict) return null
+      // Another node may send these dots, and this site lose them after all.
+      if (outcome !== 'aborted') this.#drawWriter()
+      throw error
+    }
+    this.#lastDot = last
+    this.latest = stored && latestOf(stored.head, draft)
+    this.#keep(isErased ? null : { bytes, base, head }, snapshot, snapshot.position + 1)
+    return draft
+  }
+
+  /** The head, if a purge is under way. Any other is given up, so it may be damaged. */
+  async #purging (snapshot: RawSnapshot, wiping: 'reset' | 'purge'): Promise<Stored | null> {
+    const stored = await this.heads.at(snapshot).catch((error: ReplicatorError) => {
+      if (error instanceof WireError || error.code === codes.logCorrupt) return null
+      if (wiping === 'purge' && error.code === codes.exchangeMismatch) return null
+      throw error
+    })
+    return wiping === 'purge' && stored?.head.wiping === wiping ? stored : null
+  }
+
+  async #firstHead (snapshot: RawSnapshot, wiping: Head['wiping']): Promise<Head> {
+    const head = newHead(snapshot, this.#scope)
+    if (wiping === 'purge' && (await this.heads.bytesAt(snapshot)).length === 0) return head
+    const began = this.#began ?? Infinity
+    if (wiping !== null || began >= snapshot.position) return { ...head, wiping }
+    // What a restore has written meanwhile is old.
+    return await snapshot.wasWritten(RESTORING, began + 1) ? head : { ...head, place: snapshot.placeAt(began + 1) }
+  }
+
+  /** `end`: where the log ends if nothing but this step has been applied since its snapshot. */
+  #keep (stored: Stored | null, snapshot: RawSnapshot, end: number): void {
+    const isNewest = snapshot.applied === end
+    // Its own write needs no version.
+    if (isNewest && stored?.head.place.first === snapshot.position + 1) stored.head.place = snapshot.placeAt(end + 1)
+    this.#began = Infinity
+    this.heads.keep(stored, isNewest)
+    if (stored !== null) this.#onHead(stored.head)
+  }
+
+  #drawWriter (): void {
+    this.#lastDot = { writer: toHex(this.#scope.env.randomBytes(WRITER_BYTES)), counter: 0 }
+  }
+}
+
+/** That of a site that adopts all its data. */
+export function newHead (snapshot: RawSnapshot, { range }: Scope): Head {
+  const { position, stamp } = snapshot
+  return firstHead(snapshot.placeAt(position + 1), stamp.time, Math.max(1, stamp.age), range[0])
+}
+
+/** A copy. After a restore, the age of the log has begun anew: the site's clock goes on by the wall clock. */
+function withClockOf (snapshot: RawSnapshot, head: Head): Head {
+  if (snapshot.knows(head.place)) return { ...head }
+  return { ...head, offset: head.now + Math.max(0, snapshot.stamp.time - head.time) - snapshot.stamp.age }
+}
+
+function corruptError (cause: WireError): ReplicatorError {
+  const message = `A record of an exchange is damaged (${cause.message}): call reset() or purge() on it`
+  return new ReplicatorError(codes.logCorrupt, message, { cause })
+}

@@ -1,0 +1,179 @@
+import { sha256 } from '@noble/hashes/sha2.js'
+import type { ErrorCode } from '../../../base/errors.ts'
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { fixedLimits } from '../../../config/limits.ts'
+import { exchangeCluster } from '../../../net/kinds.ts'
+import type { Address, Identity, NetworkHandler, Session } from '../../../net/network.ts'
+import { WireError } from '../../../wire/bytes.ts'
+import { ownVersions } from '../../../wire/handshake.ts'
+import { toHex } from '../../../wire/hex.ts'
+import { nonceBytes } from '../../../wire/identity.ts'
+import type { ConversationParts } from './conversation.ts'
+import { Conversation } from './conversation.ts'
+import type { Peers } from './peers.ts'
+import { codeOf, reported } from './problems.ts'
+
+/** As the replicator's events of these names. */
+export interface StreamEvents {
+  readonly onConnect?: ((address: Address) => void) | undefined
+  readonly onDisconnect?: ((address: Address) => void) | undefined
+  readonly onReconnect?: ((address: Address) => void) | undefined
+  readonly onFail?: ((address: Address) => void) | undefined
+  /** A session has begun, or has ended with this knowledge of the other side. */
+  readonly onSession?: (() => void) | undefined
+  readonly onSessionEnd?: ((link: Conversation['link']) => void) | undefined
+  /** A setting that is no error, but has no effect. */
+  readonly onWarning?: ((warning: string) => void) | undefined
+}
+
+/** The network's handler: admits nodes of the same exchange, and keeps a conversation for each session. */
+export class Connections implements NetworkHandler {
+  readonly versions = ownVersions
+  /** By node id. */
+  readonly conversations = new Map<string, Conversation>()
+
+  readonly #parts: ConversationParts
+  readonly #peers: Peers
+  readonly #events: StreamEvents
+  readonly #onChange: () => void
+  readonly #identity: Identity
+  readonly #stopping = new Set<Promise<unknown>>()
+  #isClosed = false
+
+  /** `onChange`: a session has begun or ended, or more is known of an address. */
+  constructor (
+    parts: ConversationParts, peers: Peers, address: Address | null, events: StreamEvents, onChange: () => void
+  ) {
+    const { env, name } = parts.replica
+    this.#parts = parts
+    this.#peers = peers
+    this.#events = events
+    this.#onChange = onChange
+    this.#identity = {
+      id: toHex(env.randomBytes(16)),
+      start: 1,
+      history: [toHex(env.randomBytes(nonceBytes))],
+      cluster: exchangeCluster(name, toHex(sha256(new TextEncoder().encode(name)))),
+      address,
+      name: '',
+      observer: false
+    }
+  }
+
+  /** Resolves when no conversation uses the replica any more. The network has to be closed, too. */
+  async close (): Promise<void> {
+    this.#isClosed = true
+    for (const conversation of this.conversations.values()) conversation.end()
+    await Promise.all([...this.#stopping, ...[...this.conversations.values()].map(({ stopped }) => stopped)])
+  }
+
+  identify (): Identity { return this.#identity }
+
+  /** The handshake has refused other exchanges, and nodes of clusters. */
+  judge (peer: Identity): ErrorCode | null {
+    const isFull = this.conversations.size >= fixedLimits.exchangeSessions.value && !this.conversations.has(peer.id)
+    // Those that others open shall not keep this node from its own peers.
+    return isFull && !this.#peers.all.some(({ id }) => id === peer.id) ? codes.queueFull : null
+  }
+
+  frameBytesMaxOf (): number { return fixedLimits.frameBytes.value }
+
+  onSession (session: Session): void {
+    if (this.#isClosed) return
+    const { id } = session.peer
+    const conversation = new Conversation(session, this.#parts)
+    this.conversations.set(id, conversation)
+    this.#parts.site.refresh()
+    this.#onLocated(conversation)
+    this.#events.onSession?.()
+  }
+
+  onFrame (session: Session, body: Uint8Array): void {
+    try {
+      this.#conversationOf(session)?.onFrame(body)
+    } catch (cause) {
+      if (!(cause instanceof WireError)) throw cause
+      const message = `The other side of an exchange sent what the protocol does not allow: ${cause.message}`
+      this.onClose(session, new ReplicatorError(codes.protocol, message, { cause }))
+      session.close(codes.protocol)
+    }
+  }
+
+  onDrain (session: Session): void { this.#conversationOf(session)?.onDrain() }
+
+  onClose (session: Session, error: ReplicatorError): void {
+    const conversation = this.#conversationOf(session)
+    if (conversation === undefined) return
+    const { stopped, address } = conversation
+    this.conversations.delete(session.peer.id)
+    conversation.end()
+    this.#stopping.add(stopped)
+    void stopped.then(() => this.#stopping.delete(stopped))
+
+    // Pages come and go. If a peer stays away, dialling it fails, and that is reported.
+    const isFault = error.code === codes.protocol || error.code === codes.queueFull
+    const problem = isFault ? reported(this.#parts.errors, error) : { error }
+    for (const peer of this.#peers.all) {
+      if (peer.id === session.peer.id) Object.assign(peer, { problem, last: conversation.link })
+    }
+    this.#events.onSessionEnd?.(conversation.link)
+    this.#onChange()
+    if (address !== null) this.#events.onDisconnect?.(address)
+  }
+
+  onResolve (address: Address, id: string): void {
+    const peer = this.#peers.at(address)
+    if (peer === undefined) return
+    if (peer.id !== id) peer.last = null
+    peer.id = id
+    const conversation = this.conversations.get(id)
+    if (conversation === undefined) this.#onChange()
+    else this.#onLocated(conversation)
+  }
+
+  onError (error: Error, address: Address | null): void {
+    const peer = address === null ? undefined : this.#peers.at(address)
+    if (peer === undefined || this.#isConnected(peer.address)) {
+      // A health check, or one of two crossing connections.
+      if (codeOf(error) !== codes.connectionLost) reported(this.#parts.errors, error)
+      return
+    }
+    peer.problem = reported(this.#parts.errors, error)
+    this.#peers.onUnreachable(peer.address)
+    this.#onChange()
+  }
+
+  onReconnect (address: Address): void {
+    if (!this.#isConnected(address)) this.#events.onReconnect?.(address)
+  }
+
+  onFail (address: Address): void { this.#events.onFail?.(address) }
+
+  /** `onError` follows. */
+  onRefused (): void {}
+
+  /** A courier advertises no addresses, so it need not learn its own. */
+  onDialledAs (): void {}
+
+  #onLocated (conversation: Conversation): void {
+    const { session } = conversation
+    const peers = this.#peers.all.filter(({ id }) => id === session.peer.id)
+    for (const peer of peers) {
+      this.#parts.errors.clear(peer.problem?.error)
+      peer.problem = null
+    }
+    this.#onChange()
+    if (conversation.address !== null) return
+    conversation.address = session.address ?? session.peer.address ?? peers[0]?.address ?? null
+    if (conversation.address !== null) this.#events.onConnect?.(conversation.address)
+  }
+
+  #isConnected (address: Address): boolean {
+    return this.conversations.has(this.#peers.at(address)?.id ?? '')
+  }
+
+  #conversationOf (session: Session): Conversation | undefined {
+    const conversation = this.conversations.get(session.peer.id)
+    return conversation?.session === session ? conversation : undefined
+  }
+}

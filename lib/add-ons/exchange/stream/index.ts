@@ -1,0 +1,178 @@
+/** Carries deltas over streams: TCP, TLS, WebSocket, MessagePort. See `spec/exchange-stream.md`. */
+import { ErrorReporter } from '../../../base/error-reporter.ts'
+import type { ListenOptions } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { abortError } from '../../../base/abort-error.ts'
+import { closedError } from '../../../base/errors.ts'
+import { Conditions, withSignal } from '../../../base/wait.ts'
+import type { Internals, ServedNetwork } from '../../../replicator/internals.ts'
+import { fixedLimits } from '../../../config/limits.ts'
+import { keyOf } from '../../../net/links/dial-set.ts'
+import type { Address, SecretUse } from '../../../net/network.ts'
+import type { Listener } from '../../../net/stream-network.ts'
+import type { PeerAddress, ReplicatorOptions } from '../../../config/options.ts'
+import { readOptions } from '../../../config/read-options.ts'
+import { readAddress } from '../../../config/read-peers.ts'
+import type { Courier, CourierHost, Link } from '../courier.ts'
+import type { Vector } from '../model/vector.ts'
+import type { StreamEvents } from './connections.ts'
+import { Connections } from './connections.ts'
+import type { Conversation } from './conversation.ts'
+import type { Peer } from './peers.ts'
+import { Peers } from './peers.ts'
+import { asError, isLasting } from './problems.ts'
+import { Shelf } from './shelf.ts'
+import { SiteState } from './site-state.ts'
+import { Turns } from './turns.ts'
+
+export type { StreamEvents }
+
+export type StreamOptions =
+  Pick<ReplicatorOptions, 'peers' | 'transport' | 'secret' | 'host' | 'port' | 'failAfter' | 'failureTimeoutMs'>
+
+export class StreamCourier implements Courier {
+  readonly #network: ServedNetwork
+  readonly #site: SiteState
+  readonly #shelf: Shelf
+  readonly #peers: Peers
+  readonly #connections: Connections
+  /** For changes of sessions and addresses. */
+  readonly #waits: Conditions
+  readonly #stop = new AbortController()
+  readonly #readAddress: (peer: PeerAddress) => Address
+  /** What is known of a peer before it has answered. */
+  readonly #unknown: Omit<Link, 'to'>
+  #closing: Promise<void> | null = null
+
+  /** Throws a TypeError on a wrong option. */
+  constructor (host: CourierHost, options: StreamOptions, internals: Internals, events: StreamEvents = {}) {
+    const { replica, replica: { env }, direction } = host
+    const { peers, transport, secret, port, failAfter, failureTimeoutMs } = options
+    const warn = (warning: string): void => { events.onWarning?.(warning) }
+    const settings =
+      readOptions({ peers, transport, secret, host: options.host, port, failAfter, failureTimeoutMs }, warn)
+    this.#readAddress = peer => readAddress(peer, '', settings.transport === null, warn)
+    this.#network = internals.network(settings, env)
+    this.#waits = new Conditions(env)
+    const sends = direction !== 'pull'
+    this.#unknown = {
+      kind: 'stream', site: null, connected: false, lastContact: null, vector: null, sends, error: null
+    }
+
+    const errors = new ErrorReporter(env, error => { if (this.#closing === null) host.onError(error) })
+    const onChange = (): void => { this.#waits.check() }
+    const site = this.#site = new SiteState(replica, this.#stop.signal, {
+      isNeeded: () => this.#connections.conversations.size > 0,
+      onChange: () => { for (const conversation of this.#conversations) conversation.onChange() },
+      onRead: error => { for (const conversation of this.#conversations) conversation.onRead(error) }
+    })
+    const shelf = this.#shelf = new Shelf(env, error => { errors.report(asError(error)) })
+    const parts = { replica, direction, site, shelf, errors, turns: new Turns(fixedLimits.exchangePieces.value) }
+    this.#peers = new Peers(this.#network, settings, env, internals.resolver, errors, onChange)
+    this.#connections = new Connections(parts, this.#peers, settings.address, events, onChange)
+    this.#network.start(this.#connections)
+    this.#peers.start()
+  }
+
+  get links (): Link[] {
+    const kind = 'stream'
+    const inbound = new Set(this.#conversations)
+    const dialled = this.#others.map((peer): Link => {
+      const [to, conversation] = [keyOf(peer.address), this.#conversationAt(peer)]
+      if (conversation === undefined) return { ...this.#unknown, ...peer.last, to, error: peer.problem?.error ?? null }
+      inbound.delete(conversation)
+      return { kind, to, ...conversation.link }
+    })
+    const { missing, lookUpError: error } = this.#peers
+    const names = missing.length === 0 && error !== null ? [''] : missing
+    return [
+      ...dialled,
+      ...names.map(to => ({ ...this.#unknown, to, error })),
+      ...[...inbound].map(({ address, link }): Link => ({ kind, to: address === null ? '' : keyOf(address), ...link }))
+    ]
+  }
+
+  get secrets (): SecretUse[] { return this.#network.secrets ?? [] }
+
+  async listen (options: number | ListenOptions): Promise<Listener> {
+    if (this.#closing !== null) throw closedError('replicator')
+    return await this.#network.listen(options)
+  }
+
+  createServer (): Duplex { return this.#network.createServer() }
+
+  /** Returns the address as it was read. */
+  addPeer (peer: PeerAddress): Address {
+    const address = this.#readAddress(peer)
+    if (this.#closing !== null) throw closedError('replicator')
+    this.#peers.add(address)
+    return address
+  }
+
+  async flush (vector: Vector, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) throw abortError('The flush was aborted by its signal', signal.reason)
+    // The signal ends the other waits when one has failed.
+    await withSignal([signal], async signal => {
+      const flushes = new Map<Conversation, Promise<boolean>>()
+      const flush = async (conversation: Conversation): Promise<boolean> => {
+        if (!flushes.has(conversation)) flushes.set(conversation, conversation.flush(vector, signal))
+        return await flushes.get(conversation) === true
+      }
+      await Promise.all([...[...this.#conversations].map(flush), this.#flushPeers(flush, signal)])
+    })
+    if (this.#closing !== null) throw closedError('replicator')
+  }
+
+  async close (): Promise<void> {
+    await (this.#closing ??= this.#close())
+  }
+
+  async #close (): Promise<void> {
+    this.#stop.abort()
+    this.#peers.stop()
+    this.#waits.end(closedError('replicator'))
+    await Promise.all([this.#connections.close(), this.#network.close(), this.#site.stopped])
+    await this.#shelf.close()
+  }
+
+  /** Waits for each dialled address, over as many sessions as it takes. */
+  async #flushPeers (flush: (conversation: Conversation) => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    const peers = this.#peers
+    const earlier = new Set(peers.all.map(({ problem }) => problem))
+    const flushPeer = async (peer: Peer): Promise<void> => {
+      const isGone = (): boolean => peers.at(peer.address) !== peer || peer.id === this.#connections.identify().id
+      for (;;) {
+        await this.#waits.until(() => {
+          if (this.#closing !== null) throw closedError('replicator')
+          if (isGone() || this.#conversationAt(peer) !== undefined) return true
+          if (peer.problem !== null && !earlier.has(peer.problem) && isLasting(peer.problem.error)) {
+            throw peer.problem.error
+          }
+          return false
+        }, { signal })
+        if (isGone()) return
+        const conversation = this.#conversationAt(peer)
+        if (conversation !== undefined && await flush(conversation)) return
+      }
+    }
+
+    // A name may lead to other addresses meanwhile.
+    for (const done = new Set<Peer>(); ;) {
+      await this.#waits.until(() => {
+        if (peers.lookUpError !== null && isLasting(peers.lookUpError)) throw peers.lookUpError
+        return peers.missing.length === 0 || peers.all.some(peer => !done.has(peer))
+      }, { signal })
+      const due = peers.all.filter(peer => !done.has(peer))
+      if (due.length === 0 && peers.missing.length === 0) return
+      for (const peer of due) done.add(peer)
+      await Promise.all(due.map(flushPeer))
+    }
+  }
+
+  get #conversations (): Iterable<Conversation> { return this.#connections.conversations.values() }
+
+  /** The dialled addresses, but those that lead to this node. */
+  get #others (): Peer[] { return this.#peers.all.filter(({ id }) => id !== this.#connections.identify().id) }
+
+  #conversationAt ({ id }: Peer): Conversation | undefined { return this.#connections.conversations.get(id ?? '') }
+}

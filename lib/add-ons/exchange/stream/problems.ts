@@ -1,0 +1,59 @@
+/** The errors of a stream courier: which of them last, and how they cross the wire. */
+import type { ErrorReporter } from '../../../base/error-reporter.ts'
+import type { ErrorCode } from '../../../base/errors.ts'
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import type { Message, Task } from './messages.ts'
+import { CODE_BYTES_MAX, REASON_BYTES_MAX } from './messages.ts'
+
+type Failed = Extract<Message, { type: 'failed' }>
+
+/** One occurrence of an error: each retry that fails makes a new one, so `flush()` can tell it from an earlier one. */
+export interface Problem {
+  readonly error: Error
+}
+
+const LASTING: readonly ErrorCode[] = [
+  codes.exchangeMismatch, codes.exchangeHeld, codes.upgrade, codes.tooLarge,
+  codes.unauthorized, codes.version, codes.notSupported
+]
+
+const VERBS: Record<Task, string> = { read: 'read its state', import: 'import from here', export: 'send here' }
+
+export function codeOf (error: Error): string {
+  const { code } = error as { code?: unknown }
+  return typeof code === 'string' ? code : ''
+}
+
+export function asError (thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown))
+}
+
+/** No retry fixes it before someone changes one of the sites. */
+export function isLasting (error: Error): boolean {
+  return LASTING.some(code => code === codeOf(error))
+}
+
+/** The same delta would fail again. */
+export function isRefusal (error: Error): boolean {
+  return isLasting(error) || codeOf(error) === codes.exchangeDamaged
+}
+
+export function failedMessage (task: Task, error: Error): Failed {
+  const cut = (text: string, bytesMax: number): string => text.slice(0, Math.floor(bytesMax / 3))
+  const code = /^\w+$/.test(codeOf(error)) ? codeOf(error).slice(0, CODE_BYTES_MAX) : ''
+  return { type: 'failed', task, code, reason: cut(error.message, REASON_BYTES_MAX) }
+}
+
+/** Only refusals keep their code: LEVEL_REPLICATOR_CLOSED, say, would be taken to mean this site. */
+export function remoteError (site: string, { task, code, reason }: Failed): ReplicatorError {
+  const kept = [...LASTING, codes.exchangeDamaged].find(known => known === code)
+  const aside = kept === undefined && code !== '' ? ` (${code})` : ''
+  const message = `Site '${site}' cannot ${VERBS[task]}${aside}: ${reason}`
+  return new ReplicatorError(kept ?? codes.connectionLost, message.replace(/\p{Cc}/gu, ' '))
+}
+
+/** Reports an error, unless it is a repetition, and returns this occurrence of it. */
+export function reported (errors: ErrorReporter, error: Error): Problem {
+  errors.report(error)
+  return { error }
+}

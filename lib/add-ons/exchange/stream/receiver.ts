@@ -1,0 +1,146 @@
+import { fixedLimits } from '../../../config/limits.ts'
+import { WireError } from '../../../wire/bytes.ts'
+import type { Replica } from '../courier.ts'
+import type { Header, HeaderBase, Remainder } from '../model/delta.ts'
+import { damagedError, decodeHeader } from '../model/delta.ts'
+import type { Line } from './line.ts'
+import { CONTINUING_VERSION } from './messages.ts'
+import type { Ending } from './pacing.ts'
+import { costOf, sequelOf } from './pacing.ts'
+import { asError, isRefusal } from './problems.ts'
+import type { SiteState } from './site-state.ts'
+
+/** One `want`, and what has arrived for it. */
+interface Request {
+  readonly number: number
+  /** What it has offered to have continued; null again if the answer is a new delta. */
+  remainder: Remainder | null
+  /** With the vectors that were its base when it arrived. */
+  header: { readonly bytes: Uint8Array, readonly base: HeaderBase } | null
+  /** Not stored yet, oldest first. */
+  readonly pieces: Array<{ readonly bytes: Uint8Array, readonly isLast: boolean }>
+  /** Of the pieces that were given to the replica. */
+  bytes: number
+  isAborted: boolean
+}
+
+/** Asks the other side for one delta after the other, and gives their pieces to the replica. */
+export class Receiver {
+  readonly #replica: Replica
+  readonly #site: SiteState
+  readonly #line: Line
+  #asked = 0
+  /** Null between requests: pieces that were under way then are dropped. */
+  #request: Request | null = null
+
+  constructor ({ replica, site }: { replica: Replica, site: SiteState }, line: Line) {
+    this.#replica = replica
+    this.#site = site
+    this.#line = line
+  }
+
+  onDelta (number: number, bytes: Uint8Array, isContinuation: boolean): void {
+    const request = this.#request
+    if (request?.number !== number || request.header !== null || (isContinuation && request.remainder === null)) {
+      throw new WireError('a delta that was not asked for')
+    }
+    if (!isContinuation) request.remainder = null
+    request.header = { bytes, base: this.#line.theirs }
+  }
+
+  onPiece (bytes: Uint8Array, isLast: boolean): void {
+    const request = this.#request
+    if (request === null || request.header === null) return
+    const waiting = request.pieces.reduce((sum, piece) => sum + costOf(piece.bytes), 0)
+    if (waiting >= fixedLimits.exchangeWindowBytes.value) throw new WireError('more pieces than the window')
+    request.pieces.push({ bytes, isLast })
+  }
+
+  onAbort (number: number): void {
+    if (this.#request?.number === number) this.#request.isAborted = true
+  }
+
+  /** Resolves when the line has ended, and the replica is not used any more. */
+  async run (): Promise<void> {
+    const [line, site] = [this.#line, this.#site]
+    let last: Ending | null = null
+    let repeats = 0
+    // After a delta that was applied, its header says all that is new.
+    while (last === 'applied' ? !line.isOver : await line.until(site.refresh())) {
+      const mayContinue = last !== 'applied' && this.#replica.hasInterrupted === true
+      const remainder = mayContinue ? await this.#remainder() : null
+      const request = this.#ask(last === 'applied' ? null : site.inbox, remainder)
+      await line.until(() => request.header !== null || request.isAborted)
+      const { hurries } = line
+      const ending = await this.#take(request).catch(thrown => this.#fail(asError(thrown)))
+      this.#request = null
+      repeats = ending === last ? repeats + 1 : 0
+      last = ending
+      if (ending === 'applied') continue
+
+      const { pauseMs, mayResume } = sequelOf(ending, repeats, request.bytes)
+      line.sendWithVector({ type: 'stop', mayResume })
+      if (ending === 'busy') await this.#awaitInbox(pauseMs, hurries)
+      else await line.pause(pauseMs, hurries)
+    }
+  }
+
+  /** Which one the other side can continue depends on its vector. */
+  async #remainder (): Promise<Remainder | null> {
+    const line = this.#line
+    // The other side may be waiting in the same way.
+    line.sendWithVector()
+    if (!await line.until(() => line.version > 0) || line.version < CONTINUING_VERSION) return null
+    return await this.#replica.remainder?.(line.theirs.vector).catch((thrown: unknown) => {
+      this.#fail(asError(thrown))
+      return null
+    }) ?? null
+  }
+
+  #ask (resume: SiteState['inbox'], remainder: Remainder | null): Request {
+    const request = { number: ++this.#asked, remainder, header: null, pieces: [], bytes: 0, isAborted: false }
+    this.#request = request
+    const offer = remainder === null ? [] : [{ type: 'remainder', remainder } as const]
+    this.#line.sendWithVector(...offer, { type: 'want', request: request.number, resume })
+    return request
+  }
+
+  async #take (request: Request): Promise<Ending> {
+    const line = this.#line
+    let header: Header | undefined
+    while (await line.until(() => request.pieces.length > 0 || request.isAborted)) {
+      const [piece] = request.pieces
+      if (piece === undefined || request.header === null) break
+      header ??= decodeHeader(request.header.bytes, request.header.base)
+      request.bytes += piece.bytes.length
+      const receipt = await this.#replica.receive(header, piece.bytes, request.remainder ?? undefined)
+      request.pieces.shift()
+
+      if (receipt === 'applied' || receipt === 'known') {
+        this.#site.learn(header.vector)
+        line.recover('import')
+        line.wake()
+      }
+      if (receipt !== 'stored') return receipt
+      if (piece.isLast) throw damagedError('it ends before its last piece')
+      const problem = line.problems.get('import')
+      // A refusal may be for a later piece.
+      if (problem !== undefined && !isRefusal(problem.error)) line.recover('import')
+      line.send({ type: 'stored' })
+    }
+    return 'aborted'
+  }
+
+  #fail (error: Error): Ending {
+    this.#line.fail('import', error)
+    return isRefusal(error) ? 'refused' : 'failed'
+  }
+
+  /** Waits until the delta that is in the way has left the inbox. If none is there, it has just left. */
+  async #awaitInbox (timeoutMs: number, hurries: number): Promise<void> {
+    const [line, site] = [this.#line, this.#site]
+    if (!await line.until(site.refresh())) return
+    const [id, { vector }] = [site.inbox?.id, site]
+    await line.pause(timeoutMs, hurries, () => id === undefined ? site.vector !== vector : site.inbox?.id !== id)
+  }
+}

@@ -1,0 +1,98 @@
+import { abortable, onAbort } from '../../../base/wait.ts'
+import type { LiveEvent } from '../format.ts'
+import { FORMAT } from '../format.ts'
+import { errorOf } from './error.ts'
+
+export type Fetch = (url: string, init: RequestInit & { headers: Record<string, string> }) => Promise<Response>
+
+export interface Settings {
+  readonly user: string
+  readonly fetch: Fetch
+  readonly renew: () => unknown
+  readonly timeoutMs: number
+}
+
+const AWAY = ': the server is away, or a proxy buffers the stream'
+/** The server sends its first event together with the headers. */
+const BUFFERED = ' after the headers: a proxy buffers the stream'
+
+/**
+ * The whole events of each chunk of one request; none for a heartbeat. It never ends but by throwing, and aborts
+ * `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, and not just that a token has expired.
+ */
+export async function * connect (
+  url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController
+): AsyncGenerator<LiveEvent[], never, void> {
+  const { signal } = attempt
+  let silenceMs = timeoutMs
+  /** `silence`: what it means if this takes too long. */
+  const wait = async <T>(promise: () => Promise<T>, silence: string): Promise<T> => {
+    const timer = setTimeout(() => { attempt.abort(new Error(`No answer for ${silenceMs} ms${silence}`)) }, silenceMs)
+    try {
+      return await abortable(promise(), signal)
+    } catch (error) {
+      const cause = signal.reason ?? error
+      throw errorOf('LEVEL_CONNECTION_LOST', `The connection failed: ${cause?.message}`, cause)
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+  try {
+    const headers = { accept: 'text/event-stream', ...position === '' ? {} : { 'last-event-id': position } }
+    const request = (): Promise<Response> => wait(() => fetch(url, { headers, signal, cache: 'no-store' }), AWAY)
+    let response = await request()
+    // Only the request right after a renewal is final: during an outage, the new token may expire as well.
+    if (isRefusal(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()
+    const reader = bodyOf(response).getReader()
+    // For a `fetch` that ignores its signal. This rejects if the stream has failed, which a read has told.
+    onAbort(signal, () => { reader.cancel().catch(() => {}) })
+    const decoder = new TextDecoder()
+    let isOpen = false
+    let rest = ''
+    for (;;) {
+      const { done, value } = await wait(() => reader.read(), isOpen ? AWAY : BUFFERED)
+      if (done) throw errorOf('LEVEL_CONNECTION_LOST', 'The server ended the stream')
+      const lines = decoder.decode(value, { stream: true }).split('\n')
+      lines[0] = rest + (lines[0] as string)
+      rest = lines.pop() as string
+      const events = lines.filter(line => line.startsWith('data:')).map(parse)
+      const [first] = events
+      if (!isOpen && first !== undefined) {
+        if (first?.type !== 'open' || first.format !== FORMAT) throw protocolError('The stream has an unknown format')
+        if (first.user !== user) {
+          throw errorOf('LEVEL_UNAUTHORIZED', "The stream is not that of the user in the option 'user'")
+        }
+        silenceMs += first.heartbeatMs
+        isOpen = true
+      }
+      yield events
+    }
+  } finally {
+    attempt.abort()
+  }
+}
+
+function isRefusal ({ status }: Response): boolean {
+  return status === 401 || status === 403
+}
+
+function bodyOf (response: Response): ReadableStream<Uint8Array> {
+  const { status, headers, body } = response
+  if (status === 200 && body !== null && headers.get('content-type')?.startsWith('text/event-stream')) return body
+  const message = `The server answered ${status}, and no event stream`
+  if (isRefusal(response)) throw errorOf('LEVEL_UNAUTHORIZED', message)
+  if (status >= 500 || status === 408 || status === 429) throw errorOf('LEVEL_CONNECTION_LOST', message)
+  throw protocolError(message)
+}
+
+function parse (line: string): LiveEvent {
+  try {
+    return JSON.parse(line.slice('data:'.length))
+  } catch {
+    throw protocolError('An event is not JSON')
+  }
+}
+
+function protocolError (message: string): Error {
+  return errorOf('LEVEL_PROTOCOL_ERROR', message)
+}

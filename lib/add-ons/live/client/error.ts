@@ -1,0 +1,8 @@
+import type { ErrorCode } from '../../../base/errors.ts'
+
+export type CopyError = Error & { readonly code?: string }
+
+/** Not a `ReplicatorError`: that class and its table of codes would be a tenth of the client. */
+export function errorOf (code: ErrorCode, message: string, cause?: unknown): CopyError {
+  return Object.assign(new Error(message, cause === undefined ? {} : { cause }), { code })
+}

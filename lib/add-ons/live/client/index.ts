@@ -1,0 +1,207 @@
+import { assertSignal } from '../../../base/abort-error.ts'
+import type { AnyLevel } from '../../../base/any-level.ts'
+import { assertOptions } from '../../../base/options.ts'
+import { abortable } from '../../../base/wait.ts'
+import type { Fetch, Settings } from './connection.ts'
+import type { CopyError } from './error.ts'
+import { errorOf } from './error.ts'
+import type { Report } from './leader.ts'
+import { Leader } from './leader.ts'
+import { Store } from './store.ts'
+import type { Tabs } from './tabs.ts'
+import { tabsOf } from './tabs.ts'
+
+export type { CopyError }
+
+export interface MirrorOptions {
+  /** The `user` that the server names for this stream; '' for public data. */
+  user: string
+  /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
+  fetch?: Fetch | undefined
+  /**
+   * Called after a 401 or 403, to renew the credentials; then the request is repeated. The copy is emptied if that one
+   * is refused, too, or if this returns false. If it throws, the copy stays, and the client tries again later.
+   */
+  renew?: (() => unknown) | undefined
+  /** How long the server may take to answer, and a heartbeat may be late. Default: 15,000. */
+  timeoutMs?: number | undefined
+}
+
+/** Between the mirrors of one database. The owner '' is nobody: the copy is being purged. */
+type Message = { readonly owner: string } & (
+  | { readonly asks: readonly string[] }
+  /** A message between tabs keeps only the text of an error, so its code travels beside it. */
+  | { readonly report: Report, readonly code: string | undefined }
+)
+
+/** `optionsOf()` is not used here, because it would add a tenth to the size of the client. */
+const known = new Set(['user', 'fetch', 'renew', 'timeoutMs'])
+
+/**
+ * Keeps a read-only copy of what `quorum-level/live` streams at a URL, or at any of several, in `db`. Resolves without
+ * the network, once `db` holds nothing of another user or URL.
+ */
+export async function mirror<K = string, V = string> (
+  db: AnyLevel<K, V>, url: string | URL | ReadonlyArray<string | URL>, options: MirrorOptions
+): Promise<Copy<K, V>> {
+  if (typeof db?.sublevel !== 'function') throw new TypeError("The argument 'db' must be an abstract-level database")
+  const given: unknown[] = [url].flat()
+  if (given.length === 0 || !given.every(each => typeof each === 'string' || each instanceof URL)) {
+    throw new TypeError("The argument 'url' must be a URL, or an array of them")
+  }
+  const urls = given.map(each => new URL(each, globalThis.location?.href))
+  if (typeof options?.user !== 'string') throw new TypeError("The option 'user' must be a string: '' for public data")
+  assertOptions(options, known)
+  const { user, fetch = globalThis.fetch, renew = () => {}, timeoutMs = 15_000 } = options
+  for (const [name, option] of Object.entries({ fetch, renew })) {
+    if (typeof option !== 'function') throw new TypeError(`The option '${name}' must be a function`)
+  }
+  if (typeof timeoutMs !== 'number' || !(timeoutMs >= 1 && timeoutMs <= 1e7)) {
+    throw new RangeError("The option 'timeoutMs' must be from 1 to 10,000,000")
+  }
+  await db.open({ passive: true })
+  const settings = { user, fetch, renew, timeoutMs }
+  return await new Promise((resolve, reject) => new Copy(db, urls, settings, resolve, reject))
+}
+
+/** Emits `change` when the data or one of its fields have changed. */
+class Copy<K = string, V = string> extends EventTarget {
+  /** Read the copy here, with the encodings of the given database. It closes when the mirror ends. */
+  readonly db: AnyLevel<K, V>
+  /** 'live': up to date, and following. 'syncing': connecting, or catching up. The other two are final. */
+  status: 'syncing' | 'live' | 'failed' | 'closed' = 'syncing'
+  /** The copy is the whole range as it was at some moment, though perhaps an old one. */
+  complete = false
+  /** Why it has failed, or why the last attempt to connect did. */
+  error: CopyError | null = null
+
+  readonly #owner: string
+  readonly #store: Store
+  readonly #tabs: Tabs<Message>
+  readonly #stop = new AbortController()
+  readonly #syncs = new Map<string, [resolve: () => void, reject: (error: unknown) => void]>()
+  readonly #onOpen: (copy: Copy<K, V>) => void
+  readonly #ended: Promise<void>
+  #leader: Leader | null = null
+  #hasReport = false
+  #watchdog: ReturnType<typeof setTimeout> | undefined
+
+  constructor (
+    db: AnyLevel, urls: URL[], settings: Settings, onOpen: (copy: Copy<K, V>) => void, onFail: (error: unknown) => void
+  ) {
+    super()
+    const { pathname, search } = urls[0] as URL
+    this.#owner = JSON.stringify([settings.user, pathname + search])
+    this.#tabs = tabsOf(db, message => { this.#onMessage(message) })
+    this.#store = new Store(db)
+    this.db = this.#store.view
+    this.#onOpen = onOpen
+    const resource = this as never
+    db.attachResource(resource)
+    this.#ended = this.#run(urls.map(String), settings).finally(() => { db.detachResource(resource) })
+    // Without effect if it has opened before.
+    this.#ended.then(() => { onFail(this.#stop.signal.reason) }, onFail)
+  }
+
+  /** Resolves when the copy is complete and has every write that was acknowledged before the call, on any node. */
+  async sync ({ signal }: { signal?: AbortSignal | undefined } = {}): Promise<void> {
+    assertSignal(signal)
+    this.#stop.signal.throwIfAborted()
+    const id = String(Math.random())
+    const done = new Promise<void>((resolve, reject) => { this.#syncs.set(id, [resolve, reject]) })
+    this.#ask([id])
+    await abortable(done, signal).finally(() => this.#syncs.delete(id))
+  }
+
+  /** Ends the mirror. The copy stays in the given database, which stays open. */
+  async close (): Promise<void> {
+    this.#end('closed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy is closed'))
+    await this.#ended
+  }
+
+  async #run (urls: string[], settings: Settings): Promise<void> {
+    const { signal } = this.#stop
+    try {
+      this.#ask([])
+      const stored = await this.#store.read()
+      if (stored?.owner === this.#owner && !this.#hasReport && !signal.aborted) {
+        this.complete = stored.complete
+        this.#onOpen(this)
+      }
+      await this.#tabs.lead(async () => {
+        this.#leader = new Leader(this.#store, this.#owner, settings, report => {
+          // Its cause may be something that cannot be cloned.
+          const error = report.error && new Error(report.error.message)
+          this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code: report.error?.code })
+          this.#onReport(report)
+        })
+        this.#leader.ask([...this.#syncs.keys()])
+        await this.#leader.run(urls, signal)
+      }, signal)
+    } catch (error) {
+      this.#end('failed', error as Error)
+    }
+    this.#tabs.close()
+    await this.#store.close()
+  }
+
+  #ask (asks: string[]): void {
+    if (this.#leader === null) this.#tabs.post({ owner: this.#owner, asks })
+    else this.#leader.ask(asks)
+  }
+
+  #onMessage (message: Message): void {
+    if ('asks' in message) {
+      if (message.owner === this.#owner) this.#leader?.ask(message.asks)
+      else this.#end('failed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy was purged, or replaced by another'))
+    } else if (message.owner === this.#owner) {
+      const { report, code } = message
+      if (report.error) Object.assign(report.error, { code })
+      this.#onReport(report)
+    }
+  }
+
+  #onReport ({ isLive, complete, changed, synced, withinMs, error, isFirst }: Report): void {
+    if (this.#stop.signal.aborted) return
+    this.#hasReport = true
+    this.#onOpen(this)
+    clearTimeout(this.#watchdog)
+    if (this.#leader === null) {
+      // The tab of the leader may be frozen, and a new leader knows nothing of earlier calls.
+      if (isLive) this.#watchdog = setTimeout(() => { this.#show('syncing', this.complete, null) }, withinMs)
+      if (isFirst && this.#syncs.size > 0) this.#ask([...this.#syncs.keys()])
+    }
+    this.#show(isLive ? 'live' : 'syncing', complete, error, changed)
+    for (const id of synced) this.#syncs.get(id)?.[0]()
+  }
+
+  #end (status: 'failed' | 'closed', error: Error): void {
+    if (this.#stop.signal.aborted) return
+    this.#stop.abort(error)
+    clearTimeout(this.#watchdog)
+    // At once: from here on, the data may become another user's. If it fails, so does the close of the store.
+    this.db.close().catch(() => {})
+    for (const [, reject] of this.#syncs.values()) reject(error)
+    this.#show(status, false, status === 'failed' ? error : null)
+  }
+
+  #show (status: Copy['status'], complete: boolean, error: Error | null, changed = false): void {
+    if (!changed && status === this.status && complete === this.complete && error === this.error) return
+    Object.assign(this, { status, complete, error })
+    this.dispatchEvent(new Event('change'))
+  }
+}
+
+/** Ends all mirrors of `db`, in every tab, and deletes their copy. */
+export async function purge (db: AnyLevel): Promise<void> {
+  const [tabs, store] = [tabsOf<Message>(db, () => {}), new Store(db)]
+  try {
+    tabs.post({ owner: '', asks: [] })
+    await tabs.lead(() => store.clear())
+  } finally {
+    tabs.close()
+    await store.close()
+  }
+}
+
+export type { Copy }

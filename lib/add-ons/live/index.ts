@@ -1,0 +1,196 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { codes, isReadTimeout } from '../../base/errors.ts'
+import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
+import { abortable, onAbort } from '../../base/wait.ts'
+import type { Source } from './events.ts'
+import { sendEvents, toText } from './events.ts'
+import { FORMAT } from './format.ts'
+import { Positions } from './positions.ts'
+import type { Range, Shape, StreamOptions } from './shape.ts'
+import { readShape } from './shape.ts'
+import type { Reply } from './sinks.ts'
+import { fetchSink, hijack, nodeSink } from './sinks.ts'
+import { Stream } from './stream.ts'
+
+export type { StreamOptions } from './shape.ts'
+
+export interface LiveOptions {
+  /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
+  secret: string | Uint8Array
+  /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
+  heartbeatMs?: number | undefined
+  /** Further requests get 503. Default: 10,000. */
+  streamsMax?: number | undefined
+  /** Further requests of a user other than '' get 429. Default: 100. */
+  streamsPerUserMax?: number | undefined
+  /** Gets what has ended a stream, other than a shutdown or a cluster that is away. Default: `console.error`. */
+  onError?: ((error: Error) => void) | undefined
+}
+
+/** All that is read of a request. */
+interface Asked {
+  readonly method: string | undefined
+  readonly position: unknown
+}
+
+/** Streams ranges of a replicated database as server-sent events, for `mirror()` of `quorum-level/live/client`. */
+export function live (replicator: Source, options: LiveOptions): LiveStreams {
+  return new LiveStreams(replicator, options)
+}
+
+const count = both(
+  checked('a number', value => typeof value === 'number' && !Number.isNaN(value)),
+  integer({ min: 1, max: 1e9, error: RangeError })
+)
+
+const readOptions = optionsOf<LiveOptions>()({
+  secret: checked(
+    'a string or Uint8Array of at least 16 bytes',
+    secret => (typeof secret === 'string' || secret instanceof Uint8Array) && Buffer.byteLength(secret) >= 16
+  ),
+  // Below the shortest common idle timeout, the 10 s of Bun's server.
+  heartbeatMs: optional(count, 5000),
+  streamsMax: optional(count, 10_000),
+  streamsPerUserMax: optional(count, 100),
+  onError: optional(callback, (error: Error): void => { console.error('quorum-level/live:', error) })
+})
+
+class LiveStreams {
+  readonly #source: Source
+  readonly #settings: ReturnType<typeof readOptions>
+  readonly #positions: Positions
+  readonly #byUser = new Map<string, Set<Stream>>()
+  #size = 0
+  /** Runs while there are streams. */
+  #timer: NodeJS.Timeout | undefined
+  #isChecking = false
+  #isClosed = false
+
+  constructor (source: Source, options: LiveOptions) {
+    if (typeof source?.changes !== 'function') throw new TypeError('The first argument must be a replicator')
+    this.#settings = readOptions(options ?? {})
+    this.#source = source
+    this.#positions = new Positions(this.#settings.secret)
+  }
+
+  /** The number of open streams. */
+  get size (): number { return this.#size }
+
+  /** Answers a request of `node:http`, Express or Fastify. Throws on wrong options, and then has not answered. */
+  serve<K> (
+    { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
+    response: ServerResponse | Reply,
+    options: StreamOptions<K>
+  ): void {
+    const shape = readShape(options)
+    const raw = (response as Partial<Reply> | undefined)?.raw ?? response as ServerResponse
+    if (typeof raw?.writeHead !== 'function' || raw.headersSent) {
+      throw new TypeError('The second argument must be an unanswered response of node:http, Express or Fastify')
+    }
+    const stream = new Stream(onGone => nodeSink(raw === response ? raw : hijack(response as Reply), onGone))
+    void this.#answer({ method, position: headers['last-event-id'] }, shape, stream, [options.signal])
+  }
+
+  /** Answers a fetch `Request`. Rejects on wrong options. */
+  response<K> (request: Request, options: StreamOptions<K>): Promise<Response> {
+    return new Promise(resolve => {
+      const shape = readShape(options)
+      if (typeof request?.headers?.get !== 'function') throw new TypeError('The first argument must be a fetch Request')
+      const asked = { method: request.method, position: request.headers.get('last-event-id') }
+      const stream = new Stream(onGone => fetchSink(resolve, onGone))
+      void this.#answer(asked, shape, stream, [options.signal, request.signal])
+    })
+  }
+
+  /** Ends the streams of a user on this node. Their clients come back, and are authenticated again. */
+  end (user: string): void {
+    if (typeof user !== 'string') throw new TypeError("The first argument 'user' must be a string")
+    for (const stream of this.#byUser.get(user) ?? []) stream.abort()
+  }
+
+  /** Ends all streams, and answers further requests with 503. */
+  close (): void {
+    this.#isClosed = true
+    for (const stream of this.#streams()) stream.abort()
+  }
+
+  #streams (): Stream[] {
+    return [...this.#byUser.values()].flatMap(streams => [...streams])
+  }
+
+  async #answer (request: Asked, shape: Shape, stream: Stream, signals: Array<AbortSignal | undefined>): Promise<void> {
+    const { heartbeatMs, streamsMax, streamsPerUserMax } = this.#settings
+    const others = this.#byUser.get(shape.user) ?? new Set()
+    if (request.method !== 'GET' && request.method !== 'HEAD') return stream.end(405)
+    if (this.#isClosed || this.#size >= streamsMax) return stream.end(503)
+    if (shape.user !== '' && others.size >= streamsPerUserMax) return stream.end(429)
+
+    this.#byUser.set(shape.user, others.add(stream))
+    if (++this.#size === 1) this.#timer = setInterval(() => { void this.#beat() }, heartbeatMs).unref()
+    const unlisten = signals.map(signal => signal && onAbort(signal, stream.abort))
+    let status = 503
+    try {
+      // As a task, it ends at the start of a graceful shutdown, so that a hook can close the HTTP server.
+      status = await this.#source.task(closing => {
+        onAbort(closing, stream.abort)
+        return this.#send(request, shape, stream)
+      })
+    } catch (error) {
+      if (!stream.signal.aborted) this.#report(error)
+    } finally {
+      for (const each of unlisten) each?.()
+      others.delete(stream)
+      if (others.size === 0) this.#byUser.delete(shape.user)
+      if (--this.#size === 0) clearInterval(this.#timer)
+      stream.end(status)
+    }
+  }
+
+  /** Resolves only if the response has no body, with its status. */
+  async #send (request: Asked, { user, range, session, scope }: Shape, stream: Stream): Promise<number> {
+    const { signal, send } = stream
+    await abortable(this.#source.sync(), signal)
+    if (session !== null && !await this.#watchSession(session, stream)) return 401
+    if (request.method === 'HEAD') return 200
+    const since = this.#positions.open(request.position, scope)
+    const { heartbeatMs } = this.#settings
+    await send(toText({ type: 'open', format: FORMAT, user, resumed: since !== undefined, heartbeatMs }))
+    const seal = (position: string): string => this.#positions.seal(position, scope)
+    return await sendEvents(this.#source, { range, since, signal, seal, send })
+  }
+
+  /** Resolves with whether the key exists, and ends the stream once it does not. */
+  async #watchSession (key: Range, stream: Stream): Promise<boolean> {
+    const feed = this.#source.changes({ ...key, signal: stream.signal })
+    if ((await feed.next()).value.entries.length === 0) return false
+    const watch = async (): Promise<void> => {
+      for await (const { entries, changes } of feed) {
+        if (entries?.length === 0 || changes?.at(-1)?.type === 'del') return
+      }
+    }
+    void watch().catch(error => { if (!stream.signal.aborted) this.#report(error) }).finally(stream.abort)
+    return true
+  }
+
+  /** A node that is cut off hears of no writes. Its clients must not take that for being up to date. */
+  async #beat (): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
+    try {
+      await this.#source.sync()
+      for (const stream of this.#streams()) stream.beat()
+    } catch (error) {
+      for (const stream of this.#streams()) stream.abort()
+      this.#report(error)
+    } finally {
+      this.#isChecking = false
+    }
+  }
+
+  #report (error: unknown): void {
+    const isClosed = this.#source.status === 'closed' || (error as { code?: unknown }).code === codes.closed
+    if (!isClosed && !isReadTimeout(error)) this.#settings.onError(error as Error)
+  }
+}
+
+export type { LiveStreams }

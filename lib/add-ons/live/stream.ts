@@ -1,0 +1,64 @@
+import { abortable } from '../../base/wait.ts'
+import type { Sink } from './sinks.ts'
+
+/** A large event is written in parts, so that a slow client can be told from one that has stopped reading. */
+const PART_BYTES = 64 * 1024
+/** A client that takes no part during more heartbeats than this is disconnected. */
+const STALLED_BEATS_MAX = 6
+const HEARTBEAT = Buffer.from(':\n\n')
+
+/** The response to one client, with backpressure: it holds one event at most. */
+export class Stream {
+  readonly #controller = new AbortController()
+  readonly #sink: Sink
+  #isStarted = false
+  #isSending = false
+  #hasRoom = true
+  #stalledBeats = 0
+  #wake: (() => void) | undefined
+
+  constructor (sinkOf: (onGone: () => void) => Sink) {
+    this.#sink = sinkOf(this.abort)
+    this.#sink.onDrain = () => {
+      this.#hasRoom = true
+      this.#stalledBeats = 0
+      this.#wake?.()
+    }
+  }
+
+  get signal (): AbortSignal { return this.#controller.signal }
+
+  readonly abort = (): void => { this.#controller.abort(null) }
+
+  readonly send = async (text: string): Promise<void> => {
+    const bytes = Buffer.from(text)
+    this.#isSending = true
+    for (let at = 0; at < bytes.length; at += PART_BYTES) {
+      if (!this.#hasRoom) await abortable(new Promise<void>(resolve => { this.#wake = resolve }), this.signal)
+      if (!this.signal.aborted) this.#start(200)
+      this.signal.throwIfAborted()
+      this.#hasRoom = this.#sink.write(bytes.subarray(at, at + PART_BYTES))
+    }
+    this.#isSending = false
+  }
+
+  /** The node has just been found up to date. */
+  beat (): void {
+    if (!this.#hasRoom) {
+      if (++this.#stalledBeats > STALLED_BEATS_MAX) this.abort()
+    } else if (this.#isStarted && !this.#isSending) this.#hasRoom = this.#sink.write(HEARTBEAT)
+  }
+
+  /** `status`: the answer, if nothing has been sent. */
+  end (status: number): void {
+    this.abort()
+    this.#start(status)
+    this.#sink.end()
+  }
+
+  #start (status: number): void {
+    if (this.#isStarted) return
+    this.#isStarted = true
+    this.#sink.start(status)
+  }
+}

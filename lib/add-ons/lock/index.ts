@@ -1,0 +1,280 @@
+import { asyncDispose } from '../../base/async-dispose.ts'
+import { abortError } from '../../base/abort-error.ts'
+import { captureContext } from '../../base/context.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { optionsOf, signal, unchecked } from '../../base/options.ts'
+import { abortable, onAbort, retry } from '../../base/wait.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { assertName } from './name.ts'
+import type { Replicated } from './place.ts'
+import { isClosed, isGone, isLeaving, pauseOf, Place } from './place.ts'
+
+export type { Replicated }
+
+export interface LockOptions {
+  /** Ends the waiting with LEVEL_ABORTED. */
+  signal?: AbortSignal | undefined
+  /**
+   * Lets several callers on this node wait in line. Without it, the second gets LEVEL_LOCK_HELD: it might wait for
+   * itself.
+   */
+  queue?: boolean | undefined
+}
+
+const readOptions = optionsOf<LockOptions>('any argument')({ signal, queue: unchecked })
+
+/** A lock that is held. No other caller holds it before `signal` aborts. */
+export class Lock {
+  readonly name: string
+  /** A fencing token: rises from holder to holder. Services outside of the cluster can refuse a lower one. */
+  readonly token: number
+  /** Aborts when the lock is released, or may be lost: in time, as long as this process runs on time. */
+  readonly signal: AbortSignal
+  readonly #replicator: Replicated
+  readonly #place: Place
+  readonly #controller = new AbortController()
+  /** The listeners of `signal` run in the async context of the holder. */
+  readonly #context = captureContext()
+
+  /** `owning`: aborts when what this node owns may be gone. */
+  constructor (replicator: Replicated, name: string, place: Place, token: number, owning: AbortSignal) {
+    this.#replicator = replicator
+    this.name = name
+    this.#place = place
+    this.token = token
+    this.signal = this.#controller.signal
+    onAbort(this.signal, onAbort(owning, () => { this.#lose() }))
+    void this.#watchPlace()
+  }
+
+  /** Checks the clocks: right also just after this process was paused, when `signal` could not abort yet. */
+  get held (): boolean {
+    return !this.signal.aborted && this.#replicator.ownedMs > 0
+  }
+
+  /** Passes the lock on. Resolves when that is done. */
+  async release (): Promise<void> {
+    this.#end('The lock was released')
+    await this.#place.leave()
+  }
+
+  async [asyncDispose] (): Promise<void> {
+    await this.release()
+  }
+
+  /** Below level 3, a program may delete the entry. */
+  async #watchPlace (): Promise<void> {
+    try {
+      await isGone(this.#place, this.signal)
+    } catch {
+      // The replicator has closed, or the lock is released.
+    }
+    this.#lose()
+  }
+
+  #lose (): void {
+    if (this.signal.aborted) return
+    this.#end('The lock may be lost: the cluster has not heard of this node for long, or its replicator was closed')
+    // If this gets through, the next caller need not wait for the end of this node.
+    this.#place.leave().catch(() => {})
+  }
+
+  #end (why: string): void {
+    if (!this.signal.aborted) this.#context(() => { this.#controller.abort(abortError(why, undefined)) })
+  }
+}
+
+/** For each node: how many of its callers hold or wait for the lock of each name. */
+const linesOf = new WeakMap<Replicated, Map<string, number>>()
+
+/**
+ * Waits until this node holds the lock of this name, also while the cluster is away. One caller in the cluster holds it
+ * at a time, in the order of the calls. `await using` releases it; so does the end of the node.
+ */
+export async function acquire (replicator: Replicated, name: string, options: LockOptions = {}): Promise<Lock> {
+  return await stand(replicator, name, options, true) as Lock
+}
+
+/** The same, without waiting: null if another caller holds it, or waits for it. */
+export async function tryAcquire (
+  replicator: Replicated,
+  name: string,
+  options: LockOptions = {}
+): Promise<Lock | null> {
+  return await stand(replicator, name, options, false)
+}
+
+/**
+ * Runs a function on one node of the cluster: all nodes call this, and one of them runs it, at a time. `signal` aborts
+ * when its turn may be over: then the function must return or throw, and another node begins. This node runs it again
+ * at its next turn. Resolves with the function's result, if that comes before `signal` aborts. A graceful shutdown
+ * aborts `signal`, too, and keeps the lock until the function has ended, for at most `drainTimeoutMs`.
+ */
+export async function runOnOne<Result> (
+  replicator: Replicated,
+  name: string,
+  fn: (signal: AbortSignal, lock: Lock) => Promise<Result>,
+  options: LockOptions = {}
+): Promise<Result> {
+  const { signal } = options
+  if (typeof fn !== 'function') throw new TypeError("The third argument 'fn' must be a function")
+  let asked = options
+  const takeTurn = async (): Promise<Turn<Result>> => {
+    const lock = await acquire(replicator, name, asked)
+    // Others of this node may come to wait before the next turn.
+    asked = { ...options, queue: true }
+    try {
+      // The lock stays until the function has ended: no other node may begin before.
+      const turn = (closing?: AbortSignal): Promise<Turn<Result>> => runTurn(fn, lock, closing, signal)
+      return await (replicator.task?.(turn) ?? turn())
+    } finally {
+      const released = lock.release().catch(() => {})
+      // The caller may be about to close the last node.
+      if (signal?.aborted !== true) await released
+    }
+  }
+  for (;;) {
+    const turn = await retry(takeTurn, { when: isLeaving, pause: pauseOf(replicator) })
+    if (!turn.isOver && 'result' in turn) return turn.result
+    if (!turn.isOver) throw turn.error
+    if (signal?.aborted === true) throw abortedError(name, turn.error ?? signal.reason)
+  }
+}
+
+/** What the function came to. `isOver`: its signal had aborted by then. */
+type Turn<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
+
+async function runTurn<Result> (
+  fn: (signal: AbortSignal, lock: Lock) => Promise<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
+): Promise<Turn<Result>> {
+  const over = new AbortController()
+  const context = captureContext()
+  const ends = [lock.signal, closing, signal].map(end => end && onAbort(end, () => {
+    context(() => { over.abort(end.reason) })
+  }))
+  let ending = {}
+  try {
+    if (!over.signal.aborted) ending = { result: await fn(over.signal, lock) }
+  } catch (error) {
+    ending = { error }
+  }
+  const isOver = over.signal.aborted
+  for (const unlisten of ends) unlisten?.()
+  // What the function has started may go on until this.
+  over.abort(abortError('The lock was released', undefined))
+  if (signal?.aborted !== true) closing?.throwIfAborted()
+  return { ...ending, isOver }
+}
+
+const passing = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable, codes.conflict, codes.withdrawn])
+
+/** The cluster is away, or was for so long that this node has lost its keys; or many want the lock. */
+function isPassing (error: unknown): boolean {
+  const { code } = error as { code?: unknown }
+  return passing.has(code)
+}
+
+/** Retries while the cluster is away, if the caller `waits`. What else `ready()` rejects with, the next try tells. */
+function insist<Result> (
+  replicator: Replicated, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
+): Promise<Result> {
+  const pause = (): Promise<unknown> => abortable(Promise.allSettled([replicator.ready()]), signal)
+  return retry(attempt, { when: error => waits && isPassing(error), pause, signal })
+}
+
+function abortedError (name: string, cause: unknown): Error {
+  return abortError(`The waiting for ${JSON.stringify(name)} was aborted by its signal`, cause)
+}
+
+async function stand (
+  replicator: Replicated,
+  name: string,
+  options: LockOptions,
+  waits: boolean
+): Promise<Lock | null> {
+  requireKernel(replicator)
+  if (replicator.stats().consistency === 'eventual') {
+    throw new ReplicatorError(
+      codes.notSupported,
+      "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
+    )
+  }
+  const { signal, queue = false } = readOptions(options)
+  assertName(name, 'second')
+  const lines = linesOf.get(replicator) ?? new Map<string, number>()
+  linesOf.set(replicator, lines)
+  if (lines.has(name) && !queue) {
+    throw new ReplicatorError(
+      codes.lockHeld,
+      `This node holds the lock ${JSON.stringify(name)} already, or waits for it, ` +
+        'and might wait for itself: release it first, or say queue: true'
+    )
+  }
+  lines.set(name, (lines.get(name) ?? 0) + 1)
+  let isThere = true
+  const forget = (): void => {
+    if (!isThere) return
+    isThere = false
+    const count = lines.get(name) ?? 0
+    if (count > 1) lines.set(name, count - 1)
+    else lines.delete(name)
+  }
+  try {
+    for (;;) {
+      const place = await insist(replicator, waits, signal, () => Place.take(replicator, name, signal, forget))
+      const lock = await comeFirst(replicator, name, place, signal, waits)
+      if (lock !== 'lost') return lock
+    }
+  } catch (error) {
+    forget()
+    if (signal?.aborted === true) throw abortedError(name, signal.reason)
+    throw isClosed(error) ? new ReplicatorError(codes.closed, 'The database was closed', { cause: error }) : error
+  }
+}
+
+/** 'lost': the place is gone. Null: it would have to wait. */
+async function comeFirst (
+  replicator: Replicated, name: string, place: Place, signal: AbortSignal | undefined, waits: boolean
+): Promise<Lock | 'lost' | null> {
+  const attempt = async (): Promise<Lock | 'lost' | null> => {
+    for (;;) {
+      assertPasses(replicator)
+      const before = await place.before(signal)
+      if (before === 'lost') return before
+      if (before === 'none') {
+        // All earlier holders had gone by this position, and this one has not: the next look shows it.
+        const token = replicator.stats().applied
+        const owning = await place.own(signal)
+        const isStill = await place.before(signal) === 'none' && owning?.aborted === false
+        if (isStill) return new Lock(replicator, name, place, token, owning)
+      } else if (waits) {
+        await isGone(before, signal)
+      } else {
+        await place.leave()
+        return null
+      }
+    }
+  }
+  try {
+    return await insist(replicator, waits, signal, attempt)
+  } catch (error) {
+    const left = place.leave().catch(() => {})
+    // Where the cluster is away, nobody waits for that.
+    if (signal?.aborted !== true && !isPassing(error)) await left
+    throw error
+  }
+}
+
+/**
+ * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while the
+ * cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
+ */
+function assertPasses (replicator: Replicated): void {
+  const { lease, members } = replicator.stats()
+  if (lease !== 'free' || members.length < 2 || requireKernel(replicator).settings.minConsensus !== null) return
+  throw new ReplicatorError(
+    codes.notSupported,
+    'Without minConsensus, this cluster waits for all of its members, ' +
+      'and the lock of a dead one would never pass on: set minConsensus to less than all others'
+  )
+}

@@ -1,0 +1,245 @@
+import type { Context } from '../../base/context.ts'
+import { captureContext } from '../../base/context.ts'
+import type { Environment } from '../../base/env.ts'
+import { codes } from '../../base/errors.ts'
+import { abortable, backoff, nextTurnOf, retry, withSignal } from '../../base/wait.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { isLegacyPlace } from '../../store/own-keys.ts'
+import { Arrivals } from './arrivals.ts'
+import type { Line, Watched } from './line.ts'
+import { HiddenLine, OldLine } from './line.ts'
+
+/** The part of a replicator that a lock uses. */
+export interface Replicated extends Watched {
+  readonly ownedMs: number
+  ready(): Promise<void>
+  owning(): Promise<AbortSignal>
+  on(event: 'change' | 'ready', listener: () => void): unknown
+  off(event: 'change' | 'ready', listener: () => void): unknown
+  task?<Result>(fn: (signal: AbortSignal) => Promise<Result>, options?: { readOnly?: boolean }): Promise<Result>
+  stats(): {
+    readonly applied: number
+    readonly lease: string
+    readonly members: readonly unknown[]
+    readonly consistency?: string
+  }
+  transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
+}
+
+/** A place, which need not be this node's. */
+export interface Spot {
+  readonly line: Line
+  readonly key: string
+}
+
+/**
+ * A place in the line for a lock: an entry that goes with this node. The first place holds the lock. From level 3 on,
+ * the line is hidden, and what is left of the old line comes before it. See `spec/protocol.md`, "Locks".
+ */
+export class Place implements Spot {
+  readonly key: string
+  readonly line: Line
+  readonly #replicator: Replicated
+  readonly #name: string
+  readonly #forget: () => void
+  /** Aborts when the entry may go. Null if that is not known. */
+  #owning: AbortSignal | null = null
+
+  /** Adds an entry behind all others. `forget`: this node does not wait here any more. */
+  static async take (
+    replicator: Replicated,
+    name: string,
+    signal: AbortSignal | undefined,
+    forget: () => void
+  ): Promise<Place> {
+    const id = randomId(requireKernel(replicator).env)
+    const entrant: Entrant = { id, spot: null, signal, context: captureContext() }
+    const { done, isShared } = await arrivalsOf(replicator, name).join(entrant)
+    const entered = done.catch(async (error: { code?: unknown }) => {
+      if (!isShared || error.code !== codes.tooLarge) throw error
+      await enter(replicator, prefixOf(name), [entrant])
+    })
+    const takeBack = (): void => {
+      persist(replicator, async () => { await entrant.spot?.line.del(entrant.spot.key) }).catch(() => {})
+    }
+    await abortable(entered, isShared ? signal : undefined).catch((error: unknown) => {
+      entered.then(takeBack, (error: unknown) => {
+        // It may get into the line yet, and keep the others waiting; but what this node writes later comes behind it.
+        const isThere = (error as { outcome?: string }).outcome === 'unknown'
+        if (isThere) takeBack()
+      })
+      throw error
+    })
+    const spot = entrant.spot as Spot
+    // It may have committed after the rise: then a hidden place may hold the lock already.
+    if (!spot.line.isHidden && requireKernel(replicator).hidden.exists) {
+      await abortable(spot.line.del(spot.key).catch(takeBack), signal)
+      return await Place.take(replicator, name, signal, forget)
+    }
+    const place = new Place(replicator, name, spot, forget)
+    place.#owning = await ownsNow(replicator)
+    return place
+  }
+
+  private constructor (replicator: Replicated, name: string, { line, key }: Spot, forget: () => void) {
+    this.#replicator = replicator
+    this.#name = name
+    this.#forget = forget
+    this.line = line
+    this.key = key
+  }
+
+  /** The place before this one. 'lost': this node has lost its place. */
+  async before (signal: AbortSignal | undefined): Promise<Spot | 'none' | 'lost'> {
+    const { line, key } = this
+    const prefix = prefixOf(this.#name)
+    return await this.#replicator.transaction(
+      async tx => {
+        const [isThere, before] = await Promise.all([line.has(tx, key), line.last(tx, prefix, key)])
+        if (!isThere) return 'lost'
+        if (before !== '') return { line, key: before }
+        return line.isHidden ? await lastOldPlace(this.#replicator, tx, prefix) : 'none'
+      },
+      { signal }
+    )
+  }
+
+  /** Resolves with a signal that aborts when this entry may go; with null if it has gone. */
+  async own (signal: AbortSignal | undefined): Promise<AbortSignal | null> {
+    if (this.#owning?.aborted === false) return this.#owning
+    // The node may have lost what it owned, and the entry be about to go: it has to belong to what the node is now.
+    const isThere = await this.#replicator.transaction(
+      async tx => {
+        if (!await this.line.has(tx, this.key)) return false
+        this.line.put(tx, this.key)
+        return true
+      },
+      { signal }
+    )
+    if (!isThere) return null
+    this.#owning = await withSignal([signal], done =>
+      Promise.race([this.#replicator.owning(), isGone(this, done).then(() => null)]))
+    return this.#owning
+  }
+
+  /**
+   * Resolves when the next one can have its turn. If it rejects, the entry is still deleted as soon as that can be
+   * done.
+   */
+  async leave (): Promise<void> {
+    this.#forget()
+    const leave = async (): Promise<void> => { await this.line.del(this.key) }
+    await leave().catch((error: unknown) => {
+      persist(this.#replicator, leave).catch(() => {})
+      // It goes with the node.
+      if (!isClosed(error)) throw error
+    })
+  }
+}
+
+/** Resolves when this entry is not there. */
+export async function isGone ({ line, key }: Spot, signal = new AbortController().signal): Promise<void> {
+  for await (const news of line.changes(key, signal)) {
+    if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
+  }
+}
+
+/** Passes over the user's keys in the sublevel of the old line. */
+async function lastOldPlace (replicator: Replicated, tx: unknown, prefix: string): Promise<Spot | 'none'> {
+  const line = new OldLine(replicator)
+  for (let key = `${prefix}:`; (key = await line.last(tx, `${prefix}0`, key)) !== '';) {
+    if (isLegacyPlace(new TextEncoder().encode(`!locks!${key}`))) return { line, key }
+  }
+  return 'none'
+}
+
+/** A caller that is to get a place. */
+interface Entrant {
+  readonly id: string
+  /** Set by each run of the transaction. */
+  spot: Spot | null
+  readonly signal: AbortSignal | undefined
+  /** For the hooks and events of the database. */
+  readonly context: Context
+}
+
+/** About how much one transaction writes for its entrants. */
+const GROUP_BYTES = 16 * 1024
+
+const arrivals = new WeakMap<Replicated, Map<string, Arrivals<Entrant>>>()
+
+function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
+  const all = arrivals.get(replicator) ?? new Map<string, Arrivals<Entrant>>()
+  arrivals.set(replicator, all)
+  const prefix = prefixOf(name)
+  const known = all.get(name) ?? new Arrivals<Entrant>(
+    entrants => (entrants[0] as Entrant).context(() => enter(replicator, prefix, entrants)),
+    GROUP_BYTES / (prefix.length + 64),
+    () => { all.delete(name) }
+  )
+  all.set(name, known)
+  return known
+}
+
+/** Adds their entries behind all others. */
+async function enter (replicator: Replicated, prefix: string, entrants: readonly Entrant[]): Promise<void> {
+  await replicator.transaction(
+    async tx => {
+      const kernel = requireKernel(replicator)
+      const space = kernel.hidden
+      const line = space.exists ? new HiddenLine(kernel) : new OldLine(replicator)
+      const last = await line.last(tx, prefix, `${prefix}~`)
+      let number = Number(last.slice(prefix.length).split('-')[0])
+      for (const entrant of entrants) {
+        const key = `${prefix}${String(++number).padStart(16, '0')}-${entrant.id}`
+        entrant.spot = { line, key }
+        entrant.context(() => { line.put(tx, key) })
+      }
+    },
+    // The signal of one must not end the wait of the others.
+    { signal: entrants.length === 1 ? entrants[0]?.signal : undefined }
+  )
+}
+
+/**
+ * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
+ * are deleted anyway.
+ */
+async function persist (replicator: Replicated, action: () => Promise<void>): Promise<void> {
+  const attempt = async (): Promise<void> => {
+    if (await replicator.owning().then(() => true, () => false)) await action()
+  }
+  await retry(attempt, { when: error => !isClosed(error) || isLeaving(error), pause: pauseOf(replicator) })
+}
+
+export function pauseOf (replicator: Replicated): ReturnType<typeof backoff> {
+  return backoff(requireKernel(replicator).env, 20, 1000)
+}
+
+/** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
+export function isLeaving (error: unknown): boolean {
+  return isClosed(error) && (error as { reason?: unknown }).reason === 'leaving'
+}
+
+/** Null unless this node owns its keys already: it may never do so again. */
+async function ownsNow (replicator: Replicated): Promise<AbortSignal | null> {
+  if (replicator.ownedMs === 0) return null
+  return await Promise.race([replicator.owning(), nextTurnOf(requireKernel(replicator).env).then(() => null)])
+}
+
+/** A program may close the database, and the replicator with it. */
+export function isClosed (error: unknown): boolean {
+  const { code } = error as { code?: unknown }
+  return code === codes.closed || code === 'LEVEL_DATABASE_NOT_OPEN'
+}
+
+/** Not `crypto.randomUUID()`: a page that is served by plain HTTP lacks it. */
+function randomId (env: Environment): string {
+  const hex = Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
+  // By the shape of a UUID, dump() of every version tells a place from a user's key.
+  return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+}
+
+function prefixOf (name: string): string {
+  return `${encodeURIComponent(name)}/`
+}

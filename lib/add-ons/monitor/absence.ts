@@ -1,0 +1,50 @@
+/** Since when a member has been missing. */
+import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
+import { sinceOf } from './format.ts'
+
+export interface Absence {
+  /** By the wall clock, in milliseconds. */
+  since: number
+  /** False: it may have been missing for longer, as when this node started later. */
+  isExact: boolean
+}
+
+/** Those that are not connected, or hold data and are not live. A node that does not run knows nothing of them. */
+export function missingMembers ({ id, status, role, members, witnesses, live, peers }: ReplicatorStats): string[] {
+  if (status !== 'ready' && status !== 'notready') return []
+  return members.filter(member => {
+    // An observer need not be connected with all members.
+    const isAway = member !== id && role !== 'observer' && !peers.some(peer => peer.id === member && peer.connected)
+    return isAway || !(live.includes(member) || witnesses.includes(member))
+  })
+}
+
+/** `seenAt`: when the monitor first saw it missing, which is all there is if the trace has dropped the event. */
+export function absenceOf (
+  id: string,
+  { role, live, connected }: { role: 'member' | 'witness', live: boolean, connected: boolean },
+  events: readonly TraceEvent[],
+  seenAt: number
+): Absence {
+  let [lostAt, excludedAt] = [Infinity, Infinity]
+  // A node that has just started learns late what has happened meanwhile.
+  let isStarting = false
+  for (const event of events) {
+    if (event.event === 'start') [lostAt, excludedAt, isStarting] = [Infinity, Infinity, true]
+    else if (event.event === 'ready') isStarting = false
+    else if (event.event === 'up' && event.peer === id) lostAt = Infinity
+    else if (event.event === 'down' && event.peer === id) lostAt = event.at
+    if (event.event !== 'view') continue
+    if (event.live.includes(id)) excludedAt = Infinity
+    else if (!isStarting && [...event.excluded, ...event.joined].includes(id)) excludedAt = event.at
+  }
+  const isExcluded = role === 'member' && !live
+  const since = Math.min(connected ? Infinity : lostAt, isExcluded ? excludedAt : Infinity)
+  const isExact = (isExcluded ? excludedAt : since) !== Infinity
+  return { since: isExact ? since : Math.min(since, seenAt), isExact }
+}
+
+/** For people: `missing since 02:00:01 UTC (3 min)`. */
+export function describeAbsence ({ since, isExact }: Absence, connected: boolean, now: number): string {
+  return `${connected ? 'not live' : 'missing'} since ${sinceOf(since, now, isExact)}`
+}

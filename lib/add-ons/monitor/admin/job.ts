@@ -1,0 +1,25 @@
+import type { Replicator } from '../../../../index.ts'
+import type { Kernel } from '../../../replicator/kernel/kernel.ts'
+
+export interface AdminNode {
+  readonly replicator: Replicator
+  readonly kernel: Kernel
+}
+
+/** Yields whole lines of the reply, and returns its `end`. */
+export type Lines = AsyncGenerator<string, object, void>
+
+/** What a request asks for, once its fields are checked. */
+export interface Job {
+  /** If it changes something: what the log says of that. Never keys or values. */
+  readonly change?: object
+  /** `signal` aborts when the client has gone. It also ends `Lines` when the node shuts down. */
+  readonly run: (signal: AbortSignal) => Promise<object> | Lines
+}
+
+/** Throws if the request is wrong, and has no effect. */
+export type Route = (node: AdminNode, request: unknown) => Job
+
+export function line (value: object): string {
+  return `${JSON.stringify(value)}\n`
+}

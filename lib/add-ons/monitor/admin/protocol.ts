@@ -1,0 +1,109 @@
+/**
+ * What the admin routes and the commands agree on. A request is `POST admin/ROUTE` with a JSON object. The reply has
+ * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
+ */
+import type { ScrubReport } from '../../../../index.ts'
+
+/** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
+export const TOKEN_HEADER = 'quorum-level-token'
+/** Of requests and replies. The JSON parser of a framework leaves such a body alone. */
+export const CONTENT_TYPE = 'application/x-ndjson'
+
+export const adminLimits = {
+  /** The largest write of a node fits, in base64. */
+  requestBytes: 36 * 2 ** 20,
+  /** Keys or entries of one request. */
+  items: 10_000,
+  /** Requests that a node serves at once. */
+  requests: 64,
+  /** How long a request may take to arrive, and a client may leave its reply unread: that holds a snapshot. */
+  stallMs: 600_000,
+  /** A reply that has nothing to say sends an empty line this often. */
+  heartbeatMs: 5000,
+  /** How long a command waits for a node that sends nothing at all. */
+  silenceMs: 30_000
+} as const
+
+/** Text, if the bytes are UTF-8. */
+export type Bytes = string | { readonly base64: string }
+
+export interface Entry {
+  readonly key: Bytes
+  readonly value: Bytes
+}
+
+export interface Put extends Entry {
+  readonly ttlMs?: number | undefined
+}
+
+/** One write, in the range that is watched. */
+export interface Written {
+  readonly position: string
+  readonly time: number
+  readonly changes: ReadonlyArray<{ type: 'put' | 'del', key: Bytes, value?: Bytes, ttlMs?: number, ephemeral?: true }>
+}
+
+export interface Member {
+  readonly id: string
+  readonly name: string
+  readonly role: 'member' | 'witness' | 'observer'
+  /** Null for the node that is asked, and for one that is not connected to it. */
+  readonly address: string | null
+  readonly connected: boolean
+  readonly live: boolean
+  readonly coordinator: boolean
+  readonly applied: number
+  /** Which of the asked node's secrets its connection uses, from 0. */
+  readonly secret: number | null
+  /** Why it is not live. */
+  readonly why: string
+}
+
+/** The cluster, as the node `id` knows it. */
+export interface Members {
+  readonly id: string
+  readonly name: string
+  readonly status: string
+  readonly waitingFor: string
+  readonly cluster: string
+  readonly nodes: readonly Member[]
+  /** How each of its secrets is used. */
+  readonly secrets: ReadonlyArray<{ readonly connections: number, readonly lastUsed: number | null }>
+}
+
+export interface HeldLock {
+  readonly name: string
+  /** Null if it was released just now. */
+  readonly holder: { readonly id: string, readonly name: string } | null
+  readonly waiting: number
+}
+
+export interface Failure {
+  readonly message: string
+  readonly code?: string | undefined
+  /** Only if the request was to change something. */
+  readonly outcome?: 'aborted' | 'unknown' | undefined
+}
+
+/** Of each route: its lines, and its `end`. */
+export interface Replies {
+  get: [line: { value: Bytes | null }, end: { ttlMs?: number }]
+  scan: [line: Entry, end: object]
+  watch: [line: Written, end: never]
+  put: [line: never, end: { written: number }]
+  del: [line: never, end: object]
+  clear: [line: { deleted: number }, end: { deleted: number }]
+  members: [line: never, end: Members]
+  remove: [line: never, end: object]
+  recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
+  locks: [line: HeldLock, end: object]
+  scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
+}
+
+export type RouteName = keyof Replies
+
+export const changingRoutes: ReadonlySet<RouteName> = new Set(['put', 'del', 'clear', 'remove', 'recover'])
+
+export function bytesOf (json: Bytes): Buffer {
+  return typeof json === 'string' ? Buffer.from(json) : Buffer.from(json.base64, 'base64')
+}

@@ -1,0 +1,131 @@
+/** What a node reports of its own exchanges. */
+import type { ExchangeStats, LinkStats } from '../../../index.ts'
+import { duration } from './format.ts'
+import { like } from './like.ts'
+
+/** An exchange may have thousands of inbound connections. */
+const LINKS_MAX = 5
+
+/** A folder, or another site. */
+export interface OwnLink {
+  /** The site, its address, or both; or the folder. */
+  to: string
+  connected: boolean
+  /** How long ago the last contact was, by the clock of that node; -1: none since it started. */
+  silentMs: number
+  lagMs: number
+  error: string
+}
+
+/** An exchange, as a node reports it. */
+export interface OwnExchange {
+  name: string
+  site: string
+  direction: string
+  status: string
+  keys: number
+  conflicts: number
+  lagMs: number
+  /** The lowest of all its links. */
+  silentMs: number
+  /** How many there were since it started. */
+  errors: number
+  /** Empty if it has none now. */
+  error: string
+  linkCount: number
+  connectedCount: number
+  /** At most five: first those with an error, then those that are not connected, then by their lag. */
+  links: OwnLink[]
+  /** Whether it is to import from a folder, and knows of no other site. */
+  isAlone: boolean
+  siteCount: number
+  /** At most five other sites: those that have been silent longest. `silentMs` is as for a link. */
+  sites: OwnSite[]
+}
+
+export interface OwnSite {
+  site: string
+  silentMs: number
+}
+
+const noLink: OwnLink = { to: '', connected: false, silentMs: -1, lagMs: 0, error: '' }
+
+const noSite: OwnSite = { site: '', silentMs: -1 }
+
+const noExchange: OwnExchange = {
+  name: '',
+  site: '',
+  direction: '',
+  status: '',
+  keys: 0,
+  conflicts: 0,
+  lagMs: 0,
+  silentMs: -1,
+  errors: 0,
+  error: '',
+  linkCount: 0,
+  connectedCount: 0,
+  links: [],
+  isAlone: false,
+  siteCount: 0,
+  sites: []
+}
+
+export function describeExchange (stats: ExchangeStats, now: number): OwnExchange {
+  const { name, site, direction, status, keys, conflicts, lagMs, errors, error, links, sites = [] } = stats
+  const since = (at: number | null): number => at === null ? -1 : Math.max(0, now - at)
+  const trouble = ({ error, connected }: LinkStats): number => error !== null ? 2 : connected ? 0 : 1
+  const worst = [...links].sort((a, b) => trouble(b) - trouble(a) || b.lagMs - a.lagMs).slice(0, LINKS_MAX)
+  return {
+    name,
+    site,
+    direction,
+    status,
+    keys,
+    conflicts,
+    lagMs,
+    silentMs: since(lastContactOf(stats)),
+    errors,
+    error: inWords(error),
+    linkCount: links.length,
+    connectedCount: links.filter(({ connected }) => connected).length,
+    links: worst.map(({ site, to, connected, lastContact, lagMs, error }) => ({
+      to: site !== null && to !== '' ? `${site} (${to})` : site ?? (to || 'an unknown site'),
+      connected,
+      silentMs: since(lastContact),
+      lagMs,
+      error: inWords(error)
+    })),
+    isAlone: direction !== 'push' && sites.length === 0 && links.some(({ kind }) => kind === 'folder'),
+    siteCount: sites.length,
+    sites: [...sites]
+      .sort((a, b) => (a.lastHeard ?? 0) - (b.lastHeard ?? 0))
+      .slice(0, LINKS_MAX)
+      .map(({ site, lastHeard }) => ({ site, silentMs: since(lastHeard) }))
+  }
+}
+
+/** The latest with any of its links. */
+export function lastContactOf ({ links }: ExchangeStats): number | null {
+  return links.reduce<number | null>((last, { lastContact: at }) => at === null ? last : Math.max(last ?? at, at), null)
+}
+
+function inWords (error: ExchangeStats['error']): string {
+  if (error === null) return ''
+  return `${error.message || 'an error'}${error.code === '' ? '' : ` (${error.code})`}`
+}
+
+/** From the answer of another monitor. Those of earlier versions have no such list. */
+export function readExchanges (json: unknown): OwnExchange[] {
+  const listOf = (given: unknown): Array<Record<string, unknown> | null> => Array.isArray(given) ? given : []
+  return listOf(json).map(given => ({
+    ...like(noExchange, given),
+    links: listOf(given?.links).slice(0, LINKS_MAX).map(link => like(noLink, link)),
+    sites: listOf(given?.sites).slice(0, LINKS_MAX).map(site => like(noSite, site))
+  }))
+}
+
+/** For people. */
+export function lastContactIn ({ silentMs }: { silentMs: number }): string {
+  return silentMs < 0 ? 'none' : `${duration(silentMs)} ago`
+}

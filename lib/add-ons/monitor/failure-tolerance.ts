@@ -1,0 +1,43 @@
+/** Explains `stats().failureTolerance` to people. */
+import type { ReplicatorStats } from '../../../index.ts'
+import { counted } from './format.ts'
+import type { Remark } from './health.ts'
+
+export interface FailureTolerance {
+  /** How many more members may fail before writes stop on the node that was asked. */
+  members: number
+  /** The same in a sentence, which names `minConsensus` if a lower one would allow more. */
+  text: string
+}
+
+/** How many members could fail if all were live: by the rule of the majority, and by `minConsensus`. */
+function limitsOf ({ members, witnesses, minConsensus }: ReplicatorStats): { byMajority: number, byOption: number } {
+  return {
+    byMajority: Math.floor((members.length - 1) / 2),
+    byOption: members.length - witnesses.length - 1 - minConsensus
+  }
+}
+
+/** Null on witnesses and observers, and without other members. */
+export function describeTolerance (stats: ReplicatorStats): FailureTolerance | null {
+  const { failureTolerance: members, minConsensus, hasMinConsensus } = stats
+  if (members === null || stats.members.length === 1) return null
+  const { byMajority, byOption } = limitsOf(stats)
+  const cause = hasMinConsensus ? `minConsensus is ${minConsensus}` : 'without minConsensus, writes need all members'
+  const count = members === 0 ? 'No member' : counted(members, 'member')
+  return { members, text: `${count} may fail${byOption < byMajority ? `: ${cause}` : ''}` }
+}
+
+/**
+ * A `minConsensus` that leaves no member to spare is most likely left over from a larger cluster. Without the option,
+ * waiting for all members is the documented default, and no fault.
+ */
+export function remarksOnTolerance (stats: ReplicatorStats): Remark[] {
+  const { failureTolerance, minConsensus, hasMinConsensus } = stats
+  const { byMajority, byOption } = limitsOf(stats)
+  if (failureTolerance === null || !hasMinConsensus || minConsensus === 0 || byOption !== 0) return []
+  const advice = byMajority === 0 ? 'add a member' : 'lower it, or add a member'
+  const text = `The next restart or failure stops writes, since minConsensus is ${minConsensus}, ` +
+    `and ${minConsensus + 1} members hold the data: ${advice}`
+  return [{ health: 'fair', text }]
+}

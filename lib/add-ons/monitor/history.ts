@@ -1,0 +1,107 @@
+import type { Latency, ReplicatorStats } from '../../../index.ts'
+import { missingMembers } from './absence.ts'
+
+const SAMPLE_MS = 5000
+const SAMPLES_MAX = 121
+
+/** Some seconds of a node. What is not known is null. */
+export interface Moment {
+  /** The end of it, by the wall clock, in milliseconds. */
+  at: number
+  /** Writes of the whole cluster. */
+  writesPerSecond: number | null
+  /** How long those took that were called on this node: half of them, and 99 of 100, took no longer. */
+  medianMs: number | null
+  p99Ms: number | null
+}
+
+interface Sample {
+  readonly at: number
+  readonly committed: number
+  /** It got the writes of the cluster as they were made. */
+  readonly isCurrent: boolean
+  readonly write: Latency
+}
+
+/** The last ten minutes of a node. */
+export class History {
+  readonly #stats: () => ReplicatorStats
+  readonly #samples: Sample[] = []
+  #missing = new Map<string, number>()
+  #timer: NodeJS.Timeout | null = null
+
+  constructor (stats: () => ReplicatorStats) {
+    this.#stats = stats
+  }
+
+  /** Goes on until the replicator is closed. It does not keep the process alive. */
+  watch (): void {
+    if (this.#timer !== null || this.#stats().status === 'closed') return
+    this.#sample()
+    this.#timer = setInterval(() => { this.#sample() }, SAMPLE_MS).unref()
+  }
+
+  stop (): void {
+    if (this.#timer !== null) clearInterval(this.#timer)
+    this.#timer = null
+  }
+
+  get moments (): Moment[] {
+    return this.#samples.slice(1).map((sample, i) => between(this.#samples[i] as Sample, sample))
+  }
+
+  /** The last minute as one. */
+  get lastMinute (): Moment | null {
+    const last = this.#samples.at(-1)
+    const first = this.#samples.at(-13) ?? this.#samples[0]
+    return first === undefined || last === undefined || first === last ? null : between(first, last)
+  }
+
+  /** When this member was first seen missing, if it has been in each sample since. */
+  missingSince (id: string): number | null {
+    return this.#missing.get(id) ?? null
+  }
+
+  #sample (): void {
+    const stats = this.#stats()
+    const { committed, status, sync, latency: { write } } = stats
+    const at = Date.now()
+    this.#missing = new Map(missingMembers(stats).map(id => [id, this.#missing.get(id) ?? at]))
+    this.#samples.push({ at, committed, isCurrent: status === 'ready' && sync === null, write })
+    if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
+  }
+}
+
+function between (from: Sample, to: Sample): Moment {
+  const seconds = (to.at - from.at) / 1000
+  const writes = to.committed - from.committed
+  // What a node fetches after an absence was written earlier.
+  const isLate = !from.isCurrent && writes > 0
+  return {
+    at: to.at,
+    // After a restart, a node learns again what is committed, and counts anew.
+    writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 || isLate ? null : writes / seconds,
+    medianMs: quantile(from.write, to.write, 0.5),
+    p99Ms: quantile(from.write, to.write, 0.99)
+  }
+}
+
+/**
+ * Between two bounds, durations count as if they were evenly spread. Beyond the last bound, only their sum is known:
+ * then it is the least that their mean can be.
+ */
+function quantile (from: Latency, to: Latency, share: number): number | null {
+  const [all, sumMs] = [to.count - from.count, to.sumMs - from.sumMs]
+  const wanted = all * share
+  if (wanted <= 0 || sumMs < 0) return null
+  let [below, belowMs, belowSumMs] = [0, 0, 0]
+  for (const [i, [ms, count]] of to.atMost.entries()) {
+    const here = count - (from.atMost[i]?.[1] ?? 0)
+    // No write took longer than all together, which tells more than its bucket if it is the only slow one.
+    if (here >= wanted) return Math.min(sumMs, belowMs + (ms - belowMs) * (wanted - below) / (here - below))
+    belowSumMs += (here - below) * ms
+    below = here
+    belowMs = ms
+  }
+  return Math.max(belowMs, (sumMs - belowSumMs) / (all - below))
+}

@@ -1,0 +1,186 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
+import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
+import { adminOf } from './admin/index.ts'
+import { askFor, describeWrong, readUrl, withoutLogin } from './ask.ts'
+import { contentType, exposition } from './exposition.ts'
+import { History } from './history.ts'
+import { page, policy } from './page.ts'
+import type { Registry } from './registry.ts'
+import { register } from './registry.ts'
+import type { Answer, Status } from './report.ts'
+import { report } from './report.ts'
+import type { Archive, Watched } from './self.ts'
+import { describeSelf, readSelf, statsOf } from './self.ts'
+
+export type { Absence } from './absence.ts'
+export type { ExchangeReport } from './exchange-report.ts'
+export type { OwnExchange, OwnLink, OwnSite } from './exchanges.ts'
+export type { FailureTolerance } from './failure-tolerance.ts'
+export type { Health, Remark } from './health.ts'
+export type { Moment } from './history.ts'
+export type { Registry } from './registry.ts'
+export type { NodeReport, Status } from './report.ts'
+export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
+export type { Told } from './words.ts'
+
+export interface MonitorOptions {
+  /**
+   * Where it is found on the server: `'/monitor'`, for example. Default: at the root, or where a framework has put it.
+   */
+  path?: string | undefined
+  /**
+   * The URLs of the monitors of the other nodes, which tell what this one cannot know. This node's own may be among
+   * them.
+   */
+  others?: readonly string[] | undefined
+  /** An archive of `quorum-level/archive`: then the page tells how far it is. */
+  archive?: Archive | undefined
+  /**
+   * A registry of prom-client or `@prometheus-io/client`. It gets the metrics of the replicator, and `/metrics` serves
+   * all that is in it.
+   */
+  registry?: Registry | undefined
+  /** The label `level_database` of all metrics, which tells the databases of one process apart. */
+  database?: string | undefined
+  /**
+   * Switches on the admin routes, with which `quorum-level get`, `put`, `remove` and the like reach this node. Whoever
+   * has this token can read and change everything. At least 16 characters. Default: there are no such routes.
+   */
+  adminToken?: string | Uint8Array | undefined
+}
+
+const readOptions = optionsOf<MonitorOptions>('any argument')({
+  path: optional(checked("a path that begins with a '/'", path => typeof path === 'string' && /^(\/.*)?$/.test(path))),
+  others: optional(readOthers, []),
+  archive: optional(withMethod('stats', 'an archive, with stats()'), null),
+  registry: optional(withMethod('registerMetric', 'a registry of prom-client or @prometheus-io/client'), null),
+  database: optional(checked("a name, such as 'orders'", name => typeof name === 'string' && name !== ''), ''),
+  adminToken: unchecked
+})
+
+/** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
+export type MonitorListener = (request: IncomingMessage, response: ServerResponse, next?: () => void) => void
+
+interface Reply {
+  readonly status?: number
+  readonly type: string
+  readonly body: string
+}
+
+/** How long another monitor may take to answer. */
+const PATIENCE_MS = 1000
+
+/** Failures after which a restart helps, as soon as the cause is gone. After any other, a person has to decide. */
+const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
+
+/**
+ * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. Without
+ * `adminToken`, it changes nothing, and shows neither keys nor values.
+ */
+export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
+  const { path = '', others: urls, archive, registry, database, adminToken } = readOptions(options)
+  const prefix = prefixOf(path)
+  const admin = adminOf(replicator, adminToken)
+  const source = { replicator, archive, database }
+  if (registry !== null) register(registry, source)
+  const history = new History(() => statsOf(replicator))
+  history.watch()
+  replicator.on('ready', () => { history.watch() })
+  replicator.on('closed', () => { history.stop() })
+
+  const status = async (): Promise<Status> => {
+    const [own, ...answers] = await Promise.all([describeSelf(replicator, history, archive), ...urls.map(ask)])
+    return report(replicator, own, history, answers)
+  }
+  let digest: Promise<ReplicaDigest> | null = null
+  const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
+    '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status()) }),
+    '/status.json': async () => json(await status()),
+    // What other monitors ask for.
+    '/node.json': async () => json(await describeSelf(replicator, history, archive)),
+    '/metrics': async () => registry === null
+      ? { type: contentType, body: await exposition(source) }
+      : { type: registry.contentType, body: await registry.metrics() },
+    '/livez': () => live(statsOf(replicator)),
+    '/readyz': (query: URLSearchParams) => ready(statsOf(replicator), query.has('reads')),
+    // It reads all data: once at a time is enough.
+    '/digest.json': async () => {
+      digest ??= replicator.digest().finally(() => { digest = null })
+      return json({ id: replicator.stats().id, name: replicator.stats().name, ...await digest })
+    }
+  }))
+
+  return (request, response, next) => {
+    const [place = '', query = ''] = (request.url ?? '').split('?')
+    if (admin !== null && place.startsWith(`${prefix}/admin/`)) {
+      return admin(place.slice(`${prefix}/admin/`.length), request, response)
+    }
+    const reply = place.startsWith(prefix) ? replies.get(place.slice(prefix.length) || '/') : undefined
+    if (reply === undefined && next !== undefined) return next()
+    const answer = async (): Promise<Reply> => {
+      if (reply === undefined) return plain(404, 'Not found')
+      if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'Only GET')
+      return await reply(new URLSearchParams(query))
+    }
+    void answer().catch((error: Error) => plain(503, error.message)).then(({ status = 200, type, body }) => {
+      // The server may have given up waiting, and answered by itself.
+      if (response.headersSent) return
+      response.writeHead(status, {
+        ...status === 405 ? { allow: 'GET, HEAD' } : {},
+        'content-type': type,
+        'content-length': Buffer.byteLength(body),
+        'cache-control': 'no-store',
+        'content-security-policy': policy,
+        'x-content-type-options': 'nosniff'
+      })
+      response.end(request.method === 'HEAD' ? undefined : body)
+    })
+  }
+}
+
+/** The path as requests have it, where it has spaces, or letters that no URL has. */
+function prefixOf (path: string): string {
+  return new URL(`http://any${path.replace(/[?#]/g, encodeURIComponent)}`).pathname.replace(/\/$/, '')
+}
+
+function readOthers (others: unknown): URL[] {
+  if (!Array.isArray(others)) throw new TypeError("The option 'others' must be an array of URLs")
+  return others.map(text => {
+    const url = readUrl(text)
+    if (url !== null) return url
+    throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
+  })
+}
+
+async function ask (address: URL): Promise<Answer> {
+  const url = withoutLogin(address).href
+  try {
+    const self = readSelf(await askFor(address, 'node.json', PATIENCE_MS))
+    return self === null ? { url, error: 'what answers there is no monitor' } : { url, self }
+  } catch (error) {
+    return { url, error: (error as Error).message }
+  }
+}
+
+function live ({ status, failure }: ReplicatorStats): Reply {
+  if (status === 'failed' && failure !== null && curable.has(failure.code)) {
+    return plain(503, `${failure.message} (${failure.code})`)
+  }
+  return plain(200, 'ok')
+}
+
+/** `forReads`: it is enough that the node answers consistent reads. */
+function ready ({ status, pause, readable, waitingFor }: ReplicatorStats, forReads: boolean): Reply {
+  if (status === 'ready') return plain(200, pause === null ? 'ok' : `ok, writes pause: ${pause.waitingFor}`)
+  if (forReads && status === 'notready' && readable) return plain(200, `ok for reads, writes wait: ${waitingFor}`)
+  return plain(503, waitingFor === '' ? status : `${status}: ${waitingFor}`)
+}
+
+function json (value: unknown): Reply {
+  return { type: 'application/json', body: JSON.stringify(value) }
+}
+
+function plain (status: number, text: string): Reply {
+  return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` }
+}

@@ -1,0 +1,303 @@
+/** The metrics of a node: their names, and how each is read. */
+import type { ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse } from '../../../index.ts'
+import type { Disk } from './disk.ts'
+import { diskOf } from './disk.ts'
+import { lastContactOf } from './exchanges.ts'
+import type { Archive, ArchiveStats, Watched } from './self.ts'
+import { statsOf } from './self.ts'
+import { slowCauses } from './slow-members.ts'
+
+export type Labels = Readonly<Record<string, string | number>>
+
+/** A database whose metrics are served. */
+export interface Source {
+  readonly replicator: Watched
+  readonly archive: Archive | null
+  /** The label `level_database`; empty if it has none. */
+  readonly database: string
+}
+
+/** All that one scrape needs of a source. With thousands of links, `stats()` is too slow to call for each metric. */
+export interface Reading {
+  readonly stats: ReplicatorStats
+  readonly archive: ArchiveStats | null
+  readonly disk: Disk
+  readonly database: string
+}
+
+export interface Sample {
+  /** What follows the name of its metric, as `_bucket` does. */
+  readonly suffix?: string
+  readonly labels: Labels
+  readonly value: number
+}
+
+export interface Metric {
+  readonly name: string
+  readonly help: string
+  readonly type: 'gauge' | 'counter' | 'histogram'
+  readonly needsArchive: boolean
+  readonly read: (reading: Reading) => Sample[]
+}
+
+type SlowMember = ReplicatorStats['slowMembers'][number]
+type Value = readonly [labels: Labels, value: number]
+type Values = number | readonly Value[]
+
+export async function read ({ replicator, archive, database }: Source): Promise<Reading> {
+  const disk = await diskOf(replicator.db)
+  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, disk, database }
+}
+
+export function metricsOf ({ archive }: Source): Metric[] {
+  return metrics.filter(({ needsArchive }) => !needsArchive || archive !== null)
+}
+
+export function samplesOf (metric: Metric, reading: Reading): Sample[] {
+  const samples = metric.read(reading)
+  if (reading.database === '') return samples
+  // Not `database`: Prometheus renames a label if the target has one of the same name.
+  return samples.map(sample => ({ ...sample, labels: { level_database: reading.database, ...sample.labels } }))
+}
+
+const statuses = ['opening', 'notready', 'ready', 'failed', 'closed']
+const exchangeStatuses = ['starting', 'running', 'held', 'stopped']
+
+/** `rate()` misses what a series has counted before it first appears, so the codes of an incident start at 0. */
+const noRejections: Partial<Record<ErrorCode, number>> = {
+  LEVEL_TIMEOUT: 0,
+  LEVEL_QUEUE_FULL: 0,
+  LEVEL_CONSENSUS_UNREACHABLE: 0,
+  LEVEL_STORE_FAILED: 0,
+  LEVEL_REPLICATOR_CLOSED: 0,
+  LEVEL_WITHDRAWN: 0,
+  LEVEL_CONFLICT: 0
+}
+
+const metrics: Metric[] = []
+
+function define (type: Metric['type'], name: string, help: string, read: Metric['read'], needsArchive = false): void {
+  metrics.push({ name: `quorum_level_${name}`, help, type, needsArchive, read })
+}
+
+function gauge (name: string, help: string, read: (stats: ReplicatorStats) => Values): void {
+  define('gauge', name, help, ({ stats }) => toSamples(read(stats)))
+}
+
+function counter (name: string, help: string, read: (stats: ReplicatorStats) => Values): void {
+  define('counter', name, help, ({ stats }) => toSamples(read(stats)))
+}
+
+function histogram (name: string, help: string, read: (latency: ReplicatorStats['latency']) => Latency): void {
+  define('histogram', name, help, ({ stats }) => bucketsOf(read(stats.latency)))
+}
+
+/** Missing while the size is unknown: a 0 would look like a full disk. */
+function ofDisk (name: string, help: string, read: (disk: Disk) => number): void {
+  define('gauge', name, help, ({ disk }) => disk.diskSize === 0 ? [] : toSamples(read(disk)))
+}
+
+function ofArchive (name: string, help: string, read: (archive: ArchiveStats) => number): void {
+  define('gauge', name, help, ({ archive }) => archive === null ? [] : toSamples(read(archive)), true)
+}
+
+function listOf (values: Values): readonly Value[] {
+  return typeof values === 'number' ? [[{}, values]] : values
+}
+
+function toSamples (values: Values): Sample[] {
+  return listOf(values).map(([labels, value]) => ({ labels, value }))
+}
+
+function bucketsOf ({ count, sumMs, atMost }: Latency): Sample[] {
+  const buckets = [...atMost.map(([ms, many]) => [ms / 1000, many] as const), ['+Inf', count] as const]
+  return [
+    ...buckets.map(([le, value]) => ({ suffix: '_bucket', labels: { le }, value })),
+    { suffix: '_sum', labels: {}, value: sumMs / 1000 },
+    { suffix: '_count', labels: {}, value: count }
+  ]
+}
+
+gauge('info', 'The node; always 1.', ({ id, name, role, version, cluster }) => [
+  [{ id, name, role, version, cluster }, 1]
+])
+gauge('status', 'The status of the node: 1 for the one that it has.', stats =>
+  statuses.map(status => [{ status }, Number(status === stats.status)])
+)
+gauge('readable', 'Whether consistent reads are answered here.', ({ readable }) => Number(readable))
+gauge('coordinator', 'Whether the node coordinates the cluster.', ({ isCoordinator }) => Number(isCoordinator))
+gauge(
+  'members',
+  'Members that hold the data, as this node knows it.',
+  ({ members, witnesses }) => members.length - witnesses.length
+)
+gauge('live_members', 'Members that hold every write.', ({ live }) => live.length)
+gauge(
+  'failure_tolerance',
+  'How many more members may fail before writes on this node stop; missing unless it is a member with data.',
+  ({ failureTolerance }) => failureTolerance ?? []
+)
+gauge(
+  'min_consensus',
+  'The option minConsensus of this node; missing without it.',
+  ({ hasMinConsensus, minConsensus }) => hasMinConsensus ? minConsensus : []
+)
+gauge(
+  'observers',
+  'Observers that are connected with this node.',
+  ({ peers }) => peers.filter(({ observer }) => observer).length
+)
+gauge('epoch', 'The number of the view that is installed here.', ({ epoch }) => epoch)
+gauge(
+  'write_pause_seconds',
+  'For how long writes have waited on a node that is still ready, as during a failover.',
+  ({ pause }) => (pause?.ms ?? 0) / 1000
+)
+counter('autopilot_actions_total', 'What autopilot has done on this node.', ({ autopilot }) =>
+  Object.entries(autopilot?.actions ?? {}).map(([action, count]) => [{ action }, count])
+)
+gauge('catching_up', 'Whether the node is getting what it lacks.', ({ sync }) => Number(sync !== null))
+gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, committed, applied }) => {
+  // Until the log has been read. A 0 would look as if everything was written anew afterwards.
+  if (logStart === 0) return []
+  return Object.entries({ start: logStart, end, durable, committed, applied }).map(([at, position]) => [
+    { at },
+    position
+  ])
+})
+gauge('log_bytes', 'About how much the log takes.', ({ logBytes }) => logBytes)
+gauge(
+  'disk_busy_seconds',
+  'How long the oldest step that is being stored has taken so far.',
+  ({ disk }) => disk.busyMs / 1000
+)
+ofDisk('disk_free_bytes', 'Free space on the file system of the database.', ({ diskFree }) => diskFree)
+ofDisk('disk_size_bytes', 'The size of that file system.', ({ diskSize }) => diskSize)
+gauge(
+  'waiting_writes',
+  'Writes called here that are not settled.',
+  ({ pendingWrites, queuedWrites }) => pendingWrites + queuedWrites
+)
+gauge('waiting_writes_bytes', 'The bytes of these writes.', ({ waitingBytes }) => waitingBytes)
+gauge('waiting_reads', 'Reads called here that wait.', ({ waitingReads }) => waitingReads)
+gauge(
+  'time_ahead_seconds',
+  'How far the time of the log is ahead of the clocks.',
+  ({ timeAheadMs }) => timeAheadMs / 1000
+)
+
+/** For each secret of the cluster and of its exchanges, by its index in the option. */
+const secrets = (read: (use: SecretUse) => number) => (stats: ReplicatorStats): Value[] =>
+  [{ name: '', secrets: stats.secrets }, ...stats.exchanges].flatMap(({ name, secrets }) =>
+    secrets.map((use, secret): Value => [{ exchange: name, secret }, read(use)]))
+gauge('secret_connections', 'Connections that this secret has authenticated.', secrets(use => use.connections))
+gauge(
+  'secret_last_used_timestamp_seconds',
+  'When the last of them was open; 0 if there was none since the start.',
+  secrets(use => (use.lastUsed ?? 0) / 1000)
+)
+
+counter('rejected_writes_total', 'Writes called here that were rejected.', ({ rejectedWrites }) =>
+  Object.entries({ ...noRejections, ...rejectedWrites }).map(([code, count]) => [{ code }, count])
+)
+counter(
+  'unknown_writes_total',
+  'Those of them of which the outcome is unknown.',
+  ({ unknownWrites }) => unknownWrites
+)
+histogram('write_duration_seconds', 'How long committed writes took that were called here.', ({ write }) => write)
+histogram('append_duration_seconds', 'How long it took to append to the log, durably.', ({ append }) => append)
+histogram('apply_duration_seconds', 'How long it took to apply writes to the data.', ({ apply }) => apply)
+
+gauge(
+  'scrub_last_timestamp_seconds',
+  'When the last complete scrub of the node ended; missing if there was none since its start.',
+  ({ scrub }) => scrub.last === null ? [] : scrub.last.endedAt / 1000
+)
+gauge('scrub_overdue', 'Whether some data are unchecked for twice the interval.', ({ scrub }) => Number(scrub.overdue))
+gauge('scrub_repairing', 'Whether the node is outvoted, and being repaired.', ({ scrub }) => Number(scrub.repairing))
+gauge(
+  'scrub_damaged_keys',
+  'Entries on which a member was outvoted in the last complete scrub.',
+  ({ scrub }) => scrub.last?.damagedKeys ?? 0
+)
+gauge('scrub_disputed_keys', 'Entries on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
+counter('scrub_repaired_keys_total', 'Entries that were repaired on the node.', ({ scrub }) => scrub.repairedKeys)
+
+const members = (read: (peer: PeerStats) => number) => ({ members, peers }: ReplicatorStats): Value[] => {
+  return peers.filter(({ id }) => members.includes(id)).map(peer => [{ peer: peer.id, name: peer.name }, read(peer)])
+}
+gauge('peer_live', 'Whether this member holds every write.', members(({ live }) => Number(live)))
+gauge(
+  'peer_connected',
+  'Whether this member is connected with this node.',
+  members(({ connected }) => Number(connected))
+)
+gauge(
+  'peer_applied_position',
+  'What this member holds of the log, as far as this node knows.',
+  members(({ applied }) => applied)
+)
+counter(
+  'peer_received_bytes_total',
+  'What came from this member over the present connection.',
+  members(({ bytesIn }) => bytesIn)
+)
+counter(
+  'peer_sent_bytes_total',
+  'What went to this member over the present connection.',
+  members(({ bytesOut }) => bytesOut)
+)
+
+/** For each member, this node included. `slow` is missing for one that was never slow. */
+const slowness = (read: (slow?: SlowMember) => Values) => (stats: ReplicatorStats): Value[] =>
+  [stats, ...stats.peers].filter(({ id }) => stats.members.includes(id)).flatMap(({ id, name }) =>
+    listOf(read(stats.slowMembers.find(slow => slow.id === id)))
+      .map(([labels, value]): Value => [{ member: id, name, ...labels }, value]))
+gauge('member_slow', 'Whether this member is slow: 1 for the cause.', slowness(slow =>
+  Object.keys(slowCauses).map(cause => [{ cause }, Number(cause === slow?.cause)])))
+gauge('member_learner', 'Whether this member is demoted.', slowness(slow => Number(slow?.learner === true)))
+counter('member_demotions_total', 'How often this member was demoted.', slowness(slow => slow?.demotions ?? 0))
+
+// No label names a link: other sites choose their names, and there may be thousands.
+const exchanges = (read: (exchange: ExchangeStats) => Values) => (stats: ReplicatorStats) =>
+  stats.exchanges.flatMap(exchange =>
+    listOf(read(exchange)).map(([labels, value]): Value => [{ exchange: exchange.name, ...labels }, value])
+  )
+gauge(
+  'exchange_status',
+  'The status of the exchange: 1 for the one that it has.',
+  exchanges(exchange => exchangeStatuses.map(status => [{ status }, Number(status === exchange.status)]))
+)
+gauge(
+  'exchange_failing',
+  'Whether the exchange, or one of its links, has an error here.',
+  exchanges(({ error }) => Number(error !== null))
+)
+gauge(
+  'exchange_lag_seconds',
+  'How long the oldest write has waited that one of its links lacks.',
+  exchanges(({ lagMs }) => lagMs / 1000)
+)
+gauge('exchange_last_contact_timestamp_seconds', 'The latest contact with any of its links.', exchanges(exchange => {
+  const at = lastContactOf(exchange)
+  return at === null ? [] : at / 1000
+}))
+gauge('exchange_links', 'Its folder, its peers and its inbound connections.', exchanges(({ links }) => {
+  const up = links.filter(({ connected }) => connected).length
+  return [[{ state: 'connected' }, up], [{ state: 'disconnected' }, links.length - up]]
+}))
+gauge('exchange_keys', 'Keys of the exchange that have a value.', exchanges(({ keys }) => keys))
+gauge('exchange_conflicts', 'Keys that several sites wrote concurrently.', exchanges(({ conflicts }) => conflicts))
+gauge('exchange_tombstones', 'Deleted keys that are remembered.', exchanges(({ tombstones }) => tombstones))
+counter('exchange_errors_total', 'Errors that the exchange has reported here.', exchanges(({ errors }) => errors))
+
+ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
+ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)
+ofArchive('archive_failing', 'Whether the archive has an error here.', ({ error }) => Number(error !== null))
+ofArchive(
+  'archive_behind_seconds',
+  'How old the oldest write is that the archive lacks.',
+  ({ behindMs }) => behindMs / 1000
+)
+ofArchive('archive_behind_entries', 'How many entries of the log the archive lacks.', stats => stats.behindEntries)

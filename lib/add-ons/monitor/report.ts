@@ -1,0 +1,308 @@
+import type { PeerStats, ReplicatorStats } from '../../../index.ts'
+import type { Absence } from './absence.ts'
+import { absenceOf, missingMembers } from './absence.ts'
+import type { ExchangeReport } from './exchange-report.ts'
+import { remarksOnExchanges, reportExchanges } from './exchange-report.ts'
+import type { FailureTolerance } from './failure-tolerance.ts'
+import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
+import { counted, duration, size } from './format.ts'
+import type { Health, Remark } from './health.ts'
+import type { History, Moment } from './history.ts'
+import { remarksOnScrubs } from './scrub.ts'
+import type { Self, Watched } from './self.ts'
+import { statsOf } from './self.ts'
+import { remarkOnSlowMember } from './slow-members.ts'
+import type { Told } from './words.ts'
+import { tell } from './words.ts'
+
+/** One member of the cluster. */
+export interface NodeReport {
+  id: string
+  name: string
+  role: 'member' | 'witness'
+  coordinator: boolean
+  health: Health
+  /** How it is, for people. */
+  state: string
+  /** It holds every write, as the cluster has agreed. */
+  live: boolean
+  connected: boolean
+  /** Since when it has not been connected, or not live; null if it is both. Earlier versions do not tell. */
+  absence?: Absence | null
+  /** How many positions of the log it lacks, for all that is known here. */
+  behind: number
+  /** Its own report; null if this node cannot ask it. */
+  self: Self | null
+  /** Of its monitor; empty if that is not known. */
+  url: string
+}
+
+/** What another monitor has answered, or why there is no answer. */
+export type Answer = { url: string, self: Self } | { url: string, error: string }
+
+/** What `/status.json` tells. */
+export interface Status {
+  at: number
+  /** Of the node that was asked. */
+  id: string
+  name: string
+  /** The worst of all that is said. */
+  health: Health
+  /** How the cluster is. */
+  summary: Remark
+  /** Since when the node that was asked has not been ready, or writes there have paused; else null. */
+  blockedSince?: number | null
+  /** Null on witnesses and observers, and without other members. Versions before 0.4.0 do not tell. */
+  failureTolerance?: FailureTolerance | null
+  /** What else a person should know. */
+  remarks: Remark[]
+  nodes: NodeReport[]
+  /** Each exchange, on each member that has answered. */
+  exchanges: ExchangeReport[]
+  /** Observers that are connected with this node. */
+  observers: string[]
+  history: Moment[]
+  events: Told[]
+  /** What `stats()` gives. Of errors, code and message. */
+  stats: unknown
+}
+
+/** Of its disk, a node should have so much left. */
+const FREE_MIN = 0.1
+/** A step of the store takes some milliseconds. */
+const BUSY_MAX_MS = 5000
+/** Members send several heartbeats a second. */
+const SILENCE_MAX_MS = 1000
+const ARCHIVE_BEHIND_MAX_MS = 300_000
+const AHEAD_MAX_MS = 60_000
+
+export function report (replicator: Watched, own: Self, history: History, answers: readonly Answer[]): Status {
+  const stats = statsOf(replicator)
+  const { id, name, peers } = stats
+  const observers = peers.filter(({ observer }) => observer)
+  const events = replicator.trace()
+  const names = new Map(events.flatMap(event => event.event === 'up' ? [[event.peer, event.name] as const] : []))
+  for (const peer of [...peers, { id, name }]) names.set(peer.id, peer.name)
+  const nameOf = (id: string): string => names.get(id) || id.slice(0, 8)
+  const at = Date.now()
+  const missing = missingMembers(stats)
+
+  const nodes = stats.members.map((member): NodeReport => {
+    const peer = peers.find(({ id }) => id === member)
+    const answer = answers.find(answer => 'self' in answer && answer.self.id === member) as
+      (Answer & { self: Self }) | undefined
+    const self = member === id ? own : answer?.self ?? null
+    const node = {
+      role: stats.witnesses.includes(member) ? 'witness' as const : 'member' as const,
+      live: stats.live.includes(member),
+      connected: member === id || peer?.connected === true,
+      self
+    }
+    return {
+      id: member,
+      name: nameOf(member),
+      coordinator: stats.coordinator?.id === member,
+      ...node,
+      ...stateOf(node, peer, stats),
+      absence: missing.includes(member) ? absenceOf(member, node, events, history.missingSince(member) ?? at) : null,
+      // A live one has all that is acknowledged; how much of it is in its data, only the coordinator hears in time.
+      behind:
+        node.live || node.role === 'witness'
+          ? 0
+          : Math.max(0, stats.committed - Math.max(self?.applied ?? 0, peer?.applied ?? 0)),
+      url: answer?.url ?? ''
+    }
+  }).sort((a, b) => a.name.localeCompare(b.name))
+
+  const summary = summarize(nameOf(id), stats, own, nodes)
+  const selves = [own, ...answers.flatMap(answer => 'self' in answer ? answer.self : [])]
+  const asked = new Set(selves.map(({ id }) => id))
+  // Of others that could write an archive, too, this one knows only those that are connected with it.
+  const holders = [...stats.members.filter(id => !stats.witnesses.includes(id)), ...observers.map(({ id }) => id)]
+  const exchanges = reportExchanges(nodes)
+  const remarks = [
+    ...remarksOnTolerance(stats),
+    ...remarksOnTime(stats),
+    // An observer need not be connected with it.
+    ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
+    ...stats.slowMembers.map(slow => remarkOnSlowMember(nameOf(slow.id), slow)),
+    ...nodes.flatMap(remarksOn),
+    ...remarksOnScrubs(nodes),
+    ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
+    ...remarksOnSharedArchive(selves),
+    ...remarksOnExchanges(exchanges),
+    // If this one could not open its database, what has no id is itself.
+    ...answers.filter(answer => id !== '' || !('self' in answer)).flatMap(remarksOnSilence)
+  ]
+  return {
+    at,
+    id,
+    name: nameOf(id),
+    health:
+      (['bad', 'fair'] as const).find(health => [summary, ...remarks].some(remark => remark.health === health)) ??
+      'good',
+    summary,
+    blockedSince: stats.status !== 'ready' ? stats.statusSince : stats.pause === null ? null : at - stats.pause.ms,
+    failureTolerance: describeTolerance(stats),
+    remarks,
+    nodes,
+    exchanges,
+    observers: observers.map(({ id }) => nameOf(id)),
+    history: history.moments,
+    events: tell(events, nameOf),
+    stats: { ...stats, failure: plain(stats.failure), lastError: plain(stats.lastError) }
+  }
+}
+
+/** `own`: the stats of this node. */
+function stateOf (
+  { role, live, connected, self }: Pick<NodeReport, 'role' | 'live' | 'connected' | 'self'>,
+  peer: PeerStats | undefined,
+  own: ReplicatorStats
+): Pick<NodeReport, 'health' | 'state'> {
+  if (self?.status === 'failed') return { health: 'bad', state: `stopped: ${self.why}` }
+  if (self?.status === 'closed') return { health: 'bad', state: 'closed' }
+  // A node that is not ready may be cut off, and then does not hear who is live by now.
+  const isOutdated = own.status !== 'ready'
+  if (!connected) {
+    return live && (!isOutdated || self?.status === 'ready')
+      ? { health: 'fair', state: 'live, not connected with this node' }
+      : { health: 'bad', state: 'not connected' }
+  }
+  if (live && role === 'member' && self?.status === 'notready') {
+    // The summary says why they wait on this node.
+    const because = self.id === own.id ? '' : `: ${self.why}`
+    return { health: 'fair', state: `${isOutdated ? '' : 'live, but '}writes there wait${because}` }
+  }
+  if (live && self !== null && self.pause !== '') return { health: 'fair', state: 'live, but writes there pause' }
+  const silentMs = peer?.heardMs ?? 0
+  // An observer gets no heartbeats.
+  if (own.role !== 'observer' && silentMs > SILENCE_MAX_MS && (live || role === 'witness')) {
+    return { health: 'fair', state: `${live ? 'live, but ' : ''}silent for ${duration(silentMs)}` }
+  }
+  if (live) return { health: 'good', state: 'live' }
+  if (role === 'witness') return { health: 'good', state: 'votes' }
+  const isLearner = own.slowMembers.some(({ id, learner }) => learner && id === (peer?.id ?? own.id))
+  if (isLearner && (self === null || self.sync === '')) return { health: 'fair', state: 'learner' }
+  if (self !== null && self.sync !== '') {
+    return { health: 'fair', state: `catching up, ${Math.floor(100 * self.syncDone)} %` }
+  }
+  return { health: 'fair', state: (peer === undefined ? self?.why : peer.why) || 'not live' }
+}
+
+/** A coordinator that cannot be reached may have been replaced. */
+export function isKnownToCoordinate ({ coordinator, health }: NodeReport): boolean {
+  return coordinator && health !== 'bad'
+}
+
+function summarize (
+  name: string,
+  { status, role, cluster }: ReplicatorStats,
+  { why, pause }: Self,
+  nodes: readonly NodeReport[]
+): Remark {
+  const because = why === '' ? '' : `: ${why}`
+  if (status === 'failed') return { health: 'bad', text: `${name || 'This node'} has stopped${because}` }
+  if (status === 'closed') return { health: 'bad', text: `${name || 'This node'} is closed` }
+  if (status === 'opening') return { health: 'fair', text: `${name || 'This node'} is opening` }
+  if (cluster === '') return { health: 'fair', text: `There is no cluster yet${because}` }
+  const holding = nodes.filter(({ role }) => role === 'member')
+  const goesOn = holding.some(({ self }) => self?.status === 'ready')
+  if (status !== 'ready') {
+    return { health: goesOn || role === 'observer' ? 'fair' : 'bad', text: `Writes on ${name} wait${because}` }
+  }
+  // Witnesses and observers are ready while they reach the coordinator. Whether writes go on, the members say.
+  const reached = role === 'member' ? [] : holding.filter(({ live, connected }) => live && connected)
+  const [first] = reached
+  if (first?.self != null && reached.every(({ self }) => self !== null && self.status !== 'ready')) {
+    return { health: goesOn ? 'fair' : 'bad', text: `Writes on ${first.name} wait: ${first.self.why}` }
+  }
+  if (pause !== '') return { health: 'fair', text: `Writes on ${name} pause: ${pause}` }
+  const paused = holding.find(({ self }) => self !== null && self.pause !== '')
+  if (paused?.self != null) return { health: 'fair', text: `Writes on ${paused.name} pause: ${paused.self.pause}` }
+  const live = holding.filter(({ live }) => live).length
+  if (live < holding.length) {
+    return {
+      health: 'fair',
+      text:
+        `${live} of ${holding.length} members ${live === 1 ? 'is' : 'are'} live` +
+        (role === 'member' || goesOn ? '; writes go on' : '')
+    }
+  }
+  const waiting = holding.find(({ self }) => self?.status === 'notready')
+  if (waiting?.self != null) return { health: 'fair', text: `Writes on ${waiting.name} wait: ${waiting.self.why}` }
+  return { health: 'good', text: live === 1 ? 'The only member is live' : `All ${live} members are live` }
+}
+
+/** Those that hold the data go on without it, and all is well with them; but the next failure may stop them. */
+function remarksOnWitness ({ name, role, health, state }: NodeReport): Remark[] {
+  return role === 'member' || health === 'good'
+    ? []
+    : [{ health: 'fair', text: `No vote from the witness ${name}: ${state}` }]
+}
+
+function remarksOn ({ name, self }: NodeReport): Remark[] {
+  if (self === null) return []
+  const { diskFree, diskSize, diskBusyMs } = self
+  return [
+    diskFree < FREE_MIN * diskSize
+      ? `The disk of ${name} is nearly full: ${size(diskFree)} of ${size(diskSize)} are free`
+      : '',
+    diskBusyMs > BUSY_MAX_MS ? `The disk of ${name} has been busy with one step for ${duration(diskBusyMs)}` : ''
+  ]
+    .filter(text => text !== '')
+    .map(text => ({ health: 'fair', text }))
+}
+
+/** The time of the log never goes back: it runs slower until the clocks have caught up. */
+function remarksOnTime ({ timeAheadMs }: ReplicatorStats): Remark[] {
+  return timeAheadMs <= AHEAD_MAX_MS
+    ? []
+    : [{
+        health: 'fair',
+        text: `The clocks were wrong: by the time of the log, writes are made ${duration(timeAheadMs)} from now`
+      }]
+}
+
+/**
+ * Each node checks its own folder, and two may have one name: so one that is in trouble speaks for that name, else the
+ * one that writes. `isAll`: no other could write one.
+ */
+function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
+  const rank = ({ error, behindMs, running }: Self['archive']): number =>
+    4 * Number(error !== '') + 2 * Number(behindMs > ARCHIVE_BEHIND_MAX_MS) + Number(running)
+  const all = selves.map(({ archive }) => archive).filter(({ folder }) => folder !== '')
+  const archives = new Map(all.sort((a, b) => rank(a) - rank(b)).map(archive => [archive.folder, archive]))
+  return [...archives.values()].map(({ folder, behindMs, behindEntries, error }) => {
+    const running = all.some(other => other.folder === folder && other.running)
+    const isBehind = behindEntries > 0 || behindMs > 0
+    const lag = `${duration(behindMs)} and ${counted(behindEntries, 'write')}`
+    const state = isBehind ? `is ${lag} behind` : 'has everything'
+    if (error !== '') {
+      return { health: 'fair', text: `The archive ${folder} ${isBehind ? `${state}, and ` : ''}waits: ${error}` }
+    }
+    if (!running && isAll) return { health: 'fair', text: `Nobody writes the archive ${folder}; it ${state}` }
+    if (behindMs > ARCHIVE_BEHIND_MAX_MS) return { health: 'fair', text: `The archive ${folder} ${state}` }
+    if (!running) return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
+    return { health: 'good', text: `The archive ${folder} ${state}` }
+  })
+}
+
+/** A plain restore fails while two clusters share a folder. */
+function remarksOnSharedArchive (selves: readonly Self[]): Remark[] {
+  const conflicts = selves.flatMap(({ archive: { folder, conflict } }) => conflict ? [[folder, conflict] as const] : [])
+  return [...new Map(conflicts).values()].map(text => ({ health: 'fair', text }))
+}
+
+function remarksOnSilence (answer: Answer): Remark[] {
+  if ('error' in answer) {
+    return [{ health: 'fair', text: `No answer from the monitor at ${answer.url}: ${answer.error}` }]
+  }
+  const { id, status, why } = answer.self
+  if (id !== '' || status !== 'failed') return []
+  return [{ health: 'fair', text: `The node at ${answer.url} has stopped: ${why}` }]
+}
+
+function plain (error: Error | null): { code: string, message: string } | null {
+  return error === null ? null : { code: 'code' in error ? String(error.code) : '', message: error.message }
+}

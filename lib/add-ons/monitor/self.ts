@@ -1,0 +1,141 @@
+import type { PeerStats, ReplicaDigest, ReplicatorStats, TraceEvent } from '../../../index.ts'
+import { diskOf } from './disk.ts'
+import type { OwnExchange } from './exchanges.ts'
+import { describeExchange, readExchanges } from './exchanges.ts'
+import type { History } from './history.ts'
+import { like } from './like.ts'
+import type { OwnScrub } from './scrub.ts'
+import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
+
+/** The part of a replicator that a monitor uses: all of it is public. */
+export interface Watched {
+  readonly db: object
+  stats (): Lacking<Omit<ReplicatorStats, 'peers'>, Newer> & { peers: Array<Lacking<PeerStats, 'secret'>> }
+  trace (): TraceEvent[]
+  digest (): Promise<ReplicaDigest>
+  on (event: 'ready' | 'closed', listener: () => void): unknown
+}
+
+/** Fields that a program's own wrapper of a replicator may lack. */
+type Newer =
+  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'scrub' |
+  'slowMembers'
+type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
+
+export function statsOf (replicator: Watched): ReplicatorStats {
+  const stats = replicator.stats()
+  const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, scrub: noScrub, slowMembers: [] }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers }
+}
+
+/** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */
+export interface ArchiveStats {
+  folder: string
+  /** Of the log: everything up to there is in the archive. */
+  position: number
+  behindMs: number
+  behindEntries: number
+  /** It is written from this node. */
+  running: boolean
+  error: string | null
+  /** Says so if another cluster writes to the same folder. */
+  conflict?: string | null
+}
+
+export interface Archive {
+  stats: () => ArchiveStats
+}
+
+/** The report of a node on itself. Monitors of all versions exchange it, so newer fields may be missing. */
+export interface Self {
+  id: string
+  status: string
+  /** Why it is not ready, or has stopped; empty if it is ready. */
+  why: string
+  /** Why writes pause although it is ready; empty if they do not. */
+  pause: string
+  version: string
+  /** Of the log. */
+  applied: number
+  /** What it is getting: `'log'`, `'copy'`, `'verify'`; empty if nothing. */
+  sync: string
+  /** How much of that it has, from 0 to 1. */
+  syncDone: number
+  waitingWrites: number
+  waitingBytes: number
+  logBytes: number
+  /** How long the oldest step that is being stored has taken so far. */
+  diskBusyMs: number
+  /** Bytes, where its database is. 0 if that is not known. */
+  diskFree: number
+  diskSize: number
+  /** Of the last minute; 0 if nothing was written. */
+  medianMs: number
+  p99Ms: number
+  /** Without a folder: there is none. */
+  archive: {
+    folder: string, behindMs: number, behindEntries: number, running: boolean, error: string, conflict?: string
+  }
+  exchanges: OwnExchange[]
+  scrub?: OwnScrub
+}
+
+const nobody: Self = {
+  id: '',
+  status: '',
+  why: '',
+  pause: '',
+  version: '',
+  applied: 0,
+  sync: '',
+  syncDone: 0,
+  waitingWrites: 0,
+  waitingBytes: 0,
+  logBytes: 0,
+  diskBusyMs: 0,
+  diskFree: 0,
+  diskSize: 0,
+  medianMs: 0,
+  p99Ms: 0,
+  archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '', conflict: '' },
+  exchanges: [],
+  scrub: describeScrub(noScrub)
+}
+
+export async function describeSelf (replicator: Watched, history: History, archive: Archive | null): Promise<Self> {
+  const disk = await diskOf(replicator.db)
+  const stats = statsOf(replicator)
+  const { lastMinute } = history
+  const { sync, failure } = stats
+  const archived = archive?.stats()
+  return {
+    id: stats.id,
+    status: stats.status,
+    why: failure === null ? stats.waitingFor : `${failure.message} (${failure.code})`,
+    pause: stats.pause?.waitingFor ?? '',
+    version: stats.version,
+    applied: stats.applied,
+    sync: sync?.phase ?? '',
+    syncDone: sync === null || sync.total === 0 ? 0 : sync.done / sync.total,
+    waitingWrites: stats.pendingWrites + stats.queuedWrites,
+    waitingBytes: stats.waitingBytes,
+    logBytes: stats.logBytes,
+    diskBusyMs: stats.disk.busyMs,
+    ...disk,
+    medianMs: lastMinute?.medianMs ?? 0,
+    p99Ms: lastMinute?.p99Ms ?? 0,
+    archive: archived === undefined
+      ? nobody.archive
+      : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
+    exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
+    scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1)
+  }
+}
+
+/** Reads the answer of another monitor. Null if it is none. */
+export function readSelf (json: unknown): Self | null {
+  const self = like(nobody, json)
+  // One that could not open its database has no id.
+  return self.status === '' ? null : { ...self, exchanges: readExchanges((json as Partial<Self>).exchanges) }
+}

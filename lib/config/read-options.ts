@@ -1,0 +1,153 @@
+import type { Option } from '../base/options.ts'
+import { callback, checked, flag, integer, oneOf, optional, optionsOf, unchecked } from '../base/options.ts'
+import type { Schema } from '../core/model/level.ts'
+import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
+import { fixedLimits, optionLimits } from './limits.ts'
+import type { Warn } from './option-values.ts'
+import { warnOfWhitespace } from './option-values.ts'
+import type { Logger, ReplicatorOptions, Settings } from './options.ts'
+import { withAutopilot } from './read-autopilot.ts'
+import { readAddress, readPeers } from './read-peers.ts'
+
+/** As many as an id: fewer can be found by trying. */
+const SECRET_BYTES_MIN = 16
+
+const NAME_CHARS_MAX = fixedLimits.nameChars.value
+
+const isName = (name: unknown): boolean => typeof name === 'string' && name.length <= NAME_CHARS_MAX
+const isClusterId = (id: unknown): boolean => typeof id === 'string' && /^(\s*[0-9a-f]{32}\s*)?$/.test(id)
+const isLogger = (logger: Logger | null): boolean => typeof logger === 'object' &&
+  (['debug', 'info', 'warn', 'error'] as const).every(level => typeof logger?.[level] === 'function')
+
+/** The options that `optionLimits` declares, with their ranges and defaults. */
+const limits = Object.fromEntries(
+  Object.entries(optionLimits).map(([name, limit]) => [name, optional(integer(limit), limit.value)])
+) as Record<keyof typeof optionLimits, Option<number>>
+
+/** Checks each option by itself. What depends on several options is in `readOptions()`. */
+const readEach = optionsOf<ReplicatorOptions>()({
+  ...limits,
+  failAfter: optional(integer({ ...optionLimits.failAfter, infinity: true }), optionLimits.failAfter.value),
+  valueBytesMax: optional(integer(optionLimits.valueBytesMax)),
+  scrubIntervalMs: optional(integer({ min: 1000, infinity: true }), 86_400_000),
+  scrubBytesPerSecond: optional(integer({ min: 2 ** 16, infinity: true }), 2 * 2 ** 20),
+  host: unchecked,
+  port: unchecked,
+  peers: optional(unchecked, []),
+  minConsensus: optional(integer({ min: 0, max: fixedLimits.members.value - 1 }), null),
+  consistency: optional(oneOf('strong', 'eventual')),
+  transport: optional(callback, null),
+  secret: optional(readSecrets, []),
+  durability: optional(oneOf('disk', 'memory'), 'disk'),
+  reads: optional(oneOf('consistent', 'local'), 'consistent'),
+  log: optional(oneOf('files', 'store'), 'files'),
+  name: optional(checked(`a string of at most ${NAME_CHARS_MAX} characters`, isName), ''),
+  role: optional(oneOf('member', 'witness', 'observer'), 'member'),
+  sublevel: optional(readSublevel, null),
+  cluster: optional(checked('32 hex digits, as stats().cluster gives them', isClusterId), ''),
+  founders: optional(integer({ min: 1, max: fixedLimits.members.value }), 0),
+  overwrite: flag,
+  autopilot: unchecked,
+  replaces: optional(checked('the name or id of a member', isName), ''),
+  coordinator: optional(oneOf('auto', 'fixed'), 'auto'),
+  demotion: optional(oneOf('auto', 'off'), 'auto'),
+  level: optional(integer({ min: 1, max: NEWEST_LEVEL })),
+  schema: optional(readSchema, { newest: 1, oldest: 1 }),
+  logger: optional(checked('an object with the methods debug, info, warn and error, like console', isLogger), null)
+})
+
+/** An observer takes none of them. */
+export const memberOptions = ['minConsensus', 'founders', 'replaces', 'observersMax'] as const
+
+/** Checks options and fills in defaults. Throws a TypeError on a wrong one. */
+export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () => {}): Settings {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    throw new TypeError("The second argument 'opts' must be an object")
+  }
+  const { host, port, secret, sublevel: part, ...read } = readEach(options)
+  const { role, minConsensus, founders } = read
+  if (host !== undefined && port === undefined) throw new TypeError("The option 'host' needs the option 'port'")
+  const isTcp = read.transport === null
+  const address = port === undefined ? null : readAddress({ host: host ?? 'localhost', port }, '', isTcp, warn)
+  const { peers, discovery } = readPeers(read.peers, address, isTcp, warn)
+  warnOfWhitespace('name', read.name, warn)
+  warnOfWhitespace('replaces', read.replaces, warn)
+  for (const option of role === 'observer' ? memberOptions : []) {
+    if (options[option] !== undefined) {
+      throw new TypeError(`The option '${option}' is for members, and an observer is none`)
+    }
+  }
+  if (part !== null && role !== 'observer') {
+    throw new TypeError("The option 'sublevel' is for observers: a member holds all data")
+  }
+  // Nodes that are no members may send only small frames.
+  const writeBytesMax =
+    Math.min(read.writeBytesMax, role === 'observer' ? fixedLimits.observerWriteBytes.value : Infinity)
+
+  const settings: Settings = {
+    ...read,
+    autopilot: null,
+    awaitsPort: options.busyTimeoutMs !== undefined,
+    address,
+    peers,
+    discovery,
+    // A name does not tell how many nodes are behind it, and the founders of a cluster must know.
+    mayFound: role !== 'observer' && read.cluster === '' && (discovery.length === 0 || founders > 0),
+    minConsensus: role === 'observer' ? 0 : minConsensus,
+    consistency: read.consistency ?? (minConsensus === 0 && peers.length + discovery.length > 0 ? 'eventual' : null),
+    secrets: secret,
+    writeBytesMax,
+    valueBytesMax: read.valueBytesMax ?? writeBytesMax,
+    part,
+    cluster: read.cluster.trim(),
+    level: read.level ?? NEWEST_LEVEL,
+    wantedLevel: read.level ?? AUTOMATIC_LEVEL
+  }
+  return options.autopilot === undefined ? settings : withAutopilot(settings, options)
+}
+
+/** Whether the main entry point makes an eventual replicator of these options. May throw like `readOptions()`. */
+export function isEventual (options: (ReplicatorOptions & { merge?: unknown }) | undefined): boolean {
+  if (typeof options !== 'object' || options === null) return false
+  const { merge, ...common } = options
+  // Its own address is no peer, so all options have to be read.
+  const mayBe = common.consistency === 'eventual' || common.minConsensus === 0
+  if (mayBe && readOptions(common).consistency === 'eventual') return true
+  if (merge !== undefined) throw new TypeError("The option 'merge' needs consistency: 'eventual'")
+  return false
+}
+
+function readSchema (schema: ReplicatorOptions['schema']): Schema {
+  const version = integer({ min: 1 })
+  if (typeof schema !== 'object' || schema === null) return { newest: version(schema, 'schema'), oldest: 1 }
+  const newest = version(schema.newest, 'schema.newest')
+  return { newest, oldest: integer({ min: 1, max: newest })(schema.oldest, 'schema.oldest') }
+}
+
+function readSublevel (sublevel: unknown): Uint8Array {
+  const names: unknown[] = Array.isArray(sublevel) ? sublevel : [sublevel]
+  if (names.length === 0 || !names.every(name => typeof name === 'string' && /^["-~]+$/.test(name))) {
+    throw new TypeError(
+      "The option 'sublevel' must be the name of a sublevel, or an array of names, " +
+        "of the characters from '\"' to '~'"
+    )
+  }
+  return new TextEncoder().encode(names.map(name => `!${String(name)}!`).join(''))
+}
+
+function readSecrets (secret: unknown): Uint8Array[] {
+  if (!Array.isArray(secret)) return [readSecret(secret)]
+  // An empty list must not switch authentication off.
+  if (secret.length === 0 || secret.length > fixedLimits.secrets.value) {
+    throw new TypeError(`The option 'secret' must be one secret, or an array of 1 to ${fixedLimits.secrets.value}`)
+  }
+  return Array.from(secret, (entry, i) => readSecret(entry, `secret[${i}]`))
+}
+
+export function readSecret (secret: unknown, name = 'secret'): Uint8Array {
+  const bytes = typeof secret === 'string' ? new TextEncoder().encode(secret) : secret
+  if (!(bytes instanceof Uint8Array) || bytes.length < SECRET_BYTES_MIN) {
+    throw new TypeError(`The option '${name}' must be a string or a Uint8Array of at least ${SECRET_BYTES_MIN} bytes`)
+  }
+  return Uint8Array.from(bytes)
+}

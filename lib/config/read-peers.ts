@@ -1,0 +1,110 @@
+import type { ListenOptions } from 'node:net'
+import { quotedAddress } from '../base/quoted.ts'
+import { fixedLimits } from './limits.ts'
+import type { Address, PeerName } from '../net/network.ts'
+import { isSameHost, readHost } from '../net/tcp.ts'
+import type { Warn } from './option-values.ts'
+import { readPort, warnOfWhitespace } from './option-values.ts'
+
+/** Checks the option `peers`: those that are given by their addresses, and those that are given by name. */
+export function readPeers (
+  options: unknown,
+  own: Address | null,
+  isTcp: boolean,
+  warn: Warn
+): { peers: Address[], discovery: PeerName[] } {
+  if (!Array.isArray(options)) throw new TypeError("The option 'peers' must be an array, like ['db1:3000', 'db2:3000']")
+  const peers: Address[] = []
+  const discovery: PeerName[] = []
+  const isSame = (a: Address, b: Address): boolean =>
+    a.port === b.port && (isTcp ? isSameHost(a.host, b.host) : a.host === b.host)
+  for (const [i, peer] of options.entries()) {
+    const name = readPeerName(peer, `peers[${i}]`, warn)
+    if (name !== null) {
+      discovery.push(name)
+      continue
+    }
+    const address = readAddress(peer, `peers[${i}].`, isTcp, warn)
+    // A node among its own peers, or one peer twice, would count for what it is not.
+    if (![own, ...peers].some(other => other !== null && isSame(other, address))) peers.push(address)
+  }
+  if (peers.length + discovery.length > fixedLimits.peers.value) {
+    throw new TypeError(`The option 'peers' must have at most ${fixedLimits.peers.value} entries`)
+  }
+  return { peers, discovery }
+}
+
+/**
+ * Checks an address that a caller gave. `what` names it in errors: `'peers[0].'`, for example. Only a transport of the
+ * caller's (not `isTcp`) knows what its hosts are.
+ */
+export function readAddress (address: unknown, what: string, isTcp: boolean, warn: Warn): Address {
+  if (typeof address === 'string') return readAddress(splitAddress(address, what), what, isTcp, warn)
+  if (typeof address !== 'object' || address === null) {
+    throw new TypeError(`A peer must be like 'db1:3000', or an object with host and port (${what}host, ${what}port)`)
+  }
+  const { host, port } = address as { host?: unknown, port?: unknown }
+  if (typeof host !== 'string' || host === '' || host.length > fixedLimits.hostChars.value) {
+    throw new TypeError(
+      `The option '${what}host' must be a non-empty string of at most ${fixedLimits.hostChars.value} characters`
+    )
+  }
+  warnOfOthers(address, ['host', 'port'], what, warn)
+  const read = { host: isTcp ? readHost(host, `${what}host`) : host, port: readPort(`${what}port`, port) }
+  warnOfWhitespace(`${what}host`, read.host, warn, quotedAddress)
+  return read
+}
+
+/** `'db1:3000'` or `'[::1]:3000'`. Without brackets, the port could be the end of an IPv6 address. */
+function splitAddress (text: string, what: string): { host: string, port: string } {
+  const [, ipv6, host = ipv6, port] = /^(?:\[([^\s[\]]+)\]|([^\s:/?#@,;'"[\]]+)):(\d+)$/.exec(text.trim()) ?? []
+  if (host !== undefined && port !== undefined) return { host, port }
+  throw new TypeError(
+    `${what === '' ? 'A peer' : `The option '${what.slice(0, -1)}'`} must be one host and its port, ` +
+      `like 'db1:3000' or '[::1]:3000', not ${quotedAddress(text)}`
+  )
+}
+
+/** Checks the argument of `listen()`, as far as `net.Server` does not. A string is a port, never a path. */
+export function readListenOptions (options: unknown): number | ListenOptions {
+  if (typeof options === 'string') return readPort('port', options, 0)
+  if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
+    throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")
+  }
+  return options
+}
+
+/** Null if it is not given by name. */
+function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null {
+  if (typeof peer !== 'object' || peer === null) return null
+  const { dns, srv, host, port } = peer as { dns?: unknown, srv?: unknown, host?: unknown, port?: unknown }
+  if (dns === undefined && srv === undefined) return null
+  const kind = dns === undefined ? 'srv' : 'dns'
+  const name = kind === 'dns' ? dns : srv
+  if (typeof name !== 'string' || name === '' || name.length > fixedLimits.dnsChars.value) {
+    throw new TypeError(
+      `The option '${what}.${kind}' must be a name of at most ${fixedLimits.dnsChars.value} characters`
+    )
+  }
+  if (host !== undefined || (kind === 'dns' && srv !== undefined)) {
+    throw new TypeError(`The option '${what}' must have one of host, dns and srv, not several`)
+  }
+  warnOfOthers(peer, ['dns', 'srv', 'port'], `${what}.`, warn)
+  if (kind === 'dns') {
+    return { dns: readHost(name, `${what}.dns`), port: readPort(`${what}.port`, port) }
+  }
+  if (port !== undefined) throw new TypeError(`The option '${what}' takes no port: SRV records tell it`)
+  return { srv: readHost(name, `${what}.srv`) }
+}
+
+/** Programs that pass unknown properties must go on working, but they may rely on them. */
+function warnOfOthers (peer: object, known: readonly string[], what: string, warn: Warn): void {
+  const others = Object.entries(peer)
+    .filter(([name, value]) => value !== undefined && !known.includes(name))
+    .map(([name]) => `'${what}${name}'`)
+  if (others.length === 0) return
+  warn(
+    `${others.join(', ')} has no effect: of a peer, only ${known.join(' and ')} count. ` +
+      "How it is connected, such as over TLS, is up to the option 'transport'"
+  )
+}

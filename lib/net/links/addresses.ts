@@ -1,0 +1,329 @@
+import type { MemberId } from '../../core/model/entry.ts'
+import type { Environment } from '../../base/env.ts'
+import type { Address, Network, Session } from '../network.ts'
+import type { Resolver } from '../resolver.ts'
+import { bestOf, isAt, leadsHome } from '../whereabouts.ts'
+import type { Settings } from '../../config/options.ts'
+import { isAddress } from '../../wire/handshake.ts'
+import { sameAddress } from '../../wire/identity.ts'
+import type { Place, Situation } from './dial-set.ts'
+import { ADDRESSES_MAX, distinct, keyOf, matters, toDial, toRemember } from './dial-set.ts'
+import { Discovery } from './discovery.ts'
+import type { Link } from './link.ts'
+import type { LinkEvents, LinkOwner } from './owner.ts'
+
+/** What dialling an address has shown. */
+interface Result {
+  /** The node that answered there last. */
+  readonly id: MemberId | null
+  /** As in `Situation`. */
+  readonly failedAt: number
+  /** The last error since the last success. */
+  readonly error: string
+}
+
+const untried: Result = { id: null, failedAt: 0, error: '' }
+
+/**
+ * Holds the sources of addresses, and derives from them what to dial, to store for the next run, and to advertise to
+ * peers: so a node that knows one other finds all.
+ */
+export class Addresses {
+  readonly #network: Network
+  readonly #owner: LinkOwner
+  readonly #links: ReadonlyMap<MemberId, Link>
+  readonly #events: LinkEvents
+  readonly #discovery: Discovery
+  readonly #isObserver: boolean
+  /** A founder also waits for every address behind the names: any of them may be a member of a cluster. */
+  readonly #requiresDns: boolean
+  #own: Address | null
+  #configured: readonly Address[] = []
+  #dns: readonly Address[] = []
+  #remembered: readonly Place[] = []
+  /** Where members and connected peers say they are. Dialled only after a restart. */
+  readonly #claims = new Map<MemberId, Address>()
+  /** By address, as long as a source names it. */
+  readonly #results = new Map<string, Result>()
+  #failures = 0
+  /** What the network dials; null before start() and after stop(). */
+  #dialled: readonly Address[] | null = null
+  /** What is stored, as text. */
+  #stored = ''
+
+  /** `links`: those that there are. */
+  constructor (
+    network: Network,
+    { address, discovery, role, autopilot }:
+    Pick<Settings, 'address' | 'discovery' | 'role'> & Partial<Pick<Settings, 'autopilot'>>,
+    env: Environment,
+    resolver: Resolver | undefined,
+    owner: LinkOwner,
+    links: ReadonlyMap<MemberId, Link>,
+    events: LinkEvents
+  ) {
+    this.#network = network
+    this.#owner = owner
+    this.#links = links
+    this.#events = events
+    this.#isObserver = role === 'observer'
+    this.#requiresDns = autopilot != null && discovery.length > 0
+    // No node need dial an observer.
+    this.#own = this.#isObserver ? null : address
+    this.#discovery = new Discovery(env, resolver, discovery, {
+      onFound: addresses => {
+        this.#dns = addresses
+        this.update()
+        if (this.#requiresDns) this.#tellPeers()
+      },
+      onError: error => { events.onError(error) }
+    })
+  }
+
+  /** The network dials from now on. `stored`: the addresses of an earlier run. */
+  start (stored: readonly Address[]): void {
+    this.#stored = textOf(stored)
+    this.#remembered = without(stored, [this.#own]).map(address => ({ address, id: null }))
+    this.#dialled = []
+    this.update()
+    this.#tellPeers()
+    this.#discovery.start()
+  }
+
+  /** Stops looking for peers. */
+  stop (): void {
+    this.#dialled = null
+    this.#discovery.stop()
+  }
+
+  /** Where others can dial this node; null if that is not known, or not needed. */
+  get own (): Address | null { return this.#own }
+
+  /**
+   * The configured addresses, and those behind names, without a connected peer, and the names that lead nowhere; each
+   * with its last error.
+   */
+  get missing (): string[] {
+    const found = without(this.#dns, [this.#own])
+    const missing = distinct([...this.#configured, ...found]).slice(0, ADDRESSES_MAX).flatMap(address => {
+      const { id, error } = this.#resultOf(address)
+      if (id === this.#owner.id || (id !== null && this.#links.has(id)) || !this.#mayBeAwaited(id)) return []
+      return error === '' ? keyOf(address) : `${keyOf(address)} (${error})`
+    })
+    return [...missing, ...this.#discovery.missing]
+  }
+
+  /** A member does not wait for nodes that have left. `id` is null if nobody has answered at an address. */
+  #mayBeAwaited (id: MemberId | null): boolean {
+    const { id: self, knownView } = this.#owner
+    if (knownView?.members.includes(self) !== true) return true
+    const absent = knownView.members.filter(member => member !== self && !this.#links.has(member))
+    if (absent.length === 0) return true
+    return id === null ? absent.some(member => this.addressOf(member) === null) : absent.includes(id)
+  }
+
+  /** How many of the configured peers are there, or may yet come; and how many have failed for good. */
+  get reachable (): { reachable: number, failed: number } {
+    const others = this.#configured.map(address => this.#resultOf(address)).filter(({ id }) => id !== this.#owner.id)
+    const failed = others.filter(({ id, failedAt }) => failedAt > 0 && (id === null || !this.#links.has(id))).length
+    return { reachable: others.length - failed, failed }
+  }
+
+  /** An address at which this node answered has not failed for good. */
+  mayAnswer (id: MemberId): boolean {
+    return this.#answeredAt(id).some(address => this.#resultOf(address).failedAt === 0)
+  }
+
+  /** Where a peer is, or was. */
+  addressOf (id: MemberId): Address | null {
+    const session = this.#links.get(id)?.session
+    if (session !== undefined) return this.#whereIs(session)
+    return bestOf([...this.#answeredAt(id), this.#claims.get(id) ?? null])
+  }
+
+  isConfigured (address: Address): boolean { return this.#configured.some(other => sameAddress(other, address)) }
+
+  /** Whether there is a connection to the node there. */
+  isConnected (address: Address): boolean {
+    return [...this.#links.values()].some(({ session }) => isAt(session, address))
+  }
+
+  /** Before start(), or with `dial`, while running. */
+  addConfigured (address: Address, dial: boolean): void {
+    const configured = distinct([...this.#configured, address])
+    if (configured.length > ADDRESSES_MAX) throw new RangeError(`A node can have at most ${ADDRESSES_MAX} peers`)
+    this.#configured = configured
+    if (!dial) return
+    this.update()
+    this.#tellPeers()
+  }
+
+  /** There is a connection. Of the peer's places, only those remain that it confirms. */
+  onConnected (link: Link): void {
+    const { session, session: { peer } } = link
+    this.#remembered = this.#remembered.filter(({ address, id }) => (id ?? this.#resultOf(address).id) !== peer.id)
+    for (const address of this.#dialled ?? []) if (isAt(session, address)) this.#remember(address, peer.id)
+    for (const address of this.#answeredAt(peer.id)) this.#note(address, { failedAt: 0, error: '' })
+    this.#onLocated(link)
+  }
+
+  /** A connection has ended. If it was the last, what its peer advertised may be the only way to the others. */
+  onDisconnected ({ advertised }: Link): void {
+    if (this.#links.size === 0) {
+      const others = without(advertised, [this.#own, ...this.#remembered.map(({ address }) => address)])
+      this.#remembered = [...this.#remembered, ...others.map(address => ({ address, id: null }))]
+    }
+    this.update()
+  }
+
+  /** A node has answered there. */
+  onResolve (address: Address, id: MemberId): void {
+    const isNew = this.#resultOf(address).id !== id
+    this.#note(address, { ...untried, id })
+    if (!isNew) return
+    const link = this.#links.get(id)
+    if (link !== undefined || id === this.#owner.id) this.#remember(address, id)
+    if (link !== undefined) this.#onLocated(link)
+    this.update()
+    this.#tellPeers()
+  }
+
+  /** A peer has dialled this node there. */
+  onDialledAs (address: Address): void {
+    const isBetter = this.#own === null || (leadsHome(this.#own.host) && !leadsHome(address.host))
+    if (this.#isObserver || !isBetter) return
+    this.#own = address
+    this.update()
+  }
+
+  onError (address: Address, error: Error): void {
+    if (this.#dialled?.some(other => sameAddress(other, address)) !== true) return
+    this.#note(address, { error: reasonOf(error, address) })
+    if (this.#dns.some(other => sameAddress(other, address))) this.#discovery.refresh()
+  }
+
+  /** `failAfter` attempts in a row have failed there. Returns true if it had not failed before. */
+  fail (address: Address): boolean {
+    const isNew = this.#resultOf(address).failedAt === 0
+    this.#note(address, { failedAt: ++this.#failures })
+    this.update()
+    this.#store()
+    return isNew
+  }
+
+  /** To be called when a source or a link has changed. Applies the difference to the network, and tells the peers. */
+  update (): void {
+    const before = this.#dialled
+    if (before === null) return
+    const situation = this.#situation
+    const remembered = this.#remembered = toRemember(this.#remembered, situation)
+    const advertised = [...this.#links.values()].flatMap(link => link.advertised)
+    const after = toDial({ configured: this.#configured, dns: this.#dns, advertised, remembered }, situation)
+    this.#dialled = after
+    for (const address of without(before, after)) this.#network.undial(address)
+    for (const address of without(after, before)) this.#network.dial(address)
+
+    const places = remembered.map(({ address }) => address)
+    const named = new Set([...after, ...this.#dns, ...advertised, ...places].map(keyOf))
+    for (const key of this.#results.keys()) if (!named.has(key)) this.#results.delete(key)
+    for (const id of this.#claims.keys()) if (!matters(id, situation)) this.#claims.delete(id)
+    this.#advertise(situation.sessions)
+  }
+
+  get #situation (): Situation {
+    return {
+      self: this.#owner.id,
+      own: this.#own,
+      members: this.#owner.knownView?.members ?? null,
+      sessions: [...this.#links.values()].map(({ session }) => session),
+      failedAt: address => this.#resultOf(address).failedAt
+    }
+  }
+
+  /** Tells each peer, if that is news to it, where this node and all connected nodes but observers are. */
+  #advertise (sessions: Situation['sessions']): void {
+    const others = sessions.filter(({ peer }) => !peer.observer).map(session => this.#whereIs(session))
+    const addresses = dialable([this.#own, ...others])
+    const text = textOf(addresses)
+    for (const link of this.#links.values()) {
+      if (link.told === text) continue
+      link.told = text
+      link.outbox.push({ type: 'addresses', addresses })
+      this.#events.onOutput()
+    }
+  }
+
+  /** Stores for the next run where the others are. A node without connections keeps what it had. */
+  #store (): void {
+    if (this.#links.size === 0) return
+    const places = toRemember(this.#remembered, this.#situation)
+    const addresses = dialable([...this.#claims.values(), ...places.map(({ address }) => address)])
+    const text = textOf(addresses)
+    if (text === this.#stored) return
+    this.#stored = text
+    this.#events.onAddresses(addresses)
+  }
+
+  /** More is known of where a connected peer is. */
+  #onLocated (link: Link): void {
+    const { session, session: { peer } } = link
+    const claim = peer.address === null ? null : this.#whereIs(session)
+    if (claim !== null) this.#claims.set(peer.id, claim)
+    this.#store()
+    if (link.address !== null) return
+    link.address = bestOf([session.address, peer.address, ...this.#answeredAt(peer.id)])
+    if (link.address !== null) this.#events.onConnect(link.address)
+  }
+
+  #remember (address: Address, id: MemberId): void {
+    this.#remembered = [{ address, id }, ...this.#remembered.filter(place => !sameAddress(place.address, address))]
+  }
+
+  /**
+   * Where others can dial a peer: where it says that it is, unless that leads each of them to itself, and a better way
+   * is known.
+   */
+  #whereIs ({ peer, address }: Pick<Session, 'address' | 'peer'>): Address | null {
+    return bestOf([peer.address, address, ...this.#answeredAt(peer.id)])
+  }
+
+  #answeredAt (id: MemberId): Address[] {
+    return this.#dialled?.filter(address => this.#resultOf(address).id === id) ?? []
+  }
+
+  #resultOf (address: Address): Result { return this.#results.get(keyOf(address)) ?? untried }
+
+  #note (address: Address, fields: Partial<Result>): void {
+    this.#results.set(keyOf(address), { ...this.#resultOf(address), ...fields })
+  }
+
+  /** Tells the core who has answered at the configured addresses. */
+  #tellPeers (): void {
+    const found = this.#requiresDns ? without(this.#dns, [this.#own]) : []
+    const ids = [...this.#configured, ...found].map(address => this.#resultOf(address).id)
+    const unanswered = this.#requiresDns && this.#dns.length === 0 ? 1 : 0
+    const required = [...new Set(ids.filter(id => id !== null))].filter(id => id !== this.#owner.id).sort()
+    this.#events.onInput({ type: 'peers', required, unresolved: ids.filter(id => id === null).length + unanswered })
+  }
+}
+
+/** As many as a message or a record may hold. A peer may say that it is at port 0. */
+function dialable (addresses: ReadonlyArray<Address | null>): Address[] {
+  const valid = addresses.filter(address => address !== null).filter(address => address.port > 0 && isAddress(address))
+  return distinct(valid).slice(0, ADDRESSES_MAX)
+}
+
+function without (addresses: readonly Address[], others: ReadonlyArray<Address | null>): Address[] {
+  return addresses.filter(address => !others.some(other => sameAddress(other, address)))
+}
+
+/** Equal for equal sets. */
+function textOf (addresses: readonly Address[]): string {
+  return addresses.map(keyOf).sort().join(' ')
+}
+
+/** The first words that a message says about the address, else its code: there is room for no more in a list. */
+function reasonOf (error: Error, address: Address): string {
+  const [, details] = error.message.split(`${keyOf(address)}: `)
+  return details?.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
+}

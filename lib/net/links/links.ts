@@ -1,0 +1,274 @@
+import createDebug from 'debug'
+import type { MemberId } from '../../core/model/entry.ts'
+import { SCRUB_LEVEL } from '../../core/model/level.ts'
+import type { Message } from '../../core/model/messages.ts'
+import { levelOf } from '../../core/model/messages.ts'
+import { majority, nameOf } from '../../core/model/view.ts'
+import type { Environment } from '../../base/env.ts'
+import type { ErrorCode } from '../../base/errors.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Address, Identity, Network, NetworkHandler, Session } from '../network.ts'
+import type { Resolver } from '../resolver.ts'
+import type { Settings } from '../../config/options.ts'
+import type { Trace } from '../../node/trace.ts'
+import { WireError } from '../../wire/bytes.ts'
+import type { VersionRange } from '../../wire/handshake.ts'
+import type { ScrubMessage } from '../../wire/scrub-messages.ts'
+import { isScrubMessage } from '../../wire/scrub-messages.ts'
+import { Addresses } from './addresses.ts'
+import { Admission } from './admission.ts'
+import type { Received } from './inbox.ts'
+import type { Traffic } from './link.ts'
+import { Link } from './link.ts'
+import { chunkBytes, CHUNK_BYTES_MAX } from './outbox.ts'
+import type { LinkEvents, LinkMemory, LinkOwner } from './owner.ts'
+import { isMember } from './owner.ts'
+
+const debug = createDebug('quorum-level:node')
+
+/** Heartbeats come several times as often. */
+const SILENCE_MS = 600
+
+/** The sessions of one node: turns frames into inputs of the core, and messages of the core into frames. */
+export class Links implements NetworkHandler {
+  readonly #network: Network
+  readonly #env: Environment
+  readonly #trace: Trace | null
+  readonly #owner: LinkOwner
+  readonly #events: LinkEvents
+  readonly #links = new Map<MemberId, Link>()
+  readonly #addresses: Addresses
+  readonly #admission: Admission
+  readonly #isObserver: boolean
+  readonly #level: number
+
+  constructor (
+    network: Network,
+    settings: Pick<Settings, 'address' | 'cluster' | 'discovery' | 'role' | 'secrets' | 'observersMax' | 'level'> &
+      Partial<Pick<Settings, 'autopilot'>>,
+    env: Environment,
+    resolver: Resolver | undefined,
+    owner: LinkOwner,
+    events: LinkEvents,
+    trace: Trace | null = null
+  ) {
+    this.#network = network
+    this.#env = env
+    this.#trace = trace
+    this.#owner = owner
+    this.#events = events
+    this.#addresses = new Addresses(network, settings, env, resolver, owner, this.#links, events)
+    this.#admission = new Admission(settings, owner, this.#links, events)
+    this.#isObserver = settings.role === 'observer'
+    this.#level = settings.level
+  }
+
+  start ({ sightings, addresses }: LinkMemory): void {
+    this.#admission.remember(sightings)
+    this.#network.start(this)
+    this.#addresses.start(addresses)
+  }
+
+  /** Stops looking for peers. The network has to be closed, too. */
+  stop (): void { this.#addresses.stop() }
+
+  get size (): number { return this.#links.size }
+
+  get traffic (): Traffic[] {
+    const now = this.#env.now()
+    return [...this.#links.values()].map(link => link.trafficAt(now))
+  }
+
+  /** Peers from which more of a message has come since the last call, but not yet all of it. */
+  receiving (): MemberId[] {
+    return [...this.#links].filter(([, link]) => link.receives()).map(([id]) => id)
+  }
+
+  /** Connected peers that have been silent for longer than several heartbeats take. */
+  get silent (): MemberId[] {
+    return this.traffic
+      .filter(({ session, heardMs }) => !session.peer.observer && heardMs > SILENCE_MS)
+      .map(({ session }) => session.peer.id)
+  }
+
+  /** A peer as people may know it: by its name, and where it is. */
+  labelOf (id: MemberId): string {
+    const name = this.#owner.knownView === null ? '' : nameOf(this.#owner.knownView, id)
+    const address = this.#addresses.addressOf(id)
+    const at = address === null ? '' : `${address.host}:${address.port}`
+    return name !== '' && at !== '' ? `${name} (${at})` : name || at || id
+  }
+
+  /** The addresses and names without a connected peer, each with its last error. */
+  get missing (): string[] { return this.#addresses.missing }
+
+  /** How many of the configured peers are there, or may yet come; and how many have failed for good. */
+  get reachable (): { reachable: number, failed: number } { return this.#addresses.reachable }
+
+  /**
+   * Peers without which nothing commits have failed for good; for an observer, all that it knows. `founders`: so many
+   * may found without those that have; 0: all are needed.
+   */
+  isHopeless (minConsensus: number, founders = 0): boolean {
+    const { reachable, failed } = this.reachable
+    const { knownView } = this.#owner
+    if (failed === 0) return false
+    const { isObserver } = this.#owner
+    if (isObserver && knownView === null) return reachable === 0 && this.#links.size === 0
+    if (knownView === null) return founders === 0 || reachable + 1 < Math.max(founders, minConsensus + 1, failed + 1)
+    const { members } = knownView
+    const mayAnswer = members.filter(
+      id => id !== this.#owner.id && (this.#links.has(id) || this.#addresses.mayAnswer(id))
+    )
+    if (isObserver) return reachable === 0 && mayAnswer.length === 0
+    // Members whose addresses are not configured here may be anywhere.
+    const others = Math.max(reachable, members.length - 1 - failed, mayAnswer.length)
+    return others < minConsensus || others + 1 < majority(members)
+  }
+
+  send (to: MemberId, message: Message): void {
+    const { session } = this.#links.get(to) ?? {}
+    // A peer that does not know the level of the cluster is told so when it connects again.
+    if (session !== undefined && levelOf(message) > session.version) return session.close(codes.version)
+    const isTaken = this.#links.get(to)?.outbox.push(message)
+    // It goes on once it has connected again.
+    if (isTaken === false && message.type === 'relay') this.disconnect(message.node, false)
+    // The peer asks again after a while.
+    if (isTaken === false && message.type === 'chunk') this.#events.onError(uncopiedError(chunkBytes(message)))
+  }
+
+  /** Dropped without a session that knows these messages. */
+  sendScrub (to: MemberId, message: ScrubMessage): void {
+    const link = this.#links.get(to)
+    if (link !== undefined && link.session.version >= SCRUB_LEVEL) link.outbox.push(message)
+    this.#events.onOutput()
+  }
+
+  /** The end of a turn. */
+  flush (): void {
+    for (const { outbox } of this.#links.values()) outbox.flush()
+  }
+
+  disconnect (peer: MemberId, isFault = true): void {
+    const link = this.#links.get(peer)
+    if (link === undefined) return
+    link.isDropped = true
+    link.session.close(isFault ? codes.protocol : codes.connectionLost)
+  }
+
+  /** Before start(), or with `dial`, while running. */
+  addConfigured (address: Address, dial: boolean): void { this.#addresses.addConfigured(address, dial) }
+
+  // The network's calls.
+
+  get versions (): VersionRange { return { min: this.#owner.floor, max: this.#level } }
+
+  identify (): Identity {
+    const { id, start, history, name, cluster } = this.#owner
+    // A node that is no member follows its cluster, and only it can tell whether the peer belongs to that.
+    return {
+      id,
+      start,
+      history,
+      cluster: isMember(this.#owner) ? cluster : '',
+      address: this.#addresses.own,
+      name,
+      observer: this.#isObserver
+    }
+  }
+
+  judge (peer: Identity): ErrorCode | null { return this.#admission.judge(peer) }
+
+  frameBytesMaxOf (peer: Identity): number { return this.#admission.frameBytesMaxOf(peer) }
+
+  onRefused (peer: Identity, code: ErrorCode, address: Address | null): void {
+    debug('refused by %s: %s', peer.id.slice(0, 8), code)
+    const isConfigured = address !== null && this.#addresses.isConfigured(address)
+    if (this.#admission.believes(peer, isConfigured)) this.#events.onRefused(code)
+  }
+
+  onSession (session: Session): void {
+    const { peer, address, outbound, version } = session
+    const link = new Link(session, this.#env, () => this.frameBytesMaxOf(peer))
+    this.#links.set(peer.id, link)
+    this.#trace?.record('up', {
+      peer: peer.id,
+      name: peer.name,
+      start: peer.start,
+      address: peer.address ?? address,
+      outbound
+    })
+    this.#addresses.onConnected(link)
+    this.#events.onInput({ type: 'up', peer: peer.id, start: peer.start, level: version, observer: peer.observer })
+    this.#addresses.update()
+  }
+
+  onFrame (session: Session, body: Uint8Array): void {
+    const link = this.#links.get(session.peer.id)
+    if (link?.session !== session) return
+    link.onFrame(body)
+    let messages: Received[]
+    try {
+      messages = link.inbox.take(body)
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error
+      debug('an invalid frame from %s: %s', session.peer.id.slice(0, 8), error.message)
+      session.close(codes.protocol)
+      return
+    }
+
+    for (const message of messages) {
+      if (message.type === 'addresses') {
+        link.advertised = message.addresses
+        this.#addresses.update()
+      } else if (isScrubMessage(message)) {
+        this.#events.onScrub?.(session.peer.id, message)
+      } else this.#events.onInput({ type: 'message', from: session.peer.id, message })
+    }
+  }
+
+  onDrain (session: Session): void {
+    const link = this.#links.get(session.peer.id)
+    if (link?.session === session) link.outbox.onDrain()
+  }
+
+  onClose (session: Session, error: ReplicatorError): void {
+    const link = this.#links.get(session.peer.id)
+    if (link?.session !== session) return
+    this.#links.delete(session.peer.id)
+    debug('lost %s: %s', session.peer.id.slice(0, 8), error.message)
+    this.#trace?.record('down', { peer: session.peer.id, code: error.code, message: error.message })
+    const byPeer = error.code === codes.connectionLost && !link.isDropped
+    this.#events.onInput({ type: 'down', peer: session.peer.id, byPeer })
+    if (link.address !== null) this.#events.onDisconnect(link.address)
+    this.#addresses.onDisconnected(link)
+  }
+
+  onDialledAs (address: Address): void { this.#addresses.onDialledAs(address) }
+
+  onReconnect (address: Address): void {
+    // The peer may have dialled us meanwhile.
+    if (!this.#addresses.isConnected(address)) this.#events.onReconnect(address)
+  }
+
+  onFail (address: Address): void {
+    if (this.#addresses.fail(address)) this.#trace?.record('fail', { address })
+    this.#events.onFail(address)
+  }
+
+  onError (error: Error, address: Address | null): void {
+    if (address !== null) this.#addresses.onError(address, error)
+    debug('%s %s', address === null ? '' : `${address.host}:${address.port}`, error.message)
+    this.#events.onError(this.#admission.explain(error))
+  }
+
+  onResolve (address: Address, id: string): void { this.#addresses.onResolve(address, id) }
+}
+
+function uncopiedError (bytes: number): ReplicatorError {
+  return new ReplicatorError(
+    codes.tooLarge,
+    `This database has an entry of ${bytes} bytes, and one of at most ${CHUNK_BYTES_MAX} can be copied: ` +
+      'until it is deleted, a node that needs a copy gets no further'
+  )
+}

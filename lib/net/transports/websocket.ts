@@ -1,0 +1,93 @@
+import type { Duplex } from 'node:stream'
+import { checked, optional, optionsOf } from '../../base/options.ts'
+import type { Transport } from '../transport.ts'
+import { MessageStream } from './message-stream.ts'
+
+/** What is used of a WebSocket, be it a browser's, that of Node.js, or one of `ws`. */
+export interface WebSocketLike {
+  binaryType: string
+  readonly readyState: number
+  /** Of a string, or of a `Uint8Array`. */
+  send (data: any): void
+  close (): void
+  /** Where there is one, it closes at once; else whatever was sent goes out first. */
+  terminate? (): void
+  addEventListener (type: 'open' | 'message' | 'error' | 'close', listener: (event: any) => void): void
+}
+
+export interface WebSocketTransportOptions {
+  /** The URL of the WebSocket server of the node at that address. Default: `ws://host:port`. */
+  url?: ((port: number, host: string) => string) | undefined
+  /** The class. Default: the global one, of browsers and of Node.js from version 22 on. */
+  WebSocket?: (new (url: string) => WebSocketLike) | undefined
+}
+
+const isFunction = (value: unknown): boolean => typeof value === 'function'
+const webSocketClass = checked('a class, for example that of ws, if there is no global one', isFunction)
+
+const readOptions = optionsOf<WebSocketTransportOptions>('any option')({
+  url: optional(checked('a function of port and host that returns a URL', isFunction), defaultUrl),
+  WebSocket: (given: unknown = globalThis.WebSocket, name: string) => webSocketClass(given, name)
+})
+
+const CONNECTING = 0
+const OPEN = 1
+/** Before the number of bytes taken: this side takes a wide window. To older versions, it is the sign of the number. */
+const WIDE = '+'
+
+/**
+ * For the option `transport`: dials over WebSockets. The other side is `webSocketStream()`.
+ * Throws a `TypeError` if no class is given and there is no global one, for a `WebSocket` that is no class, and for a
+ * `url` that is no function.
+ */
+export function webSocketTransport (options: WebSocketTransportOptions = {}): Transport {
+  const { url, WebSocket } = readOptions(options)
+  return (port, host) => webSocketStream(new WebSocket(url(port, host)))
+}
+
+/**
+ * A stream of bytes over a WebSocket, which no other code may use. Both sides must be such streams. To be called before
+ * the first message can arrive: for one that was accepted, when it is handed over. Fails if the socket is closed before
+ * both sides have ended. No message has more than 16 KiB.
+ */
+export function webSocketStream (socket: WebSocketLike): Duplex {
+  // Bytes are binary. Of text there is only the number of bytes taken. A WebSocket cannot be closed in one direction
+  // alone; so a message without bytes is the end.
+  const stream = new MessageStream({
+    // A message is no sign of life until it is whole. At 64 kbit/s this takes 2 s, well within `failureTimeoutMs`.
+    messageBytesMax: 16 * 1024,
+    send (message) {
+      socket.send(typeof message === 'number' ? `${WIDE}${message}` : message ?? new Uint8Array(0))
+    },
+    close (isClean) {
+      if (isClean || socket.terminate === undefined) socket.close()
+      else socket.terminate()
+    }
+  })
+
+  socket.binaryType = 'arraybuffer'
+  socket.addEventListener('open', () => { stream.open() })
+  socket.addEventListener('message', ({ data }) => {
+    if (typeof data === 'string' && data.startsWith(WIDE)) stream.widen()
+    stream.receive(decode(data))
+  })
+  // Stays for ever: a socket may fail while it is closed.
+  socket.addEventListener('error', ({ error, message }) => {
+    stream.lose(error instanceof Error ? error : new Error(message || 'The WebSocket failed'))
+  })
+  socket.addEventListener('close', ({ code }) => { stream.lose(new Error(`The WebSocket was closed (${code})`)) })
+
+  if (socket.readyState === OPEN) stream.open()
+  else if (socket.readyState !== CONNECTING) queueMicrotask(() => { stream.lose(new Error('The WebSocket is closed')) })
+  return stream
+}
+
+function decode (data: unknown): unknown {
+  if (data instanceof ArrayBuffer) return data.byteLength === 0 ? null : new Uint8Array(data)
+  return typeof data === 'string' ? Number(data) : undefined
+}
+
+function defaultUrl (port: number, host: string): string {
+  // An IPv6 address, unless it is written as in a URL already.
+  return `ws://${/^[^[].*:/.test(host) ? `[${host}]` : host}:${port}`
+}

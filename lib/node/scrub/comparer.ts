@@ -1,0 +1,252 @@
+import { ReplicatorError } from '../../base/errors.ts'
+import { backoff, Conditions, nextTurnOf, retry } from '../../base/wait.ts'
+import type { Core } from '../../core/core.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import { lineAt } from '../../core/model/lineage.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { NO_LINE } from '../../core/model/read-set.ts'
+import { holders, majority } from '../../core/model/view.ts'
+import { CHUNK_BYTES_MAX } from '../../net/links/outbox.ts'
+import { goingIfSound, goingOperations } from '../../store/going.ts'
+import { isGoing, userKeyOf } from '../../store/layout.ts'
+import { storeError } from '../../store/store-error.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Operation } from '../../wire/operations.ts'
+import type { DataEntry, RangeDigest, ScrubMessage } from '../../wire/scrub-messages.ts'
+import type { Calls } from './calls.ts'
+import type { Outvoted, Verdict } from './entries.ts'
+import { align, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
+import type { ScrubHost } from './host.ts'
+import { RangeHistory } from './range-history.ts'
+
+/** The cost of the entries of one step. A peer reads up to twice as much, in case it has entries that we lack. */
+export const STEP_BYTES = 256 * 1024
+const READ_ATTEMPTS = 3
+const READ_RETRY_MS = 100
+
+/** The result of comparing the first entries of a range. */
+export interface Step extends Verdict {
+  /** The keys before this one were compared. */
+  readonly end: Uint8Array
+  /** This node's entries among them. */
+  readonly entries: readonly DataEntry[]
+  /** The peers that took part. */
+  readonly compared: readonly MemberId[]
+  /** The peers that have not answered in time, and may do so later. */
+  readonly late: readonly MemberId[]
+  /** This node and those that took part are a majority of the members that hold data. */
+  readonly hasMajority: boolean
+}
+
+/** This node's entries of one step. */
+interface Reading {
+  readonly history: RangeHistory
+  readonly entries: readonly DataEntry[]
+  /** No entry is newer than this position. */
+  readonly high: number
+}
+
+interface Answers {
+  readonly digests: Map<MemberId, RangeDigest>
+  readonly late: MemberId[]
+}
+
+const unanimous: Verdict = { outvoted: [], disputed: [] }
+
+/**
+ * Compares one small range with other members, and repairs this node's entries where it is outvoted. It also answers
+ * the comparisons of the others. See `spec/scrub.md`, "A step".
+ */
+export class Comparer {
+  readonly #host: ScrubHost
+  readonly #calls: Calls
+  readonly #ended: AbortSignal
+  readonly #histories = new Set<RangeHistory>()
+  readonly #recorded: Conditions
+  /** The last step, which the next one waits for: two at once could repair the same key. */
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** `ended` aborts when the node stops. */
+  constructor (host: ScrubHost, calls: Calls, ended: AbortSignal) {
+    this.#host = host
+    this.#calls = calls
+    this.#ended = ended
+    this.#recorded = new Conditions(host.env)
+  }
+
+  /** The store holds the result of a prefix of the cluster's log, unless it is damaged. */
+  get canCompare (): boolean {
+    const core = this.#host.core()
+    const view = core?.knownView ?? null
+    return core !== null && view !== null && core.hasCopy && core.intact && holders(view).includes(core.self)
+  }
+
+  /** This node follows the log closely, so it reaches the position of a peer in a moment. */
+  get isUpToDate (): boolean {
+    const core = this.#host.core()
+    return core !== null && (core.isCurrent || core.ready)
+  }
+
+  /** Call it after each step of the core. */
+  observe (): void {
+    if (this.#histories.size === 0) return
+    for (const history of this.#histories) history.update()
+    this.#recorded.check()
+  }
+
+  /** Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. */
+  step (range: KeyRange, peers: readonly MemberId[], timeoutMs: number): Promise<Step | null> {
+    const step = this.#last.then(() => this.#read(range, STEP_BYTES, own => this.#compare(own, peers, timeoutMs)))
+    this.#last = Promise.allSettled([step])
+    return step
+  }
+
+  /** The answer to a peer's request. */
+  digest ({ range, position, withEntries }: ScrubMessage & { type: 'compare' }): Promise<RangeDigest | null> {
+    return this.#read(range, 2 * STEP_BYTES, async ({ history, entries, high }) => {
+      const at = Math.max(position, high)
+      // A member that is still catching up would keep the others waiting.
+      if (!this.isUpToDate && this.#core.end < at) return null
+      if (!await this.#reach(history, at, this.#host.settings.failureTimeoutMs)) return null
+      const [, end] = history.range
+      const state = history.at(at, entries, end)
+      if (withEntries && sizeOf(state) > CHUNK_BYTES_MAX) return null
+      const line = this.#lineAt(at)
+      return { end, position: at, line, checksum: await this.#checksum(state), entries: withEntries ? state : [] }
+    })
+  }
+
+  async #compare (own: Reading, peers: readonly MemberId[], timeoutMs: number): Promise<Step | null> {
+    const { history } = own
+    let answers = await this.#ask(own, peers, false, timeoutMs)
+    const isEqual = await this.#areEqual(own, answers.digests.values())
+    if (!isEqual) {
+      const second = await this.#ask(own, [...answers.digests.keys()], true, timeoutMs)
+      answers = { digests: second.digests, late: [...answers.late, ...second.late] }
+    }
+    const { self, knownView } = this.#core
+    if (!history.isValid || knownView === null || !this.canCompare) return null
+
+    const members = holders(knownView)
+    const digests = [...answers.digests].filter(([peer]) => members.includes(peer))
+    const end = digests.reduce((end, [, other]) => compareBytes(other.end, end) < 0 ? other.end : end, history.range[1])
+    const { position } = history
+    const entries = history.at(position, own.entries, end)
+    const replicas = new Map([[self, entries]])
+    for (const [peer, digest] of isEqual ? [] : digests) replicas.set(peer, history.at(position, digest.entries, end))
+    const verdict = isEqual ? unanimous : vote(replicas, majority(members))
+
+    const wrong = verdict.outvoted.filter(({ members }) => members.includes(self))
+    if (wrong.length > 0) await this.#repair(history, wrong)
+    const hasMajority = digests.length + 1 >= majority(members)
+    return { ...verdict, end, entries, compared: digests.map(([peer]) => peer), late: answers.late, hasMajority }
+  }
+
+  /** Resolves with the digests whose position this node has reached. */
+  async #ask (own: Reading, peers: readonly MemberId[], withEntries: boolean, timeoutMs: number): Promise<Answers> {
+    const { history, high: position } = own
+    const request = { type: 'compare', range: history.range, position, withEntries } as const
+    const answers: Answers = { digests: new Map(), late: [] }
+    await Promise.all(peers.map(async peer => {
+      const answer = await this.#calls.call(peer, request, timeoutMs)
+      const digest = answer?.type === 'compared' ? answer.digest : undefined
+      if (digest === null || (digest !== undefined && !isAnswerTo(request, digest))) return
+      if (digest === undefined || !await this.#reach(history, digest.position, timeoutMs)) answers.late.push(peer)
+      // After a rollback of machines, one position can mean two different writes.
+      else if (digest.line === this.#lineAt(digest.position)) answers.digests.set(peer, digest)
+    }))
+    return answers
+  }
+
+  async #areEqual ({ history, entries }: Reading, digests: Iterable<RangeDigest>): Promise<boolean> {
+    let known: { state: readonly DataEntry[], checksum: number } | null = null
+    for (const { position, end, checksum } of digests) {
+      const state = history.at(position, entries, end)
+      if (known === null || known.state !== state) known = { state, checksum: await this.#checksum(state) }
+      if (known.checksum !== checksum) return false
+    }
+    return true
+  }
+
+  async #repair (history: RangeHistory, wrong: readonly Outvoted[]): Promise<void> {
+    this.#host.setDamaged(true)
+    await this.#host.repair(() => {
+      const operations: Operation[] = []
+      if (!history.isValid) return operations
+      const corrections = wrong.map(({ key, value }) => [key, value] as const)
+      // A key that was written since the vote is right already, and newer.
+      const written = history.changesUpTo(this.#core.applying).map(([key, value]) => [key, value] as const)
+      align([corrections, written], (key, [correction, write]) => {
+        if (correction !== undefined && write === undefined) operations.push(...operationsFor(key, correction[1]))
+      })
+      return operations
+    })
+  }
+
+  /** Reads the first entries of a range, and records their changes for as long as `use` runs. */
+  async #read<Result> (
+    range: KeyRange, costMax: number, use: (reading: Reading) => Promise<Result | null>
+  ): Promise<Result | null> {
+    if (!this.canCompare) return null
+    const history = new RangeHistory(this.#core, range)
+    this.#histories.add(history)
+    try {
+      const { entries, end } = await this.#readStore(range, costMax)
+      history.range = [range[0], end]
+      return await use({ history, entries, high: Math.max(this.#core.applying, history.position) })
+    } finally {
+      this.#histories.delete(history)
+    }
+  }
+
+  /** Fails the node if the store refuses several times in a row. */
+  async #readStore (range: KeyRange, costMax: number): ReturnType<typeof readEntries> {
+    const { store, env } = this.#host
+    let failures = 0
+    try {
+      return await retry(() => readEntries(store, range, costMax), {
+        when: error => !(error instanceof ReplicatorError) && ++failures < READ_ATTEMPTS,
+        pause: backoff(env, READ_RETRY_MS, Infinity),
+        signal: this.#ended
+      })
+    } catch (cause) {
+      const error = cause instanceof ReplicatorError ? cause : storeError('A scrub could not read the data', cause)
+      if (!this.#ended.aborted) this.#host.fail(error)
+      throw error
+    }
+  }
+
+  /** Resolves with false if the history has not come that far in time, or never will. */
+  async #reach (history: RangeHistory, position: number, timeoutMs: number): Promise<boolean> {
+    const isOver = (): boolean => !history.isValid || history.position >= position
+    return await this.#recorded.until(isOver, { timeoutMs, signal: this.#ended }) && history.isValid
+  }
+
+  #checksum (entries: readonly DataEntry[]): Promise<number> {
+    return checksumOf(entries, () => nextTurnOf(this.#host.env))
+  }
+
+  #lineAt (position: number): string { return lineAt(this.#core.lineage, position) ?? NO_LINE }
+
+  get #core (): Core { return this.#host.core() as Core }
+}
+
+/** A digest with other keys than those requested could make a repair change this node's own records. */
+function isAnswerTo ({ range, position }: { range: KeyRange, position: number }, digest: RangeDigest): boolean {
+  const { end, entries } = digest
+  const parts = replicatedParts([range[0], end])
+  return (
+    digest.position >= position &&
+    compareBytes(end, range[0]) > 0 &&
+    compareBytes(end, range[1]) <= 0 &&
+    entries.every(([key], i) =>
+      parts.some(part => inRange(part, key)) && (i === 0 || compareBytes((entries[i - 1] as DataEntry)[0], key) < 0))
+  )
+}
+
+/** An expiry record comes with its entry in the expiry index. */
+function operationsFor (key: Uint8Array, value: Uint8Array | undefined): Operation[] {
+  if (value === undefined) return [{ type: 'del', key }]
+  const going = isGoing(key) ? goingIfSound(value) : null
+  return going === null ? [{ type: 'put', key, value }] : goingOperations(userKeyOf(key), going)
+}

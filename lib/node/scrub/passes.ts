@@ -1,0 +1,210 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { sleep } from '../../base/wait.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import { SCRUB_LEVEL } from '../../core/model/level.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { holders, majority } from '../../core/model/view.ts'
+import { HIDDEN_END } from '../../store/keys.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Calls } from './calls.ts'
+import type { Comparer, Step } from './comparer.ts'
+import { costOf } from './entries.ts'
+import type { Pace, ScrubHost } from './host.ts'
+import type { Jobs } from './jobs.ts'
+import { fullSpeed } from './pace.ts'
+import { Tally } from './tally.ts'
+
+export const ALL_DATA: KeyRange = [new Uint8Array(0), HIDDEN_END]
+
+const RETRY_MS = 100
+const RETRY_MAX_MS = 10_000
+/** A step that is repeated gives its peers twice as long each time, up to this many times as long. */
+const TIMEOUT_FACTOR_MAX = 64
+/** A step without a majority for some key is repeated this often while a member that could decide it is connected. */
+const DISPUTE_RETRIES = 3
+
+export interface PassOptions {
+  readonly ranges: readonly KeyRange[]
+  /** `'majority'`: a step counts only with a majority of the members. `'anybody'`: with whoever is there. */
+  readonly needs: 'majority' | 'anybody'
+  /** How long one step is repeated before the pass gives up. */
+  readonly patienceMs: number
+  readonly pace: Pace
+  readonly signal: AbortSignal
+}
+
+export interface PassResult {
+  /** `'alone'`: there is nobody to compare with. `'stalled'`: there is, but a step did not get through. */
+  readonly outcome: 'done' | 'alone' | 'stalled'
+  readonly tally: Tally
+  /** Resolves when the peers that were outvoted have repaired themselves, or cannot, and the tally says so. */
+  readonly repairs: Promise<unknown>
+}
+
+/** Runs passes of steps over the data, and acts on their verdicts. See `spec/scrub.md`, "Passes" and "Repair". */
+export class Passes {
+  /** Entries that were repaired on this node. */
+  repairedKeys = 0
+  disputedKeys = 0
+  readonly #host: ScrubHost
+  readonly #comparer: Comparer
+  readonly #calls: Calls
+  readonly #jobs: Jobs
+  #repair: Promise<boolean> | null = null
+  #reportedKeys = 0
+
+  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: Calls, jobs: Jobs }) {
+    this.#host = host
+    this.#comparer = parts.comparer
+    this.#calls = parts.calls
+    this.#jobs = parts.jobs
+  }
+
+  /** The members that compare their data, this node included. Empty if it has nobody to compare with. */
+  get members (): MemberId[] {
+    const core = this.#host.core()
+    const view = core?.knownView ?? null
+    const members = view === null || view.level < SCRUB_LEVEL ? [] : holders(view)
+    return members.length > 1 && members.some(id => id === core?.self) ? members : []
+  }
+
+  get connected (): MemberId[] {
+    const core = this.#host.core()
+    return this.members.filter(id => id !== core?.self && core?.isUp(id) === true)
+  }
+
+  /** Compares ranges. Each member that is outvoted goes on to compare and repair all of its data. */
+  async run (options: PassOptions): Promise<PassResult> {
+    const { self } = this.#host.core() ?? { self: '' }
+    const tally = new Tally(this.connected)
+    const repairs = new Set<MemberId>()
+    const all: Array<Promise<unknown>> = []
+    const outcome = await this.#sweep(options, tally, async (from, outvoted) => {
+      for (const peer of outvoted) {
+        if (peer === self || repairs.has(peer)) continue
+        repairs.add(peer)
+        all.push(this.#jobs.background(async () => {
+          const answer = await this.#calls.call(peer, { type: 'check', repairFrom: from })
+          repairs.delete(peer)
+          if (answer?.type === 'checked' && answer.result !== null) tally.onRepaired(peer, answer.result.repairedKeys)
+        }))
+      }
+      if (!outvoted.has(self)) return
+      const before = this.repairedKeys
+      const isRepaired = await this.repair(from)
+      tally.damaged.set(self, (tally.damaged.get(self) ?? 0) + this.repairedKeys - before)
+      if (isRepaired) tally.onRepaired(self, 0)
+    })
+    return { outcome, tally, repairs: Promise.all(all) }
+  }
+
+  /**
+   * Compares all of this node's data at full speed, from the key where damage was seen. Resolves with false if no
+   * majority was there to finish it. The node then tries again by itself.
+   */
+  repair (from: Uint8Array): Promise<boolean> {
+    this.#repair ??= this.#jobs.run(() => this.#repairAll(from)).finally(() => { this.#repair = null })
+    return this.#repair
+  }
+
+  async #repairAll (from: Uint8Array): Promise<boolean> {
+    const { self } = this.#host.core() ?? { self: '' }
+    const { signal, timers } = this.#jobs
+    const start = compareBytes(from, ALL_DATA[1]) < 0 ? from : ALL_DATA[0]
+    const ranges: KeyRange[] = [[start, ALL_DATA[1]], [ALL_DATA[0], start]]
+    const patienceMs = this.#host.settings.readTimeoutMs
+    const told = new Set([self])
+    const options = { ranges, needs: 'majority', patienceMs, pace: fullSpeed, signal } as const
+    const outcome = await this.#sweep(options, new Tally([]), (from, outvoted, step) => {
+      if (step.hasMajority && !outvoted.has(self)) this.#host.setDamaged(false)
+      for (const peer of outvoted) {
+        if (!told.has(peer)) this.#host.send(peer, { type: 'check', id: 0, repairFrom: from })
+        told.add(peer)
+      }
+    })
+    if (outcome !== 'stalled') this.#host.setDamaged(false)
+    else void this.#jobs.background(() => sleep(timers, RETRY_MAX_MS / 10, signal).then(() => this.repair(from)))
+    this.#reportRepairs()
+    return outcome !== 'stalled'
+  }
+
+  /** `onStep` gets the first key of each step, and the members that it has outvoted. */
+  async #sweep (
+    { ranges, needs, patienceMs, pace, signal }: PassOptions,
+    tally: Tally,
+    onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>, step: Step) => Promise<void> | void
+  ): Promise<PassResult['outcome']> {
+    const { env, settings } = this.#host
+    // A peer that misses a step is not waited for again, unless the pass cannot go on without it.
+    let peers: readonly MemberId[] = this.connected
+    let cost = 0
+    for (let [from, to] of ranges) {
+      for (let failures = 0, since = env.now(); compareBytes(from, to) < 0;) {
+        await pace(cost)
+        signal.throwIfAborted()
+        if (failures === 0) since = env.now()
+        const { members, connected } = this
+        if (members.length === 0 || (needs === 'anybody' && connected.length === 0)) return 'alone'
+        const isPossible =
+          this.#comparer.isUpToDate && (needs === 'anybody' || connected.length + 1 >= majority(members))
+        const timeoutMs = settings.failureTimeoutMs * Math.min(2 ** (failures + 1), TIMEOUT_FACTOR_MAX)
+        const step = isPossible ? await this.#comparer.step([from, to], peers, timeoutMs) : null
+        cost = costOf(step?.entries ?? [])
+        if (step !== null) {
+          const hasAskedAll = step.late.length === 0 && connected.every(peer => peers.includes(peer))
+          if (needs === 'anybody' && step.compared.length === 0 && hasAskedAll) return 'alone'
+          const counts =
+            (needs === 'majority' ? step.hasMajority : step.compared.length > 0) &&
+            (step.disputed.length === 0 || hasAskedAll || failures >= DISPUTE_RETRIES)
+          await onStep(from, this.#record(step, counts, tally), step)
+          if (counts) {
+            from = step.end
+            peers = step.compared
+            failures = 0
+            continue
+          }
+        }
+        if (env.now() - since >= patienceMs) return 'stalled'
+        await sleep(this.#jobs.timers, Math.min(RETRY_MS * 2 ** failures++, RETRY_MAX_MS), signal)
+        peers = this.connected
+      }
+    }
+    return 'done'
+  }
+
+  /** Returns the members that the step has outvoted. */
+  #record (step: Step, counts: boolean, tally: Tally): Set<MemberId> {
+    const self = this.#host.core()?.self
+    this.repairedKeys += step.outvoted.filter(({ members }) => members.some(id => id === self)).length
+    if (counts) tally.add(step)
+    if (tally.disputedKeys > this.disputedKeys) this.setDisputed(tally.disputedKeys)
+    return new Set(step.outvoted.flatMap(({ members }) => members))
+  }
+
+  /** Raises the alarm when the first key is disputed. */
+  setDisputed (count: number): void {
+    const isNew = this.disputedKeys === 0 && count > 0
+    this.disputedKeys = count
+    if (isNew) this.#host.report(noMajorityError())
+  }
+
+  #reportRepairs (): void {
+    const count = this.repairedKeys - this.#reportedKeys
+    this.#reportedKeys = this.repairedKeys
+    if (count === 0) return
+    this.#host.report(new ReplicatorError(
+      codes.damaged,
+      `${count} ${count === 1 ? 'entry' : 'entries'} of this node differed from the majority of the members, and ` +
+        `${count === 1 ? 'was' : 'were'} repaired. Check its disk, and that nothing writes to its database past ` +
+        'the replicator'
+    ))
+  }
+}
+
+export function noMajorityError (): ReplicatorError {
+  return new ReplicatorError(
+    codes.noMajority,
+    'The members hold different data, and no majority of them agrees, so nothing was changed. Bring back the ' +
+      'members that are away, or write the keys again: scrub() lists them'
+  )
+}

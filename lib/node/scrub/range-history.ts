@@ -1,0 +1,92 @@
+import type { Core } from '../../core/core.ts'
+import type { Group } from '../../core/model/entry.ts'
+import { lastPosition } from '../../core/model/entry.ts'
+import { Operations } from '../../core/model/operations.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { endOf } from '../../store/going.ts'
+import { encodeGoing, goingEnd, goingKey, goingStart } from '../../store/layout.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import { operationAt } from '../../wire/operations.ts'
+import type { DataEntry } from '../../wire/scrub-messages.ts'
+import { align, inRange } from './entries.ts'
+
+/** The value is undefined for a deletion. */
+type Change = readonly [key: Uint8Array, value: Uint8Array | undefined, position: number]
+
+/**
+ * Records what the committed log does to one range of stored keys, from the applied position at its creation on.
+ * Entries that any member has read since then, with these changes on top, are its data at a position of our choice.
+ * So replicas are compared at one position although none of them stops applying, or needs a snapshot.
+ */
+export class RangeHistory {
+  /** Set it to a narrower range once that is known. */
+  range: KeyRange
+  /** False once the data were replaced by a snapshot transfer: the record then means nothing. */
+  isValid = true
+  readonly #core: Core
+  readonly #changes: Change[] = []
+  #position: number
+
+  constructor (core: Core, range: KeyRange) {
+    this.#core = core
+    this.range = range
+    this.#position = core.applied
+    this.update()
+  }
+
+  /** All changes up to here are recorded. */
+  get position (): number { return this.#position }
+
+  /** Must be called after each step of the core, which forgets a group once it is applied. */
+  update (): void {
+    const { tail, committed, hasCopy } = this.#core
+    this.isValid &&= hasCopy && tail.base <= this.#position
+    if (!this.isValid || committed === this.#position) return
+    tail.visit(this.#position, group => {
+      if (lastPosition(group) > committed) return false
+      this.#record(group)
+      this.#position = lastPosition(group)
+      return true
+    })
+  }
+
+  /** The entries before `end` as they are at `position`, which must be no older than any state that was read. */
+  at (position: number, entries: readonly DataEntry[], end: Uint8Array): readonly DataEntry[] {
+    const changes = this.changesUpTo(position)
+    const last = entries[entries.length - 1]
+    if (changes.length === 0 && (last === undefined || compareBytes(last[0], end) < 0)) return entries
+    const merged: DataEntry[] = []
+    align<DataEntry | Change>([entries, changes], (key, [entry, change]) => {
+      const value = (change ?? entry)?.[1]
+      if (value !== undefined && compareBytes(key, end) < 0) merged.push([key, value])
+    })
+    return merged
+  }
+
+  /** The last change of each key up to a position, in key order. */
+  changesUpTo (position: number): Change[] {
+    return this.#changes
+      .filter(change => change[2] <= position && inRange(this.range, change[0]))
+      .sort((a, b) => compareBytes(a[0], b[0]))
+      .filter(([key], i, sorted) => i + 1 === sorted.length || compareBytes(key, (sorted[i + 1] as Change)[0]) !== 0)
+  }
+
+  /** Mirrors what an apply does to the data and to the expiry records. */
+  #record ({ first, entries, stamp }: Group): void {
+    const { range } = this
+    const hasExpiryRecords = compareBytes(range[0], goingEnd) < 0 && compareBytes(goingStart, range[1]) < 0
+    for (const [i, entry] of entries.entries()) {
+      if (entry.kind !== 'write') continue
+      for (const operations = new Operations(entry.body); operations.next();) {
+        const { key, isPut } = operations
+        if (inRange(range, key)) this.#changes.push([key, isPut ? operations.value : undefined, first + i])
+        const record = hasExpiryRecords ? goingKey(key) : null
+        if (record === null || !inRange(range, record)) continue
+        const operation = operationAt(operations)
+        const lasts = operation.type === 'put' ? operation.lasts : undefined
+        const expiry = lasts === undefined ? undefined : encodeGoing(endOf(lasts, entry.origin, stamp?.age ?? 0))
+        this.#changes.push([record, expiry, first + i])
+      }
+    }
+  }
+}

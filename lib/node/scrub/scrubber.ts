@@ -1,0 +1,310 @@
+// In a browser, `lib/browser/scrubber.ts` takes the place of this file.
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { abortable, sleep, withSignal } from '../../base/wait.ts'
+import type { Core } from '../../core/core.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import { SCRUB_LEVEL } from '../../core/model/level.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { holders, majority, nameOf } from '../../core/model/view.ts'
+import type { Findings, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
+import { Calls } from './calls.ts'
+import { Comparer, STEP_BYTES } from './comparer.ts'
+import type { Pace, ScrubHost, TableCount } from './host.ts'
+import { Jobs } from './jobs.ts'
+import { fullSpeed, paceOf } from './pace.ts'
+import type { PassOptions, PassResult } from './passes.ts'
+import { ALL_DATA, noMajorityError, Passes } from './passes.ts'
+import type { ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
+import { Responder } from './responder.ts'
+
+/** The first scrub begins this long after the start, when the node has usually found its cluster. */
+const START_DELAY_MS = 1000
+/** Members that are due together begin this far apart. The first one's comparison then counts for all. */
+const TURN_MS = 300
+/** A peer that has sent no request for this long, plus the pause that the budget gives a step, leads no comparison. */
+const QUIET_MS = 1000
+/** A table's checksums cost far less than a comparison of as many bytes. */
+const TABLE_BUDGET_FACTOR = 4
+/** A dispute may end when a member returns or the key is written, so it is looked at again this soon. */
+const DISPUTE_INTERVAL_MS = 600_000
+const ERROR_PAUSE_MS = 60_000
+/** For this long after a write, a scrub uses only a share of its budget. Small entries then take 3% of a core. */
+const WRITING_MS = 500
+const SHARE_WHILE_WRITING = 1 / 3
+
+/** A requested scrub keeps to the budget only while writes commit, and an urgent one never. */
+type Urgency = 'background' | 'requested' | 'urgent'
+
+/** A part of a scrub that is done: when it began by the monotonic clock, and its period by the wall clock. */
+interface Completed<Result> {
+  readonly at: number
+  readonly startedAt: number
+  readonly endedAt: number
+  readonly result: Result
+}
+
+const noFindings: Findings = { keys: 0, bytes: 0, damagedKeys: 0, repairedKeys: 0, disputedKeys: 0 }
+
+/** Decides when this node checks its tables and compares its data, and keeps the results. See `spec/scrub.md`. */
+export class Scrubber {
+  readonly #host: ScrubHost
+  readonly #jobs: Jobs
+  readonly #calls: Calls
+  readonly #comparer: Comparer
+  readonly #passes: Passes
+  readonly #responder: Responder
+  #startedAt = Infinity
+  #tables: Completed<TableCount> | null = null
+  #comparison: Completed<Findings> | null = null
+  /** The table check that runs in the background, or for a peer's first request. */
+  #tableCheck: Promise<unknown> | null = null
+  #running = 0
+
+  constructor (host: ScrubHost) {
+    this.#host = host
+    const jobs = this.#jobs = new Jobs(host)
+    const calls = this.#calls = new Calls(host, jobs.signal)
+    const comparer = this.#comparer = new Comparer(host, calls, jobs.signal)
+    this.#passes = new Passes(host, { comparer, calls, jobs })
+    this.#responder = new Responder(host, jobs, {
+      digest: async request => {
+        // LevelDB may abort the process when it reads a damaged block.
+        if (this.#tables === null) await this.#checkTablesInBackground()
+        return await comparer.digest(request)
+      },
+      check: repairFrom => this.#checkForPeer(repairFrom)
+    })
+  }
+
+  /** Call it once the node has read its disk. */
+  start (): void {
+    this.#startedAt = this.#host.env.now()
+    if (this.#host.settings.scrubIntervalMs !== Infinity) void this.#jobs.background(() => this.#schedule())
+  }
+
+  /** Rejects all callers with `error`. Resolves when the store is not used any more. */
+  end (error: ReplicatorError): Promise<void> { return this.#jobs.end(error) }
+
+  /** Call it after each step of the core. */
+  observe (): void {
+    this.#comparer.observe()
+    this.#calls.observe()
+  }
+
+  onMessage (from: MemberId, message: ScrubMessage): void {
+    if (this.#jobs.signal.aborted) return
+    if (message.type === 'compared' || message.type === 'checked') this.#calls.onAnswer(from, message)
+    else if (message.type !== 'scrubbed') this.#responder.onRequest(from, message, this.#passes.members.includes(from))
+    else if (this.#passes.members.includes(from)) this.#onCompared(message.tookMs, message.findings)
+  }
+
+  get stats (): ScrubStats {
+    const [tables, comparison] = [this.#tables, this.#comparison]
+    const oldest = Math.min(tables?.at ?? this.#startedAt, comparison?.at ?? this.#startedAt)
+    return {
+      last: tables === null || comparison === null ? null : summaryOf(tables, comparison),
+      running: this.#running > 0,
+      repairing: this.#host.isDamaged(),
+      overdue: this.#host.env.now() - oldest > 2 * this.#host.settings.scrubIntervalMs,
+      repairedKeys: this.#passes.repairedKeys,
+      disputedKeys: this.#passes.disputedKeys
+    }
+  }
+
+  /** Checks the tables of all members, and compares their data. The budget applies only while writes commit. */
+  scrub (signal?: AbortSignal): Promise<ScrubReport> {
+    return this.#forCaller(signal, async signal => {
+      const { env, settings } = this.#host
+      const passes = this.#passes
+      const self = this.#host.core()?.self
+      const checks = new Map<MemberId, number | null>()
+      const [tables] = await Promise.all([
+        this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, 'requested', signal), signal),
+        ...passes.connected.map(async peer => {
+          const answer = await this.#calls.call(peer, { type: 'check', repairFrom: null })
+          checks.set(peer, answer?.type === 'checked' ? answer.result?.tables ?? null : null)
+        })
+      ])
+      const [at, startedAt] = [env.now(), env.wall()]
+      const pace = this.#pace(1, 'requested', signal)
+      const { outcome, tally } =
+        await this.#compareAll({ needs: 'anybody', patienceMs: settings.readTimeoutMs, pace, signal })
+      const view = this.#host.core()?.knownView ?? null
+      const members = passes.members.map((id): ScrubbedMember => ({
+        id,
+        name: view === null ? '' : nameOf(view, id),
+        compared: outcome === 'done' && (id === self || tally.peers.includes(id)),
+        tables: id === self ? tables.result.tables : checks.get(id) ?? null,
+        damagedKeys: tally.damaged.get(id) ?? 0,
+        repairedKeys: tally.repaired.get(id) ?? 0
+      }))
+      const why = whyIncomplete(this.#host.core(), members)
+      return {
+        complete: why === '',
+        why,
+        ...summaryOf(tables, { at, startedAt, endedAt: env.wall(), result: tally.findings }),
+        members,
+        differingKeys: tally.differingKeys
+      }
+    })
+  }
+
+  /**
+   * For data that are about to leave this node: compares a range (null: all data) with the members that are there,
+   * and repairs it. Rejects if it may still be wrong.
+   */
+  async confirm (range: KeyRange | null, signal?: AbortSignal): Promise<void> {
+    if (this.#passes.members.length === 0) return
+    await this.#forCaller(signal, async signal => {
+      const ranges = [range ?? ALL_DATA]
+      const patienceMs = this.#host.settings.readTimeoutMs
+      const { outcome, tally } =
+        await this.#passes.run({ ranges, needs: 'anybody', patienceMs, pace: fullSpeed, signal })
+      if (tally.disputedKeys > 0) throw noMajorityError()
+      if (outcome !== 'stalled' && !this.#host.isDamaged()) return
+      throw new ReplicatorError(codes.timeout, 'The data of this node could not be compared with a member in time')
+    })
+  }
+
+  /** Unlike the background, a caller keeps the process alive, and is rejected as soon as its signal aborts. */
+  async #forCaller<Result> (signal: AbortSignal | undefined, job: (signal: AbortSignal) => Promise<Result>) {
+    const keepAlive = this.#host.env.setTimer(() => {}, Number.MAX_SAFE_INTEGER)
+    try {
+      return await abortable(this.#jobs.run(() => withSignal([signal, this.#jobs.signal], job)), signal)
+    } finally {
+      keepAlive.cancel()
+    }
+  }
+
+  async #schedule (): Promise<void> {
+    const { env, settings: { scrubIntervalMs } } = this.#host
+    const { signal } = this.#jobs
+    const tablesDue = (): number => (this.#tables?.at ?? -Infinity) + scrubIntervalMs
+    const comparisonDue = (): number => (this.#comparison?.at ?? -Infinity) +
+      (this.#passes.disputedKeys > 0 ? Math.min(DISPUTE_INTERVAL_MS, scrubIntervalMs) : scrubIntervalMs)
+    for (;;) {
+      const waitMs = Math.min(tablesDue(), comparisonDue()) - env.now()
+      await this.#pause(Math.max(Math.min(waitMs, DISPUTE_INTERVAL_MS), START_DELAY_MS), signal)
+      const isDone = await this.#jobs.background(async () => {
+        if (env.now() >= tablesDue()) await this.#checkTablesInBackground()
+        if (env.now() < comparisonDue() || !await this.#isOwnTurn() || env.now() < comparisonDue()) return
+        const pace = this.#pace(1, 'background', signal)
+        await this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace, signal })
+      })
+      if (!isDone) await this.#pause(ERROR_PAUSE_MS, signal)
+    }
+  }
+
+  /** False while this node is not in its cluster yet, or another member leads a comparison. */
+  async #isOwnTurn (): Promise<boolean> {
+    const { env, settings } = this.#host
+    const core = this.#host.core()
+    if (core?.knownView == null || (!core.observes && !core.knownView.members.includes(core.self))) return false
+    const rank = this.#passes.members.indexOf(core.self)
+    if (rank > 0) await this.#pause(rank * TURN_MS, this.#jobs.signal)
+    const stepMs = 1000 * STEP_BYTES / (SHARE_WHILE_WRITING * settings.scrubBytesPerSecond)
+    return env.now() - this.#responder.askedAt > QUIET_MS + stepMs
+  }
+
+  /** A pass that a majority has taken part in counts as a scrub of each of them. */
+  async #compareAll (options: Omit<PassOptions, 'ranges'>): Promise<PassResult> {
+    const { env } = this.#host
+    const at = env.now()
+    this.#running++
+    try {
+      const pass = await this.#passes.run({ ...options, ranges: [ALL_DATA] })
+      await abortable(pass.repairs, options.signal)
+      const { outcome, tally: { peers, findings } } = pass
+      const { members } = this.#passes
+      const tookMs = Math.floor(env.now() - at)
+      if (members.length === 0) this.#onCompared(tookMs, noFindings)
+      else if (outcome === 'done' && (options.needs === 'majority' || peers.length + 1 >= majority(members))) {
+        this.#onCompared(tookMs, findings)
+        for (const peer of peers) this.#host.send(peer, { type: 'scrubbed', tookMs, findings })
+      }
+      return pass
+    } finally {
+      this.#running--
+    }
+  }
+
+  #onCompared (tookMs: number, result: Findings): void {
+    const { env } = this.#host
+    const at = env.now() - tookMs
+    if (at < this.#startedAt) return
+    this.#comparison = { at, startedAt: env.wall() - tookMs, endedAt: env.wall(), result }
+    this.#passes.setDisputed(result.disputedKeys)
+  }
+
+  /** The first check ignores the budget once a peer waits for it. */
+  #checkTablesInBackground (): Promise<unknown> {
+    const { signal } = this.#jobs
+    const urgency = (): Urgency =>
+      this.#tables === null && this.#responder.askedAt !== -Infinity ? 'urgent' : 'background'
+    this.#tableCheck ??= this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, urgency, signal), signal)
+      .finally(() => { this.#tableCheck = null })
+    return this.#tableCheck
+  }
+
+  async #checkTables (pace: Pace, signal: AbortSignal): Promise<Completed<TableCount>> {
+    const { env } = this.#host
+    const [at, startedAt] = [env.now(), env.wall()]
+    this.#running++
+    try {
+      const result = await this.#jobs.run(() => this.#host.checkTables({ signal, pace })) ?? { tables: 0, bytes: 0 }
+      return (this.#tables = { at, startedAt, endedAt: env.wall(), result })
+    } finally {
+      this.#running--
+    }
+  }
+
+  async #checkForPeer (repairFrom: Uint8Array | null): Promise<SelfCheck | null> {
+    const { signal } = this.#jobs
+    const before = this.#passes.repairedKeys
+    if (repairFrom !== null) {
+      const isRepaired = await this.#passes.repair(repairFrom)
+      return isRepaired ? { tables: 0, repairedKeys: this.#passes.repairedKeys - before } : null
+    }
+    const { result } = await this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, 'requested', signal), signal)
+    return { tables: result.tables, repairedKeys: 0 }
+  }
+
+  #pace (factor: number, urgency: Urgency | (() => Urgency), signal: AbortSignal): Pace {
+    const budget = factor * this.#host.settings.scrubBytesPerSecond
+    return paceOf(() => {
+      const now = typeof urgency === 'function' ? urgency() : urgency
+      const core = this.#host.core()
+      const isWriting = core !== null && core.clock.age - core.lineage.stamp.age < WRITING_MS
+      if (isWriting && now !== 'urgent') return budget * SHARE_WHILE_WRITING
+      return now === 'background' ? budget : Infinity
+    }, ms => this.#pause(ms, signal))
+  }
+
+  #pause (ms: number, signal: AbortSignal): Promise<void> { return sleep(this.#jobs.timers, ms, signal) }
+}
+
+function whyIncomplete (core: Core | null, members: readonly ScrubbedMember[]): string {
+  const view = core?.knownView ?? null
+  if (core === null || view === null || !(core.observes || view.members.includes(core.self))) {
+    return 'this node is in no cluster yet'
+  }
+  if (view.level < SCRUB_LEVEL && holders(view).length > 1 && holders(view).includes(core.self)) {
+    return `the cluster works at level ${view.level}, and members compare their data from level ${SCRUB_LEVEL} on: ` +
+      `give a member the option level: ${SCRUB_LEVEL}`
+  }
+  return members.flatMap(({ id, name, compared, tables, damagedKeys, repairedKeys }) => {
+    const label = name || id
+    if (damagedKeys > repairedKeys) return `${label} was not repaired`
+    return !compared ? `${label} was not compared` : tables === null ? `${label} has not checked its tables` : []
+  }).join(', ')
+}
+
+function summaryOf (tables: Completed<TableCount>, comparison: Completed<Findings>): ScrubSummary {
+  return {
+    startedAt: Math.min(tables.startedAt, comparison.startedAt),
+    endedAt: Math.max(tables.endedAt, comparison.endedAt),
+    tables: tables.result.tables,
+    tableBytes: tables.result.bytes,
+    ...comparison.result
+  }
+}

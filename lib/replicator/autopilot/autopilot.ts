@@ -1,0 +1,315 @@
+// In a browser, `lib/browser/autopilot.ts` takes the place of this file.
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Environment } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { quoted } from '../../base/quoted.ts'
+import { Conditions, nextTurnOf } from '../../base/wait.ts'
+import type { AutopilotConfig, AutopilotEffect } from '../../core/model/autopilot.ts'
+import type { Interception } from '../../database/intercept.ts'
+import { privateApi } from '../../database/private-api.ts'
+import type { AutopilotAction, AutopilotEvent } from '../events.ts'
+import type { Internals } from '../internals.ts'
+import type { Restarter, Run } from '../life/run.ts'
+import type { Address } from '../../net/network.ts'
+import type { Node } from '../../node/node.ts'
+import type { Settings } from '../../config/options.ts'
+import type { AutopilotStats } from '../stats.ts'
+import { neglectError, storeError } from '../../store/store-error.ts'
+import { DirectoryVolume } from './directory-volume.ts'
+import { MemoryVolume } from './memory-volume.ts'
+import { Probe } from './probe.ts'
+import type { RejoinVerdict } from './rejoin-rules.ts'
+import { decideRejoin, kindOf } from './rejoin-rules.ts'
+import { StoreGuard } from './store-guard.ts'
+import type { AsideKind, AutopilotState, Volume } from './volume.ts'
+
+/** How often a node that has stopped looks at what its probe has heard. */
+const POLL_MS = 100
+/** A wait is reported when it has lasted this long. */
+const PATIENCE_MS = 2000
+
+/** The runner, as autopilot needs it. */
+export interface AutopilotHost {
+  readonly db: AnyLevel
+  readonly env: Environment
+  readonly internals: Internals
+  /** Those of `addPeer()`. */
+  readonly addedPeers: readonly Address[]
+  interception (): Interception
+  /** Resolves when no file of the node's directory is being written. */
+  directorySettled (): Promise<void> | undefined
+  onAction (event: AutopilotEvent): void
+  onError (error: Error): void
+}
+
+/**
+ * The part of autopilot that is outside the core. It remembers the cluster beside the database, and replaces a node
+ * that was removed or is damaged by an empty one, in the same run. See `spec/autopilot.md`.
+ */
+export class Autopilot implements Restarter {
+  /** For each node. They follow what is remembered: a node that has known a cluster joins that, and founds none. */
+  readonly settings: Settings
+  readonly #options: AutopilotConfig
+  readonly #host: AutopilotHost
+  readonly #volume: Volume
+  readonly #actions: Record<AutopilotAction, number> =
+    { join: 0, replace: 0, remove: 0, leave: 0, wait: 0, 'set-aside': 0 }
+
+  /** Callers that wait for the next node. */
+  readonly #waiting: Conditions
+  readonly #guard: StoreGuard
+  #state: AutopilotState | null = null
+  /** Resolves when the volume is locked and the state is read; null while the database is closed. */
+  #loading: Promise<void> | null = null
+  #saving: Promise<void> = Promise.resolve()
+  /** Why the store could not be opened, until the node has been told. */
+  #damage: unknown = null
+  #restarting: Promise<void> = Promise.resolve()
+  #describeWait: () => string = () => ''
+
+  /** Before the database is intercepted. Throws LEVEL_NOT_SUPPORTED for a database whose data cannot be set aside. */
+  constructor (settings: Settings, host: AutopilotHost) {
+    const options = this.#options = settings.autopilot as AutopilotConfig
+    this.#host = host
+    this.#volume = host.internals.volume ?? volumeOf(host.db)
+    this.#guard = new StoreGuard(host.db, () => host.interception().isDetached)
+    this.#waiting = new Conditions(host.env)
+    const state = (): AutopilotState | null => this.#state
+    this.settings = {
+      ...settings,
+      get cluster () { return settings.cluster || (state()?.cluster ?? '') },
+      get mayFound () { return settings.mayFound && state() === null },
+      get autopilot () { return { ...options, expulsions: state()?.expulsions ?? [] } }
+    }
+  }
+
+  /** What this node waits for, for people; empty if autopilot has nothing to add to what the node says. */
+  waitingFor (node: Node): string {
+    if (node.isRestarting) return this.#describeWait()
+    if (this.#state === null || node.core?.knownView !== null) return ''
+    return `${node.waitingFor}. This node has known a cluster, and founds none until its whole directory is deleted`
+  }
+
+  get stats (): AutopilotStats {
+    return { members: this.#options.members, deadAfterMs: this.#options.deadAfterMs, actions: { ...this.#actions } }
+  }
+
+  uninstall (): void { this.#guard.uninstall() }
+
+  /** Opens the storage. Resolves with false if it is damaged, and stays closed until its files are set aside. */
+  async openStore (open: () => Promise<void>): Promise<boolean> {
+    await this.#load()
+    const kind = await this.#volume.interrupted()
+    if (kind !== null) await this.#volume.setAside(kind)
+    try {
+      await open()
+      return true
+    } catch (error) {
+      if (kindOf(error) !== 'damaged' || !this.#state?.cluster) throw error
+      this.#damage = error
+      return false
+    }
+  }
+
+  async prepare (): Promise<void> {
+    const damage = this.#damage
+    this.#damage = null
+    if (damage !== null) {
+      throw damage instanceof ReplicatorError ? damage : storeError('The database could not be opened', damage)
+    }
+    // The database may have been opened before it was wrapped.
+    try {
+      await this.#load()
+      const kind = await this.#volume.interrupted()
+      if (kind !== null) await this.#replaceStore(kind)
+    } catch (error) {
+      throw storeError("Autopilot's files could not be read", error)
+    }
+  }
+
+  restart (run: Run, error: ReplicatorError): ReplicatorError | null {
+    const { node } = run
+    const kind = kindOf(error)
+    this.remember(node)
+    const state = this.#state
+    if (kind === null || !state?.cluster || state.expulsions.some(({ id }) => id === state.id)) return null
+    this.#describeWait = () => 'autopilot is restarting this node'
+    this.#restarting = this.#restart(run, kind, error)
+      .catch(async (cause: unknown) => {
+        await run.network.close()
+        node.failForGood(cause === error ? error : storeError(FAILED, cause))
+      })
+      .finally(() => { this.#waiting.check() })
+    const why = kind === 'removed' ? 'it was removed from its cluster' : 'its data are damaged'
+    const message = `Autopilot is restarting this node, because ${why}: try again, or use another node`
+    return new ReplicatorError(codes.unreachable, message, { cause: error })
+  }
+
+  async release (): Promise<void> {
+    await this.#restarting
+    await this.#loading?.catch(() => {})
+    await this.#saving
+    this.#loading = null
+    await this.#volume.unlock().catch((error: unknown) => {
+      this.#host.onError(neglectError("Autopilot's lock could not be released", error))
+    })
+  }
+
+  /** The replicator's records are being purged: the database is to be a new one. */
+  async forget (): Promise<void> { await this.#volume.writeState(null) }
+
+  /** Resolves when `node` is no longer being replaced. Rejects like a write that was not applied, or like a read. */
+  async hold (run: Run, isWrite: boolean): Promise<void> {
+    const { node } = run
+    const { queueMax, writeTimeoutMs, readTimeoutMs } = this.settings
+    const details = isWrite ? { outcome: 'aborted' as const } : {}
+    if (this.#waiting.size > queueMax) {
+      throw new ReplicatorError(codes.queueFull, `${queueMax} calls wait while this node restarts`, details)
+    }
+    const isOver = (): boolean => run.node !== node || !node.isRestarting || run.stopping
+    if (await this.#waiting.until(isOver, { timeoutMs: isWrite ? writeTimeoutMs : readTimeoutMs })) return
+    throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${this.#describeWait()}`, details)
+  }
+
+  /** Stores what this node knows of its cluster, if that is new. */
+  remember (node: Node): void {
+    const { knownView, autopilot } = node.core ?? {}
+    if (knownView == null) return
+    this.#save({
+      cluster: knownView.cluster,
+      id: node.id,
+      repairedAt: this.#state?.repairedAt ?? null,
+      expulsions: autopilot?.expulsions ?? []
+    }).catch((error: unknown) => { this.#host.onError(neglectError("Autopilot's state could not be stored", error)) })
+  }
+
+  /** What the core has done. */
+  onEffect (node: Node, { action, member }: AutopilotEffect): void {
+    if (action === 'expel') return this.remember(node)
+    const messages = {
+      join: 'this node has joined the cluster',
+      replace: 'this node has taken the place of the member with its name',
+      remove: `${member.name === '' ? member.id : quoted(member.name)} was removed, after being away for too long`,
+      leave: 'this node has left the cluster, which has enough members without it',
+      wait: node.core?.autopilot?.waitingFor ?? ''
+    }
+    this.#report({ action, member: { ...member }, message: messages[action] })
+  }
+
+  #load (): Promise<void> {
+    this.#loading ??= (async () => {
+      await this.#volume.lock()
+      this.#state = await this.#volume.readState()
+    })().catch((error: unknown) => {
+      this.#loading = null
+      throw error
+    })
+    return this.#loading
+  }
+
+  async #save (state: AutopilotState, isForced = false): Promise<void> {
+    if (!isForced && JSON.stringify(state) === JSON.stringify(this.#state)) return
+    this.#state = state
+    const saved = this.#saving.then(() => this.#volume.writeState(state))
+    // The caller gets the error.
+    this.#saving = saved.catch(() => {})
+    await saved
+  }
+
+  /** Rejects with `error` if the node is to stay out. */
+  async #restart (run: Run, kind: AsideKind, error: ReplicatorError): Promise<void> {
+    // The node ends when its failure has been reported.
+    await nextTurnOf(this.#host.env)
+    await run.node.ended()
+    const verdict = await this.#awaitVerdict(run, kind, error)
+    if (verdict === 'expelled') throw error
+    if (verdict === null) return
+    const state = this.#state as AutopilotState
+    // Durable first: a node without data must not found a cluster.
+    await this.#save(state, true)
+    const path = await this.#replaceStore(kind)
+    if (kind === 'damaged') await this.#save({ ...state, repairedAt: this.#host.env.wall() })
+    const why = kind === 'damaged' ? `its data are damaged (${error.code})` : 'it was removed from its cluster'
+    const where = path === null ? 'deleted' : `kept in ${path}`
+    this.#report({
+      action: 'set-aside',
+      member: { id: state.id, name: this.settings.name },
+      message: `this node joins again with a new copy, because ${why}; its old data are ${where}`,
+      error,
+      ...path === null ? {} : { path }
+    })
+    if (await run.replaceNetwork()) run.replaceNode()
+  }
+
+  /** Resolves with null if the run stops first. */
+  async #awaitVerdict (run: Run, kind: AsideKind, error: ReplicatorError): Promise<'set-aside' | 'expelled' | null> {
+    if (!await run.replaceNetwork()) return null
+    const { settings, settings: { name } } = this
+    const { env, internals: { resolver }, addedPeers } = this.#host
+    const state = this.#state as AutopilotState
+    const peers = [...settings.peers, ...addedPeers]
+    const probe = new Probe({ network: run.network, settings, env, resolver, cluster: state.cluster, peers })
+    const { statuses, expulsions } = probe
+    let [last, since, isReported]: [RejoinVerdict | null, number, boolean] = [null, 0, false]
+    try {
+      while (!run.stopping) {
+        const successorAway = last === 'successor-away' ? (env.now() - since) / this.#options.deadAfterMs : 0
+        const verdict = decideRejoin({ kind, name, state, statuses, expulsions, successorAway, wall: env.wall() })
+        if (verdict === 'set-aside' || verdict === 'expelled') return verdict
+        if (verdict !== last) [last, since, isReported] = [verdict, env.now(), false]
+        this.#describeWait = () => describeWait(verdict, error, probe.missing)
+        if (!isReported && env.now() - since >= PATIENCE_MS) {
+          isReported = true
+          this.#report({ action: 'wait', member: { id: state.id, name }, message: this.#describeWait(), error })
+        }
+        await run.changed.until(() => run.stopping, { timeoutMs: POLL_MS })
+      }
+      return null
+    } finally {
+      probe.stop()
+    }
+  }
+
+  async #replaceStore (kind: AsideKind): Promise<string | null> {
+    const interception = this.#host.interception()
+    await interception.detach(() => this.#guard.closeResources())
+    await this.#host.directorySettled()
+    const path = await this.#volume.setAside(kind)
+    await interception.attach()
+    return path
+  }
+
+  #report (event: AutopilotEvent): void {
+    this.#actions[event.action]++
+    this.#host.onAction(event)
+  }
+}
+
+const FAILED = 'Autopilot could not set the data of this node aside'
+
+function describeWait (verdict: RejoinVerdict, error: ReplicatorError, missing: readonly string[]): string {
+  const stopped = `this node has stopped (${error.code}), and keeps its data`
+  if (verdict === 'too-soon') return `${stopped} until an hour after the last damage: check its disk`
+  if (verdict !== 'no-majority') {
+    return `${stopped}: another node has taken its name, and has not been away for deadAfterMs`
+  }
+  const unreached = missing.length === 0 ? '' : ` (not connected: ${missing.join(', ')})`
+  return `${stopped} until a majority of its cluster works without them${unreached}`
+}
+
+function volumeOf (db: AnyLevel): Volume {
+  const { location } = db as { readonly location?: unknown }
+  const level = privateApi(db)
+  if (level.parent == null && !db.supports.permanence) {
+    const clear = level._clear.bind(level)
+    return new MemoryVolume(() => clear({ reverse: false, limit: -1, keyEncoding: 'view' } as never))
+  }
+  if (level.parent == null && typeof location === 'string' && db.supports.additionalMethods['compactRange'] === true) {
+    return new DirectoryVolume(db, location)
+  }
+  throw new ReplicatorError(
+    codes.notSupported,
+    "The option 'autopilot' needs a whole database, in a directory (classic-level) or in memory: " +
+      'the data of a sublevel, or of another store, cannot be set aside'
+  )
+}

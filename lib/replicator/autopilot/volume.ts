@@ -1,0 +1,30 @@
+import type { Expulsion } from '../../core/model/autopilot.ts'
+
+/** Why data are set aside. The newest copy of each kind is kept. */
+export type AsideKind = 'damaged' | 'removed'
+
+/** What a node remembers outside its database, so that it outlives the data. See `spec/autopilot.md`, "Files". */
+export interface AutopilotState {
+  /** The cluster that this node has known last; empty if the record of it cannot be read. */
+  readonly cluster: string
+  /** The id that it had there. */
+  readonly id: string
+  /** When it last set damaged data aside, in milliseconds since 1970; null: never. */
+  readonly repairedAt: number | null
+  readonly expulsions: readonly Expulsion[]
+}
+
+/** The place of a database, as autopilot needs it. */
+export interface Volume {
+  /** Keeps other processes out, also while the store is closed. Rejects with LEVEL_LOCKED. Idempotent. */
+  lock (): Promise<void>
+  unlock (): Promise<void>
+  /** Null if this node has never known a cluster. */
+  readState (): Promise<AutopilotState | null>
+  /** Atomic and durable. Null deletes the state. */
+  writeState (state: AutopilotState | null): Promise<void>
+  /** The kind of a `setAside()` that has begun and not ended; null if there is none. */
+  interrupted (): Promise<AsideKind | null>
+  /** While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. */
+  setAside (kind: AsideKind): Promise<string | null>
+}

@@ -1,0 +1,308 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { lineAt } from '../../core/model/lineage.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { isRangeInPart } from '../../core/model/part.ts'
+import type { Decoder } from '../../database/decoder.ts'
+import { decoderOf, namedIn } from '../../database/decoder.ts'
+import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
+import { abortError } from '../../base/abort-error.ts'
+import type { Environment } from '../../base/env.ts'
+import { abortable, onAbort, retry } from '../../base/wait.ts'
+import type { Node } from '../../node/node.ts'
+import { reachLevel } from '../../node/reach-level.ts'
+import { bounds, optionsOf, signal, sublevelOptions, unchecked } from '../../base/options.ts'
+import type { Settings } from '../../config/options.ts'
+import type { Store } from '../../store/store.ts'
+import type { Lasting, Operation } from '../../wire/operations.ts'
+import type { Followed, News } from './follow.ts'
+import { follow } from './follow.ts'
+import { Hub } from './hub.ts'
+import { sitesIn } from './imports.ts'
+import type { Logged, Rest } from './log-feed.ts'
+import { followLog } from './log-feed.ts'
+import { decodePlace, encodePlace } from './place.ts'
+
+/** What `changes()` takes. Bounds and encodings are as for an iterator. */
+export interface ChangesOptions<K, V> {
+  /** A sublevel of the database. Default: the database itself. */
+  db?: AnyLevel<K, V> | undefined
+  /** The same as `db`. */
+  sublevel?: AnyLevel<K, V> | undefined
+  gt?: K
+  gte?: K
+  lt?: K
+  lte?: K
+  keyEncoding?: any
+  valueEncoding?: any
+  /**
+   * The `position` of the last item handled, on any node: the feed goes on after it. Default: the present state first.
+   */
+  since?: string | undefined
+  /** False: it ends when it has given all that can be read here. Default: it waits for more. */
+  live?: boolean | undefined
+  /** Ends the iteration with LEVEL_ABORTED. */
+  signal?: AbortSignal | undefined
+}
+
+/** For a key that expires or is ephemeral: the options of its put; in a piece, the time that was left. */
+export type Lasts = { ttlMs?: number, ephemeral?: true }
+
+export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 'del', key: K, value?: undefined }) & {
+  /** Only if an exchange has made the change: the site whose write it is. */
+  site?: string
+}
+
+/** The place of an item in the log. */
+interface Placed {
+  /** Pass it as `since` to go on after this item. */
+  position: string
+  /** When it was written, by the time of the log, in milliseconds since 1970. */
+  time: number
+  /** The number that this has in the log, as in `stats().applied`. After `recover()`, another write may get it. */
+  number: number
+  /** The name of the history that has this number: see `lineage()`. */
+  line: string
+}
+
+/** One write, with all that it has changed in the range. With no changes at all: nothing has happened up to here. */
+export interface Changed<K, V> extends Placed {
+  /** That of the call, if it had one. */
+  idempotencyKey?: string
+  changes: Array<Change<K, V>>
+  /** Only a piece has these. */
+  range?: undefined
+  entries?: undefined
+}
+
+/** A piece of the present state: `entries` are all that there are in `range`. */
+export interface Piece<K, V> extends Placed {
+  /** As `clear()` takes it. */
+  range: { gt?: K, gte?: K, lt?: K, lte?: K }
+  entries: Array<[key: K, value: V, lasts?: Lasts]>
+  /** Only a write has these. */
+  changes?: undefined
+}
+
+/** What `log()` gives. `position`: where to go on after this item. */
+export type LogNews = Rest | Omit<Logged, 'place'> & { readonly line: string, position (): string }
+
+const readOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
+  ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
+})
+
+interface Feed<K, V> {
+  readonly node: Node
+  readonly news: AsyncGenerator<News[], void, void>
+  /** Received, but not asked for yet. */
+  readonly ahead: News[]
+  readonly range: KeyRange
+  readonly decoder: Decoder<K, V>
+}
+
+const PIECE_BYTES = 256 * 1024
+/** In such pieces, so much of the log is at hand. */
+const RECENT_PIECES = 16
+/** The log always keeps a quarter of its limit. */
+const LATE_SHARE = 1 / 8
+
+/** All feeds of a database that is replicated by `nodeOf()`, which may be another one later. */
+export class Changes {
+  readonly #db: AnyLevel
+  readonly #store: Store
+  readonly #env: Environment
+  readonly #part: Settings['part']
+  readonly #logBytesMax: number
+  readonly #nodeOf: () => Node
+  readonly #opened: () => Promise<void>
+  readonly #pieceBytes: number
+  #hub: { readonly node: Node, readonly hub: Hub } | null = null
+
+  /** `opened`: resolves when the database does not open any more; rejects if it could not. */
+  constructor (
+    db: AnyLevel,
+    store: Store,
+    env: Environment,
+    { part, logBytesMax }: Settings,
+    nodeOf: () => Node,
+    opened: () => Promise<void>,
+    pieceBytes = PIECE_BYTES
+  ) {
+    this.#db = db
+    this.#store = store
+    this.#env = env
+    this.#part = part
+    this.#logBytesMax = logBytesMax
+    this.#nodeOf = nodeOf
+    this.#opened = opened
+    this.#pieceBytes = pieceBytes
+  }
+
+  /** Ends at once when its caller does, also while it waits. `raw` replaces the range, and may be hidden. */
+  follow<K, V> (options: ChangesOptions<K, V>, raw?: KeyRange): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+    const { signal } = readOptions(options)
+    const controller = new AbortController()
+    const isAborted = (): boolean => signal?.aborted === true
+    let beginning: Promise<Feed<K, V>> | null = null
+    let unlisten = (): void => {}
+    let isEnded = false
+    /** Calls of `next()` that have not settled. */
+    let asking = 0
+    const end = async (): Promise<IteratorResult<never, undefined>> => {
+      unlisten()
+      isEnded = true
+      // Else nothing waits, and an abort costs more than all the rest. So does the reason that it would make up.
+      if (asking > 0) controller.abort(null)
+      // The caller of the first `next()` got the error.
+      await beginning?.then(({ news }) => news.return(), () => {})
+      return { done: true, value: undefined }
+    }
+    // Its caller may not ask for more then.
+    if (signal != null) unlisten = onAbort(signal, () => { void end() })
+    let { since } = options
+    const next = async (): Promise<Changed<K, V> | Piece<K, V> | undefined> => {
+      for (;;) {
+        const begun = (beginning ??= this.#begin({ ...options, since }, controller.signal, raw))
+        const { node, news, ahead, range, decoder } = await begun
+        if (isEnded) return
+        try {
+          if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
+        } catch (error) {
+          if (!node.isRestarting) throw error
+        }
+        const next = ahead.shift()
+        if (next !== undefined) {
+          const item = toPublic(next, range, decoder)
+          since = item.position
+          return item
+        }
+        if (!node.isRestarting) return
+        // Autopilot replaces the node: the feed goes on with the next one, after the last item.
+        if (beginning === begun) beginning = null
+      }
+    }
+    return {
+      [Symbol.asyncIterator] () { return this },
+      next: async () => {
+        asking++
+        try {
+          const value = isEnded ? undefined : await next()
+          if (value !== undefined && !isEnded) return { value }
+        } catch (error) {
+          if (!isEnded) {
+            await end()
+            throw error
+          }
+        } finally {
+          asking--
+        }
+        const ended = await end()
+        if (isAborted()) throw abortError('The iteration was aborted by its signal', signal?.reason)
+        return ended
+      },
+      return: end
+    }
+  }
+
+  async #begin<K, V> (
+    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: KeyRange
+  ): Promise<Feed<K, V>> {
+    const decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
+    const { range } = decoder
+    const place = since === undefined ? null : decodePlace(since, range)
+    if (!isRangeInPart(this.#part, range)) {
+      throw new ReplicatorError(
+        codes.notSupported,
+        'This observer holds a part of the data, and knows of no changes elsewhere'
+      )
+    }
+    const { node, ...followed } = await this.#followed(stop, live)
+    // The positions of a raw range are those of the whole database.
+    return { node, news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
+  }
+
+  /** The log itself behind a `position` of the whole database. */
+  async * log (since: string, isLocal: boolean): AsyncGenerator<LogNews, void, void> {
+    const { range } = decoderOf(this.#db, this.#db, {})
+    const place = decodePlace(since, range)
+    if (place === null || place.next !== null) return
+    for await (const news of followLog(await this.#followed(undefined, false, isLocal), place, isLocal)) {
+      if ('late' in news) yield news
+      else {
+        const { place, ...logged } = news
+        yield { ...logged, line: place.line, position: () => encodePlace(place, range) }
+      }
+    }
+  }
+
+  /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
+  async #followed (
+    signal: AbortSignal | undefined, insists: boolean, isLocal = false
+  ): Promise<Followed & { readonly node: Node }> {
+    const when = (error: Error): boolean => insists && isReadTimeout(error)
+    const insist = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
+    await insist(this.#opened)
+    // One that was closed gets another when it opens again.
+    const node = this.#nodeOf()
+    // Also where the run has stopped during a restart.
+    if (node.isRestarting) throw node.stopError
+    try {
+      if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
+    } catch (error) {
+      if (!node.isRestarting) throw error
+      return await this.#followed(signal, insists, isLocal)
+    }
+    return {
+      node,
+      hub: this.hubOf(node),
+      store: this.#store,
+      pieceBytes: this.#pieceBytes,
+      sync: () => insist(() => node.requests.sync()),
+      lineAt: (position: number) => node.core === null ? null : lineAt(node.core.lineageApplied, position),
+      lastingIn: (range: KeyRange) => node.standing.lastingIn(range)
+    }
+  }
+
+  /** For what reads the log itself. */
+  hubOf (node: Node): Hub {
+    if (this.#hub?.node !== node) {
+      const hub = new Hub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)
+      this.#hub = { node, hub }
+    }
+    return this.#hub.hub
+  }
+}
+
+function toPublic<K, V> (news: News, range: KeyRange, decoder: Decoder<K, V>): Changed<K, V> | Piece<K, V> {
+  const { place, time } = news
+  const placed: Placed = {
+    position: encodePlace(place, range),
+    time,
+    number: place.first + place.skip - 1,
+    line: place.line
+  }
+  if ('changes' in news) {
+    const siteOf = news.body === undefined ? null : sitesIn(news.body)
+    const changes = news.changes.map(change =>
+      siteOf === null ? toChange(change, decoder) : { ...toChange(change, decoder), site: siteOf(change.key) })
+    return news.key === undefined || news.key === ''
+      ? { ...placed, changes }
+      : { ...placed, idempotencyKey: news.key, changes }
+  }
+  return {
+    ...placed,
+    range: decoder.between(news.from, place.next),
+    entries: news.entries.map(([key, value, lasts]) => {
+      const entry: [K, V] = [decoder.key(key), decoder.value(value)]
+      return lasts === undefined ? entry : [...entry, toLasts(lasts)]
+    })
+  }
+}
+
+function toChange<K, V> (change: Operation, { key, value }: Decoder<K, V>): Change<K, V> {
+  if (change.type === 'del') return { type: 'del', key: key(change.key) }
+  return { type: 'put', key: key(change.key), value: value(change.value), ...toLasts(change.lasts) }
+}
+
+function toLasts (lasts: Lasting | undefined): Lasts {
+  return lasts === undefined ? {} : lasts === 'owned' ? { ephemeral: true } : { ttlMs: lasts }
+}

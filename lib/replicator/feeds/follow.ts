@@ -1,0 +1,207 @@
+import type { Entry } from '../../core/model/entry.ts'
+import { lastPosition } from '../../core/model/entry.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { isOneKey, replicatedRanges } from '../../store/keys.ts'
+import type { Store } from '../../store/store.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Lasting, Operation } from '../../wire/operations.ts'
+import type { Hub } from './hub.ts'
+import { GapError } from './log-reader.ts'
+import type { Place } from './place.ts'
+
+type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lasting | undefined]
+
+/** What a feed gives, in bytes. */
+export type News = { readonly place: Place, readonly time: number } & (
+  /** One write, as far as it touches the range; the key under which it was called, and all of it. */
+  | { readonly changes: readonly Operation[], readonly key?: string | undefined, readonly body?: Uint8Array }
+  /** From this key on, and before the next, the database is exactly this. */
+  | { readonly from: Uint8Array, readonly entries: readonly DataEntry[] }
+)
+
+export interface Followed {
+  readonly hub: Hub
+  readonly store: Store
+  /** About how much of the state comes at once. */
+  readonly pieceBytes: number
+  /** Resolves when everything is applied that was acknowledged anywhere before. */
+  sync (): Promise<void>
+  /** The name that the log has at an applied position; null if that is not known. */
+  lineAt (position: number): string | null
+  /** How long the expiring keys of a range last, by their hex digits. */
+  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>>
+}
+
+/**
+ * All changes in a range after a place. Without a place that the log still has: the state, and then all changes. Unless
+ * it is live, it ends when nothing more is there. Gives all that is at hand at once: each time costs some turns.
+ * `stop` ends a wait with LEVEL_ABORTED.
+ */
+export async function * follow (
+  { hub, store, pieceBytes, sync, lineAt, lastingIn }: Followed,
+  range: KeyRange,
+  since: Place | null,
+  stop: AbortSignal,
+  isLive = true
+): AsyncGenerator<News[], void, void> {
+  const watch = hub.watch(range)
+  // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
+  watch.isLate = since !== null && since.first <= hub.applied
+  let { resets } = hub
+  /** The place after so many entries of the group that begins there, if that follows what was told. */
+  const at = (first: number, skip: number, next: Uint8Array | null): Place => {
+    if (resets !== hub.resets) throw new GapError()
+    return { line: lineAt(first + skip - 1) ?? NO_LINE, first, skip, next }
+  }
+  const isKnown = ({ line, first, skip }: Place): boolean =>
+    first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
+
+  try {
+    // A damaged position must not lead out of the range.
+    const next = since?.next ?? null
+    let place = next !== null && (compareBytes(next, range[0]) < 0 || compareBytes(next, range[1]) > 0) ? null : since
+    /** Where the log had a gap the last time. */
+    let gap: Place | null = null
+    if (place === null || !isKnown(place)) {
+      await sync()
+      if (place !== null && !isKnown(place)) place = null
+    }
+    for (;;) {
+      resets = hub.resets
+      try {
+        place ??= at(hub.applied + 1, 0, range[0])
+        /** Others may write faster than the consumer reads. */
+        const last = isLive ? Infinity : hub.applied
+        while (place.next !== null) {
+          const piece: Piece = await readPiece(hub, store, lastingIn, [place.next, range[1]], pieceBytes)
+          for await (const news of writesUpTo(piece.high, [range[0], place.next])) yield news
+          const from: Uint8Array = place.next
+          place = at(piece.high + 1, 0, piece.next)
+          hub.onTold(watch)
+          yield [{ place, time: piece.time, from, entries: piece.entries }]
+        }
+        for (;;) {
+          const { touched } = watch
+          watch.touched = null
+          const end = Math.min(hub.applied, last)
+          if (touched === null || place.first > last) {
+            place = at(Math.max(end + 1, place.first), 0, null)
+            if (watch.isLate) {
+              hub.onTold(watch)
+              yield [{ place, time: hub.time, changes: [] }]
+            }
+            if (!isLive) return
+            await hub.wait(watch, stop)
+            continue
+          }
+          if (touched > place.first) place = at(touched, 0, null)
+          for await (const news of writesUpTo(end, range)) yield news
+        }
+      } catch (error) {
+        if (!(error instanceof GapError)) throw error
+        await sync()
+        // No group begins there: the position was damaged.
+        if (place === gap) place = null
+        gap = place
+        // Where the log was replaced, it may still reach back to here.
+        if (place !== null && !isKnown(place)) place = null
+        watch.touched = 0
+      }
+    }
+
+    /** The writes in a range from the place to a position. Moves the place behind that. */
+    async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<News[], void, void> {
+      while ((place as Place).first <= end) {
+        const { first, skip, next }: Place = place as Place
+        const { touches, last } = await hub.touches(first, end, range)
+        const news: News[] = []
+        place = at(last + 1, 0, next)
+        for (const { group, index, changes } of touches) {
+          if (group.first + index < first + skip) continue
+          const entry = group.entries[index] as Entry
+          const isLast = index + 1 === group.entries.length
+          news.push({
+            place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
+            time: group.stamp?.time ?? 0,
+            changes,
+            ...entry.kind === 'write' ? { key: entry.key, body: entry.body } : null
+          })
+        }
+        if (news.length === 0) continue
+        hub.onTold(watch)
+        yield news
+      }
+    }
+  } finally {
+    hub.unwatch(watch)
+  }
+}
+
+/** Of an empty log. */
+const NO_LINE = '0'.repeat(16)
+
+interface Piece {
+  readonly entries: readonly DataEntry[]
+  /** Where the next piece begins; null if this was the last. */
+  readonly next: Uint8Array | null
+  /** The entries are as they are when everything up to here is applied, and nothing else. */
+  readonly high: number
+  readonly time: number
+}
+
+/**
+ * Writes go on while the store is read: what is found has some of them, and lacks others. The log has all writes of
+ * that time: with them on top, it is the state after the last one.
+ */
+async function readPiece (
+  hub: Hub, store: Store, lastingIn: Followed['lastingIn'], [from, to]: KeyRange, pieceBytes: number
+): Promise<Piece> {
+  const { applied, resets } = hub
+  const { found, next } = compareBytes(from, to) < 0
+    ? await readEntries(store, [from, to], pieceBytes)
+    : { found: new Map<string, DataEntry>(), next: null }
+  const range: KeyRange = [from, next ?? to]
+  for (const [hex, lasts] of await lastingIn(range)) {
+    const entry = found.get(hex)
+    if (entry !== undefined) found.set(hex, [entry[0], entry[1], lasts])
+  }
+  const high = Math.max(hub.applying, hub.applied)
+  await hub.reach(high)
+  const { time } = hub
+  let isChanged = false
+  for (let first = applied + 1; first <= high;) {
+    const { touches, last } = await hub.touches(first, high, range)
+    for (const change of touches.flatMap(({ changes }) => changes)) {
+      isChanged = true
+      if (change.type === 'put') found.set(toHex(change.key), [change.key, change.value, change.lasts])
+      else found.delete(toHex(change.key))
+    }
+    first = last + 1
+  }
+  if (resets !== hub.resets) throw new GapError()
+  const entries = [...found.values()]
+  return { entries: isChanged ? entries.sort((a, b) => compareBytes(a[0], b[0])) : entries, next, high, time }
+}
+
+/** Reads about as many entries as a piece may have. `next`: the key after them, if there is one. */
+async function readEntries (
+  store: Store, [from, to]: KeyRange, pieceBytes: number
+): Promise<{ found: Map<string, DataEntry>, next: Uint8Array | null }> {
+  const found = new Map<string, DataEntry>()
+  if (isOneKey(from, to)) {
+    const value = await store.get(from)
+    return { found: value === undefined ? found : found.set(toHex(from), [new Uint8Array(from), value]), next: null }
+  }
+  let bytes = 0
+  for (const range of replicatedRanges(from, to)) {
+    for await (const chunk of store.entries(range, 256)) {
+      for (const entry of chunk) {
+        if (bytes > pieceBytes) return { found, next: entry[0] }
+        found.set(toHex(entry[0]), entry)
+        bytes += entry[0].length + entry[1].length + 32
+      }
+    }
+  }
+  return { found, next: null }
+}

@@ -1,0 +1,28 @@
+/** Tells the writes of an exchange from local ones. See `spec/exchange.md`, "Steps in the log". */
+import { Operations } from '../../core/model/operations.ts'
+import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
+import { ByteReader, compareBytes } from '../../wire/bytes.ts'
+
+/** A write that imports begins with a put of this key and its deletion. No program can write it. */
+export const IMPORT_KEY: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange, 0x69)
+
+export function isImport (body: Uint8Array): boolean {
+  const operations = new Operations(body)
+  return operations.next() && compareBytes(operations.key, IMPORT_KEY) === 0
+}
+
+/** For an import: the site of each change, by its key, which must be a view on `body`. Null for any other write. */
+export function sitesIn (body: Uint8Array): ((key: Uint8Array) => string) | null {
+  if (!isImport(body)) return null
+  const operations = new Operations(body)
+  operations.next()
+  const table = new ByteReader(operations.value)
+  operations.next()
+  const runs: Array<{ site: string, end: number }> = []
+  while (table.remaining > 0) {
+    const site = table.text(table.remaining)
+    for (let count = table.varint(); count > 0 && operations.next();) count--
+    runs.push({ site, end: body.byteOffset + operations.end })
+  }
+  return key => runs.find(({ end }) => key.byteOffset <= end)?.site ?? ''
+}

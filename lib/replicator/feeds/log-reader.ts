@@ -1,0 +1,94 @@
+import type { Group } from '../../core/model/entry.ts'
+import { Stretch } from './stretch.ts'
+
+/** The log does not reach back so far, or goes on elsewhere. */
+export class GapError extends Error {}
+
+interface Request {
+  readonly first: number
+  readonly resolve: (stretch: Stretch | undefined) => void
+  readonly reject: (error: unknown) => void
+}
+
+const CHUNK_BYTES = 2 ** 20
+const CHUNKS = 8
+/** The newest groups are kept, and dropped, in about so many stretches. */
+const RECENT_STRETCHES = 16
+
+/** Reads the log for all feeds: the newest groups from memory, and older ones once for all feeds. */
+export class LogReader {
+  readonly #read: (first: number, bytesMax: number) => Promise<Group[]>
+  readonly #recentBytesMax: number
+  readonly #nextTurn: () => Promise<void>
+  #recent: Stretch[] = []
+  /** The last ones that were read from the disk. */
+  #chunks: Stretch[] = []
+  /** Wait for a read from the disk. One is under way as long as there are any. */
+  readonly #requests = new Set<Request>()
+
+  /** `read`: from the log on disk, beginning with the group that starts at or after `first`. */
+  constructor (
+    read: (first: number, bytesMax: number) => Promise<Group[]>, recentBytesMax: number, nextTurn: () => Promise<void>
+  ) {
+    this.#read = read
+    this.#recentBytesMax = recentBytesMax
+    this.#nextTurn = nextTurn
+  }
+
+  take (groups: readonly Group[]): void {
+    for (const group of groups) {
+      const last = this.#recent.at(-1)
+      if (last?.last === group.first - 1 && last.bytes < this.#recentBytesMax / RECENT_STRETCHES) last.add(group)
+      else this.#recent.push(new Stretch([group], this.#nextTurn))
+    }
+    let bytes = this.#recent.reduce((sum, stretch) => sum + stretch.bytes, 0)
+    while (bytes > this.#recentBytesMax && this.#recent.length > 1) bytes -= (this.#recent.shift() as Stretch).bytes
+  }
+
+  /** Frees the memory. */
+  forget (): void {
+    this.#recent = []
+    this.#chunks.length = 0
+  }
+
+  /** The log may be another one from here on. */
+  reset (): void {
+    this.#recent = []
+    this.#chunks = []
+  }
+
+  /** One with the group that begins at this position, which is applied. Rejects with a GapError if that is gone. */
+  async stretch (first: number): Promise<Stretch> {
+    const has = (stretch: Stretch): boolean => stretch.first <= first && first <= stretch.last
+    const stretch = this.#recent.find(has) ?? this.#chunks.find(has) ?? await new Promise((resolve, reject) => {
+      if (this.#requests.add({ first, resolve, reject }).size === 1) void this.#serve()
+    })
+    if (stretch?.group(first) === undefined) throw new GapError()
+    return stretch
+  }
+
+  /** One read at a time, from the lowest position: it may serve the others, too. */
+  async #serve (): Promise<void> {
+    while (this.#requests.size > 0) {
+      let first = Infinity
+      for (const request of this.#requests) first = Math.min(first, request.first)
+      const chunks = this.#chunks
+      try {
+        const groups = await this.#read(first, CHUNK_BYTES)
+        // After a reset, this may be of a log that was replaced.
+        if (chunks !== this.#chunks) continue
+        const stretch = groups.length === 0 ? undefined : new Stretch(groups, this.#nextTurn)
+        if (stretch !== undefined && chunks.push(stretch) > CHUNKS) chunks.shift()
+        for (const { resolve } of this.#served(first, Math.max(first, stretch?.last ?? 0))) resolve(stretch)
+      } catch (error) {
+        for (const { reject } of this.#served(first, first)) reject(error)
+      }
+    }
+  }
+
+  #served (first: number, last: number): Request[] {
+    const served = [...this.#requests].filter(request => request.first >= first && request.first <= last)
+    for (const request of served) this.#requests.delete(request)
+    return served
+  }
+}

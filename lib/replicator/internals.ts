@@ -1,0 +1,53 @@
+import type { ListenOptions } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { Volume } from './autopilot/volume.ts'
+import type { Environment } from '../base/env.ts'
+import { realEnvironment } from '../base/env.ts'
+import type { Network, SecretUse } from '../net/network.ts'
+import type { Resolver } from '../net/resolver.ts'
+import type { Listener } from '../net/stream-network.ts'
+import { StreamNetwork } from '../net/stream-network.ts'
+import { assertTcp } from '../net/tcp.ts'
+import { NodeDirectory } from '../store/node-directory.ts'
+import type { Settings } from '../config/options.ts'
+import type { Directory } from '../store/files.ts'
+
+/** A network that can also be served to: what the replicator needs of one. */
+export interface ServedNetwork extends Network {
+  /** One for each secret. Absent on a simulated network, which has no handshake. */
+  readonly secrets?: SecretUse[]
+  createServer (): Duplex
+  listen (options: number | ListenOptions): Promise<Listener>
+}
+
+/** What a simulator replaces. */
+export interface Internals {
+  readonly env: Environment
+  readonly network: (settings: Settings, env: Environment) => ServedNetwork
+  /** Default: that of the system. */
+  readonly resolver?: Resolver
+  /** Where the log of this database can be, if not in itself. Null, and the default: nowhere. */
+  readonly directory?: (
+    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
+  ) => Directory | null
+  /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */
+  readonly volume?: Volume
+  /** About how much of the state a feed gives at once. */
+  readonly feedBytes?: number
+}
+
+export const realInternals: Internals = {
+  env: realEnvironment,
+  directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
+  network: (settings, env) => {
+    if (settings.transport === null && settings.peers.length + settings.discovery.length > 0) assertTcp()
+    return new StreamNetwork({
+      env,
+      failAfter: settings.failAfter,
+      failureTimeoutMs: settings.failureTimeoutMs,
+      heartbeatMs: Math.max(1, Math.floor(settings.failureTimeoutMs / 5)),
+      secrets: settings.secrets,
+      ...(settings.transport === null ? {} : { transport: settings.transport })
+    })
+  }
+}

@@ -1,0 +1,167 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Environment } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Tickets } from '../../base/tickets.ts'
+import { memoryTickets } from '../../base/tickets.ts'
+import { abortable, onAbort } from '../../base/wait.ts'
+import { HIDDEN_LEVEL } from '../../core/model/level.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import type { Changed, Piece } from '../feeds/changes.ts'
+import { HiddenSpace } from './hidden.ts'
+import type { KernelParts } from './kernel-parts.ts'
+import { kernelParts } from './kernel-parts.ts'
+import { reachLevel } from '../../node/reach-level.ts'
+import { RawSnapshot } from './raw-snapshot.ts'
+import type { Runner } from '../runner.ts'
+import type { ReplicatorStatus } from '../stats.ts'
+
+/** Notices writes to a range without reading them. It begins as touched. */
+export interface RangeWatch {
+  readonly isTouched: boolean
+  reset (): void
+  /** Waits until it is touched, and resets it. `isLate`: the log may soon drop what was written since the last time. */
+  next (): Promise<{ isLate: boolean }>
+}
+
+/** All that an add-on may do beyond the public API. No entry point exports it. See `docs/architecture.md`. */
+export class Kernel {
+  readonly db: AnyLevel
+  readonly env: Environment
+  readonly settings: KernelParts['settings']
+  readonly internals: KernelParts['internals']
+  /** The exchanges that `stats()` shows, by name. */
+  readonly exchanges: KernelParts['exchanges']
+  readonly hidden: HiddenSpace
+  readonly #runner: Runner
+  readonly #parts: KernelParts
+
+  constructor (parts: KernelParts) {
+    this.db = parts.runner.db
+    this.env = parts.internals.env
+    this.settings = parts.settings
+    this.internals = parts.internals
+    this.exchanges = parts.exchanges
+    this.hidden = new HiddenSpace(parts)
+    this.#runner = parts.runner
+    this.#parts = parts
+  }
+
+  get status (): ReplicatorStatus { return this.#runner.status }
+  /** The replicator is closed for good, not just its database. */
+  get isClosed (): boolean { return this.#runner.closed }
+  get waitingFor (): string { return this.#runner.waitingFor }
+  get cluster (): string { return this.#runner.node.standing.cluster }
+
+  /** How many members hold data; 1 while that is not known. */
+  get members (): number {
+    const view = this.#runner.node.standing.knownView
+    return view === null ? 1 : view.members.length - view.witnesses.length
+  }
+
+  get schema (): number { return this.#runner.node.standing.knownView?.schema ?? this.settings.schema.oldest }
+
+  /** Notes for the next opening of this database, which no copy of it gets as well. */
+  get tickets (): Tickets { return this.#runner.directory?.tickets ?? memoryTickets(this.db) }
+
+  /** The applied position, if no acknowledged write lies beyond it; else null. */
+  get currentPosition (): number | null {
+    const { core, standing } = this.#runner.node
+    return core !== null && standing.passes ? core.applied : null
+  }
+
+  /** Resolves with the position at which the node is ready, which is behind a founder's data. */
+  async readyPosition (signal: AbortSignal): Promise<number> {
+    const { run } = this.#runner
+    let position = -1
+    await run.changed.until(() => run.status === 'ready' && (position = run.node.core?.visible ?? -1) >= 0, { signal })
+    return position
+  }
+
+  /** Like `replicator.task()`. */
+  task<Result> (fn: (signal: AbortSignal) => Promise<Result>, readOnly: boolean): Promise<Result> {
+    return this.#runner.task(fn, readOnly)
+  }
+
+  /** Resolves with true when `task()` accepts work again; with false if the replicator closes or `stop` aborts. */
+  resumed (stop: AbortSignal): Promise<boolean> { return this.#runner.resumed(stop) }
+
+  /** A snapshot with every write that was acknowledged anywhere before the call. The caller closes it. */
+  async snapshot (signal: AbortSignal): Promise<RawSnapshot> {
+    if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
+    const { node } = this.#runner
+    const waiting = reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
+    if (waiting !== null) await abortable(waiting, signal)
+    return new RawSnapshot(this.#parts, node, signal)
+  }
+
+  /** Call it before stored data leave the cluster. Checks a range (null: all) on disk and against other members. */
+  async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
+    if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
+    await this.#runner.node.integrity.verify(range, signal)
+  }
+
+  /** Returns a function that throws LEVEL_DAMAGED if a scrub has outvoted this node since: what was read is suspect. */
+  watchDamage (): () => void {
+    const { scrubber } = this.#runner.node
+    const before = scrubber.stats.repairedKeys
+    return () => {
+      const { repairing, repairedKeys } = scrubber.stats
+      if (!repairing && repairedKeys === before) return
+      throw new ReplicatorError(codes.damaged, 'The data were repaired while they were read, and are read again')
+    }
+  }
+
+  /** The local and cheap half of `verify()`. */
+  checkTables (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {
+    return this.#runner.node.integrity.checkRanges(ranges, signal)
+  }
+
+  /** Like `replicator.changes()`, in bytes, for a range that may reach into the hidden space. */
+  follow (
+    range: KeyRange, signal?: AbortSignal
+  ): AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>> {
+    return this.#parts.feeds().follow({ keyEncoding: 'view', valueEncoding: 'view', signal }, range)
+  }
+
+  /** Watches a range until `signal` aborts. `next()` rejects then, and when the node stops. */
+  watch (range: KeyRange, signal: AbortSignal): RangeWatch {
+    const hub = this.#parts.feeds().hubOf(this.#runner.node)
+    const watch = hub.watch(range)
+    onAbort(signal, () => { hub.unwatch(watch) })
+    return {
+      get isTouched () { return watch.touched !== null || signal.aborted },
+      reset () { watch.touched = null },
+      async next () {
+        await hub.wait(watch, signal)
+        signal.throwIfAborted()
+        const { isLate } = watch
+        watch.touched = null
+        if (isLate) hub.onTold(watch)
+        return { isLate }
+      }
+    }
+  }
+
+  /** Emits the replicator's `connect`, `disconnect`, `reconnect` and `fail`. */
+  get connectionEvents (): Runner['connectionEvents'] { return this.#runner.connectionEvents }
+
+  assertNotFailed (): void { this.#runner.assertNotFailed() }
+  emitError (error: Error): void { this.#runner.emitError(error) }
+  /** Writes a warning to the logger or console, once for each text. */
+  warn (message: string): void { this.#runner.notices.warn(message) }
+  /** Like `warn()`, but each time. */
+  log (message: string): void { this.#runner.notices.log(message) }
+}
+
+/** The kernel of a replicator, of a user's wrapper of one, or of a wrapped database; null for anything else. */
+export function kernelOf (owner: object): Kernel | null {
+  const parts = kernelParts.get(owner) ?? kernelParts.get((owner as { db?: object } | undefined)?.db as object)
+  return parts === undefined ? null : new Kernel(parts)
+}
+
+/** Throws a TypeError unless this is a replicator, or a user's wrapper of one. */
+export function requireKernel (replicator: object): Kernel {
+  const kernel = kernelOf(replicator)
+  if (kernel !== null && typeof (replicator as { stats?: unknown }).stats === 'function') return kernel
+  throw new TypeError("The first argument 'replicator' must be what Replicator(db) returns")
+}

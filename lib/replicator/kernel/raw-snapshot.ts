@@ -1,0 +1,174 @@
+import type { AbstractSnapshot } from 'abstract-level'
+import { abortable } from '../../base/wait.ts'
+import type { Core } from '../../core/core.ts'
+import { NOBODY } from '../../core/model/entry.ts'
+import { lineAt } from '../../core/model/lineage.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { NO_LINE, readHash } from '../../core/model/read-set.ts'
+import type { Hub } from '../feeds/hub.ts'
+import { isImport } from '../feeds/imports.ts'
+import { GapError } from '../feeds/log-reader.ts'
+import type { KernelParts } from './kernel-parts.ts'
+import type { Node } from '../../node/node.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Lasting, Operation } from '../../wire/operations.ts'
+
+export type Entry = [key: Uint8Array, value: Uint8Array]
+
+/** A place in the log: the group that begins at `first`, and how many of its changes are done. */
+interface LogPlace {
+  readonly line: string
+  readonly first: number
+  readonly done: number
+}
+
+/** The local writes of one group of the log, as far as they touch a range. */
+export interface LocalGroup {
+  readonly first: number
+  readonly time: number
+  readonly age: number
+  readonly changes: Array<{ readonly operation: Operation, readonly isExpiry: boolean }>
+}
+
+/** A read of a range ends with the entry that takes it beyond this. */
+const ENTRIES_BYTES = 2 ** 20
+const CHUNK = 500
+
+/**
+ * One state of the database in bytes, hidden keys included, with the log that leads to it. What is read may be newer
+ * than `position`, and on a store without snapshots of several states: `commit()` then fails if that matters.
+ */
+export class RawSnapshot {
+  readonly position: number
+  /** The clocks of the log at `position`. */
+  readonly stamp: { readonly time: number, readonly age: number }
+  /** True if no read returns anything newer than `position`. */
+  readonly isExact: boolean
+  hasCommitted = false
+  readonly #hub: Hub
+  readonly #parts: KernelParts
+  readonly #node: Node
+  readonly #signal: AbortSignal
+  readonly #core: Core
+  readonly #line: string
+  readonly #snapshot: AbstractSnapshot | null
+
+  /** `signal` ends the wait of `commit()`. */
+  constructor (parts: KernelParts, node: Node, signal: AbortSignal) {
+    const { db } = parts.runner
+    this.#signal = signal
+    this.#parts = parts
+    this.#node = node
+    this.#core = node.core as Core
+    this.#hub = parts.feeds().hubOf(node)
+    this.position = this.#core.applied
+    this.stamp = this.#core.lineageApplied.stamp
+    this.#line = this.placeAt(this.position + 1).line
+    this.#snapshot = db.supports.explicitSnapshots === true ? db.snapshot() : null
+    this.isExact = this.#snapshot !== null && this.#core.applying <= this.position
+  }
+
+  /** The node's applied position now, which may be beyond `position`. */
+  get applied (): number { return this.#core.applied }
+
+  /** False on a store without snapshots. */
+  get isIsolated (): boolean { return this.#snapshot !== null }
+
+  /** The age of the log now, by which keys expire. */
+  get age (): number { return this.#core.clock.age }
+
+  /** A time of the log by the wall clocks. The log's time never goes back, so one wrong clock can leave it ahead. */
+  wallTime (logTime: number): number {
+    const { aheadMs } = this.#core.clock
+    return aheadMs > 0 && logTime > this.#parts.internals.env.wall() ? logTime - aheadMs : logTime
+  }
+
+  placeAt (first: number, done = 0): LogPlace {
+    return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
+  }
+
+  /** Whether this is a place of this log, also if it is truncated. */
+  knows ({ line, first }: LogPlace): boolean {
+    return first - 1 <= this.position && this.placeAt(first).line === line
+  }
+
+  /** From the group that begins at `first`, without imports. Rejects with a GapError if the log is truncated. */
+  async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
+    while (first <= this.position) {
+      const { touches, last } = await this.#hub.touches(first, this.position, range)
+      const groups: LocalGroup[] = []
+      for (const { group, index, changes } of touches) {
+        const entry = group.entries[index]
+        if (entry?.kind !== 'write' || isImport(entry.body)) continue
+        const { time = 0, age = 0 } = group.stamp ?? {}
+        if (groups.at(-1)?.first !== group.first) groups.push({ first: group.first, time, age, changes: [] })
+        const own = (groups.at(-1) as LocalGroup).changes
+        for (const operation of changes) own.push({ operation, isExpiry: entry.origin === NOBODY })
+      }
+      yield * groups
+      first = last + 1
+    }
+  }
+
+  /** Whether the log has a write of this key from `first` on, or may have had. */
+  async wasWritten (key: Uint8Array, first: number): Promise<boolean> {
+    try {
+      return (await this.localWrites([key, Uint8Array.of(...key, 0)], first).next()).done !== true
+    } catch (error) {
+      if (error instanceof GapError) return true
+      throw error
+    }
+  }
+
+  async getMany (keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+    if (keys.length === 0) return []
+    this.#snapshot?.ref()
+    try {
+      return await this.#parts.runner.interception.store.getMany(keys, this.#snapshot)
+    } finally {
+      this.#snapshot?.unref()
+    }
+  }
+
+  /** The first entries of a range: at most `limit`, and about a MiB. `isEnd`: there are no others. */
+  async entries ([gte, lt]: KeyRange, limit: number): Promise<{ entries: Entry[], isEnd: boolean }> {
+    const entries: Entry[] = []
+    if (compareBytes(gte, lt) >= 0) return { entries, isEnd: true }
+    const { store } = this.#parts.runner.interception
+    let bytes = 0
+    this.#snapshot?.ref()
+    try {
+      for await (const chunk of store.entries({ gte, lt }, CHUNK, { snapshot: this.#snapshot, limit })) {
+        for (const entry of chunk) {
+          bytes += entry[0].length + entry[1].length
+          if (entries.push(entry) >= limit || bytes > ENTRIES_BYTES) return { entries, isEnd: false }
+        }
+      }
+      return { entries, isEnd: true }
+    } finally {
+      this.#snapshot?.unref()
+    }
+  }
+
+  /** The lifetimes of the keys that have one, by the hex digits of the key. */
+  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>> {
+    return this.#node.standing.lastingIn(range)
+  }
+
+  /**
+   * Rejects with LEVEL_CONFLICT if one of these keys or ranges was written since `position`; then it has them to
+   * itself, among transactions, for `claimMs`. It is no write of the program, so it counts for no limit or statistic.
+   */
+  async commit (body: Uint8Array, keys: readonly Uint8Array[], ranges: KeyRange[], claimMs: number): Promise<void> {
+    const { settings, internals } = this.#parts
+    const hashes = [...new Set(keys.map(readHash))]
+    const reads = { line: this.#line, position: this.position, keys: hashes, ranges, favourMs: claimMs }
+    const deadline = internals.env.now() + settings.writeTimeoutMs
+    await abortable(this.#node.requests.submit({ body, kind: 'write', key: '', reads }, deadline, false), this.#signal)
+    this.hasCommitted = true
+  }
+
+  async close (): Promise<void> {
+    await this.#snapshot?.close()
+  }
+}

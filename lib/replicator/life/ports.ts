@@ -1,0 +1,56 @@
+import type { ListenOptions } from 'node:net'
+import { codes } from '../../base/errors.ts'
+import type { ServedNetwork } from '../internals.ts'
+import type { Listener } from '../../net/stream-network.ts'
+
+type Listening = Pick<ServedNetwork, 'listen'>
+
+interface Port {
+  readonly options: number | ListenOptions
+  /** Null while nothing listens there. */
+  listener: Promise<Listener | null> | null
+}
+
+/** Where the program has asked to listen. This outlives a node: the next one listens there again. */
+export class Ports {
+  readonly #wanted = new Set<Port>()
+
+  async add (network: Listening, options: number | ListenOptions): Promise<Listener> {
+    const binding = network.listen(options)
+    const port: Port = { options, listener: binding.catch(() => null) }
+    this.#wanted.add(port)
+    const close = async (): Promise<void> => {
+      this.#wanted.delete(port)
+      await unbind(port)
+    }
+    try {
+      return { address: (await binding).address, close }
+    } catch (error) {
+      this.#wanted.delete(port)
+      throw error
+    }
+  }
+
+  /** Listens wherever nothing listens now. */
+  bind (network: Listening, onError: (error: Error) => void): void {
+    for (const port of this.#wanted) {
+      const { options } = port
+      if (typeof options === 'object' && options.signal?.aborted === true) continue
+      port.listener ??= network.listen(options).catch((error: Error & { code?: string }) => {
+        // Unless the database is closing again.
+        if (error.code !== codes.closed) onError(error)
+        return null
+      })
+    }
+  }
+
+  async unbind (): Promise<void> {
+    await Promise.all([...this.#wanted].map(unbind))
+  }
+}
+
+async function unbind (port: Port): Promise<void> {
+  const { listener } = port
+  port.listener = null
+  await (await listener)?.close()
+}

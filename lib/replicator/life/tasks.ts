@@ -1,0 +1,95 @@
+import { captureContext } from '../../base/context.ts'
+import type { Environment } from '../../base/env.ts'
+import { Conditions } from '../../base/wait.ts'
+
+export interface TaskOptions {
+  /**
+   * It only reads, and has to see the last write, like a backup. It is ended after the others, once new writes are
+   * refused and earlier ones have settled.
+   */
+  readOnly?: boolean | undefined
+}
+
+interface Task {
+  readonly readOnly: boolean
+  /** Aborts its signal, whose listeners run in the async context of its caller. */
+  readonly abort: (why: Error) => void
+  /** The name of the function that awaits it, as it appears in stack traces. */
+  readonly frame: string
+}
+
+let started = 0
+
+/** The work that is built on one node, and that a graceful shutdown waits for. */
+export class Tasks {
+  readonly #running = new Set<Task>()
+  readonly #changed: Conditions
+
+  constructor (env: Environment) {
+    this.#changed = new Conditions(env)
+  }
+
+  count (readOnly: boolean): number {
+    return [...this.#running].filter(task => task.readOnly === readOnly).length
+  }
+
+  /** Calls `fn` at once, and settles like it. */
+  async run<Result> (fn: (signal: AbortSignal) => Result, readOnly: boolean): Promise<Awaited<Result>> {
+    const [controller, context] = [new AbortController(), captureContext()]
+    const abort = (why: Error): void => { context(() => { controller.abort(why) }) }
+    const task = { readOnly, abort, frame: `task<${++started}>` }
+    const named = { [task.frame]: async () => await fn(controller.signal) }
+    this.#running.add(task)
+    try {
+      return await (named[task.frame] as () => Promise<Result>)()
+    } finally {
+      this.#forget(task)
+    }
+  }
+
+  /** Aborts the tasks of one kind. Resolves with true when they have ended, or with false after `timeoutMs`. */
+  finish (readOnly: boolean, why: Error, timeoutMs: number): Promise<boolean> {
+    const tasks = [...this.#running].filter(task => task.readOnly === readOnly)
+    for (const { abort } of tasks) abort(why)
+    // One that has ended does not come back, so each is looked at until then, and no longer.
+    const haveEnded = (): boolean => {
+      while (tasks.length > 0 && !this.#running.has(tasks.at(-1) as Task)) tasks.pop()
+      return tasks.length === 0
+    }
+    return this.#changed.until(haveEnded, { timeoutMs })
+  }
+
+  /**
+   * A task that awaits the shutdown cannot end before it, so the shutdown does not wait for the task that calls it.
+   *
+   * The async stack trace tells which one that is, at no cost until now; an AsyncLocalStorage would slow down every
+   * promise of the process, and leak into unrelated callbacks. Where the trace does not tell, the timeout applies.
+   */
+  excuseCaller (why: Error): void {
+    if (this.#running.size === 0) return
+    const stack = wholeStack()
+    for (const task of this.#running) {
+      if (!stack.includes(task.frame)) continue
+      this.#forget(task)
+      task.abort(why)
+    }
+  }
+
+  #forget (task: Task): void {
+    this.#running.delete(task)
+    this.#changed.check()
+  }
+}
+
+/** The names of all callers, including the async functions that await them. Source maps would rename them. */
+function wholeStack (): string {
+  const { stackTraceLimit, prepareStackTrace } = Error
+  const names = (_error: Error, calls: NodeJS.CallSite[]): string => calls.map(call => call.getFunctionName()).join()
+  // These do nothing, instead of throwing, where Error is frozen.
+  Reflect.set(Error, 'stackTraceLimit', Infinity)
+  Reflect.set(Error, 'prepareStackTrace', names)
+  const stack = String(new Error().stack)
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  Reflect.set(Error, 'prepareStackTrace', prepareStackTrace)
+  return stack
+}

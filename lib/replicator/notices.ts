@@ -1,0 +1,126 @@
+import type { Context } from '../base/context.ts'
+import type { Environment } from '../base/env.ts'
+import type { ErrorCode } from '../base/errors.ts'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { quoted } from '../base/quoted.ts'
+import type { Logger } from '../config/options.ts'
+import type { TraceEvent, TraceName } from '../node/trace.ts'
+
+/** People hardly read more different texts than that, and strangers may cause some. */
+const TEXTS_MAX = 50
+/** A peer that starts or ends is out of reach for a moment: that is no news. One that is for longer is. */
+const PATIENCE_MS = 5000
+/** Dialling never stops: an error that was absent for so long was over meanwhile. */
+const GAP_MS = 30_000
+
+const passing: readonly ErrorCode[] = [codes.connectionLost, codes.timeout]
+
+/** How loud an event is, if it is more than for debugging. */
+const levels: Partial<Record<TraceName, 'info' | 'warn'>> = {
+  start: 'info',
+  stop: 'info',
+  view: 'info',
+  ready: 'info',
+  sync: 'info',
+  synced: 'info',
+  lag: 'info',
+  demote: 'warn',
+  notready: 'warn',
+  slow: 'warn',
+  pause: 'warn',
+  reject: 'warn',
+  disconnect: 'warn',
+  removed: 'warn'
+}
+
+/**
+ * Tells people what has no listener: on the console, which is standard error in Node.js, each text once. A logger gets
+ * that, and the events.
+ */
+export class Notices {
+  readonly #name: string
+  readonly #logger: Logger | null
+  readonly #env: Pick<Environment, 'nextTurn' | 'now'>
+  readonly #context: Context
+  readonly #warnings = new Set<string>()
+  readonly #errors = new Set<string>()
+  /** Errors that may be over soon: when each came first, and last. */
+  readonly #passing = new Map<string, { readonly first: number, readonly last: number }>()
+
+  /** `name`: that of the node, where there are several in a process. `context`: where the logger runs. */
+  constructor (
+    name: string, logger: Logger | null, env: Pick<Environment, 'nextTurn' | 'now'>, context: Context = fn => fn()
+  ) {
+    this.#name = name === '' ? '' : ` (${quoted(name).slice(1, -1)})`
+    this.#logger = logger
+    this.#env = env
+    this.#context = context
+  }
+
+  warn (text: string): void {
+    this.#once('warn', this.#warnings, text)
+  }
+
+  /** A warning that is told each time. */
+  log (text: string, level: 'info' | 'warn' = 'warn'): void {
+    // `console.info()` would write to standard output.
+    this.#tell(this.#logger === null ? 'warn' : level, text)
+  }
+
+  /** An error for which there is no listener. */
+  error (error: Error): void {
+    const isKnown = error instanceof ReplicatorError
+    if (isKnown && passing.includes(error.code) && !this.#lasts(error.message)) return
+    const code = isKnown ? ` (${error.code})` : ''
+    this.#once(
+      'error',
+      this.#errors,
+      `${error.message}${code}. This is told once: listen for the event 'error' to be told each time`
+    )
+  }
+
+  /** Errors come as such. */
+  event (happened: TraceEvent): void {
+    const { event, at, ...details } = happened
+    if (this.#logger === null || event === 'error' || event === 'failed') return
+    // One that waits for nothing is closing.
+    const isClosing = event === 'notready' && happened.waitingFor === ''
+    this.#tell(isClosing ? 'info' : levels[event] ?? 'debug', `${event} ${JSON.stringify(details)}`)
+  }
+
+  /** All is well: an error that comes again is news. */
+  forgive (): void {
+    this.#errors.clear()
+    this.#passing.clear()
+  }
+
+  /** A peer at this address is connected: its errors are over. */
+  reached (address: string): void {
+    for (const text of this.#passing.keys()) if (text.includes(address)) this.#passing.delete(text)
+  }
+
+  /** It has come again and again, for long enough. */
+  #lasts (text: string): boolean {
+    const now = this.#env.now()
+    const known = this.#passing.get(text)
+    const first = known === undefined || now - known.last > GAP_MS ? now : known.first
+    if (this.#passing.size >= TEXTS_MAX) this.#passing.clear()
+    this.#passing.set(text, { first, last: now })
+    return now - first >= PATIENCE_MS
+  }
+
+  #once (level: 'warn' | 'error', told: Set<string>, text: string): void {
+    if (told.size >= TEXTS_MAX || told.has(text)) return
+    told.add(text)
+    this.#tell(level, text)
+  }
+
+  #tell (level: keyof Logger, text: string): void {
+    try {
+      this.#context(() => { (this.#logger ?? console)[level](`quorum-level${this.#name}: ${text}`) })
+    } catch (error) {
+      // It must not break the protocol.
+      this.#env.nextTurn(() => { throw error })
+    }
+  }
+}

@@ -1,0 +1,507 @@
+import { EventEmitter } from 'events'
+import type { Duplex } from 'node:stream'
+import type { AbstractSnapshot } from 'abstract-level'
+import type { AnyLevel } from '../base/any-level.ts'
+import { asyncDispose } from '../base/async-dispose.ts'
+import { captureContext } from '../base/context.ts'
+import { abortable } from '../base/wait.ts'
+import type { Internals } from './internals.ts'
+import { realInternals } from './internals.ts'
+import type { KernelParts } from './kernel/kernel-parts.ts'
+import { kernelParts } from './kernel/kernel-parts.ts'
+import type { TaskOptions } from './life/tasks.ts'
+import { closedError, codes, notWritten, ReplicatorError } from '../base/errors.ts'
+import type { ReplicatorEvents } from './events.ts'
+import type { Changed, ChangesOptions, LogNews, Piece } from './feeds/changes.ts'
+import { Changes } from './feeds/changes.ts'
+import type { Listener } from '../net/stream-network.ts'
+import { Runner } from './runner.ts'
+import type { ListenTarget, PeerAddress, ReplicatorOptions, Settings } from '../config/options.ts'
+import type { WriteOutcome } from '../node/outcomes.ts'
+import { readTransaction } from '../node/outcomes.ts'
+import { flag, optionsOf, signal as signalOption } from '../base/options.ts'
+import { readOptions } from '../config/read-options.ts'
+import { readAddress, readListenOptions } from '../config/read-peers.ts'
+import type { ScrubOptions, ScrubReport } from '../node/scrub/report.ts'
+import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
+import { statsOf } from './stats.ts'
+import { keyBytesOf, namedIn } from '../database/decoder.ts'
+import { digestReplica } from '../store/survey.ts'
+import type { ReplicaDigest } from '../store/survey.ts'
+import type { TraceEvent } from '../node/trace.ts'
+import type { TransactionOptions } from './transactions/call.ts'
+import type { Conditional, ConditionalOperation } from './transactions/conditions.ts'
+import { conditionalBatch } from './transactions/conditions.ts'
+import { transactionsOf } from './transactions/host.ts'
+import type { IncrementOptions } from './transactions/increment.ts'
+import { incrementing } from './transactions/increment.ts'
+import type { Elsewhere, Here, KeyOf, TimeLeftOptions, ValueOf } from './transactions/transaction.ts'
+import { readTimeLeftOptions, Transaction } from './transactions/transaction.ts'
+import type { Transactions } from './transactions/transactions.ts'
+import type { PutOptions } from '../database/write-options.ts'
+
+const readForce = optionsOf<{ force?: boolean }>()({ force: flag })
+const readScrubOptions = optionsOf<ScrubOptions>()({ signal: signalOption })
+const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
+const readReleaseOptions = optionsOf<{ purge?: boolean, force?: boolean }>()({ purge: flag, force: flag })
+
+type Released = 'no' | 'released' | 'purged'
+
+/**
+ * Replicates one database of type T. Made by `Replicator(db, opts)`, which takes abstract-level databases only. T
+ * itself is not bound to them, so programs need not prove to TypeScript that their class is one.
+ */
+export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEvents> {
+  /** The database that is wrapped: read and write it as before. */
+  readonly db: T
+  readonly #level: AnyLevel
+  readonly #settings: Settings
+  readonly #internals: Internals
+  readonly #runner: Runner
+  /** What the calls of `release()` have come to, one after the other. */
+  #released: Promise<Released> = Promise.resolve('no')
+  readonly #exchanges: KernelParts['exchanges'] = new Map()
+  #transacting: Transactions | null = null
+  #feeds: Changes | null = null
+
+  constructor (db: AnyLevel, options?: ReplicatorOptions, internals: Internals = realInternals) {
+    super()
+    if (typeof db !== 'object' || db === null || typeof db.sublevel !== 'function') {
+      throw new TypeError("The first argument 'db' must be an abstract-level database")
+    }
+    const warnings: string[] = []
+    this.#settings = readOptions(options, warning => {
+      warnings.push(warning)
+    })
+    this.#internals = internals
+    this.db = db as T
+    this.#level = db
+    this.#runner = new Runner(db, this.#settings, internals, {
+      emit: (event, ...args) => {
+        ;(this as EventEmitter).emit(event, ...args)
+      },
+      hears: event => this.listenerCount(event) > 0,
+      transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
+    })
+    const parts: KernelParts = {
+      runner: this.#runner,
+      settings: this.#settings,
+      internals,
+      exchanges: this.#exchanges,
+      feeds: () => this.#feedsOf(),
+      transaction: fn => this.transaction(fn)
+    }
+    kernelParts.set(this, parts).set(db, parts)
+    for (const warning of warnings) this.#runner.notices.warn(warning)
+  }
+
+  get status (): ReplicatorStatus { return this.#runner.status }
+
+  /**
+   * Resolves when the replicator is ready. Rejects when it fails or is closed before, or if the database cannot be
+   * opened.
+   */
+  ready (): Promise<void> { return this.#runner.ready() }
+
+  /**
+   * A duplex stream for one incoming connection, over any transport: `server.pipe(con).pipe(server)`. Its `error` event
+   * need not be listened to.
+   */
+  createServer (): Duplex { return this.#runner.run.network.createServer() }
+
+  /**
+   * Accepts plain TCP connections, as `net.Server#listen(options)`, until the replicator closes. Listens again when the
+   * database is closed and reopened.
+   */
+  async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
+    if (others.length > 0) this.#runner.notices.warn('listen() takes one argument: a port, or { port, host }')
+    return await this.#runner.listen(readListenOptions(options))
+  }
+
+  /** Connects to one more peer. Before a cluster has formed, the peer is one of its founders. */
+  addPeer (peer: PeerAddress): void {
+    const address = readAddress(peer, '', this.#settings.transport === null, warning => {
+      this.#runner.notices.warn(warning)
+    })
+    if (this.#runner.closed) throw closedError('replicator')
+    if (
+      this.#settings.role !== 'observer' &&
+      this.#settings.minConsensus === 0 &&
+      this.#settings.consistency === null
+    ) {
+      throw new ReplicatorError(
+        codes.notSupported,
+        'This node has minConsensus 0 and started without peers, so it is unclear what a peer means: ' +
+          "say consistency: 'eventual' for nodes that write alone, or 'strong' for a cluster"
+      )
+    }
+    this.#runner.addPeer(address)
+  }
+
+  /**
+   * Leaves the cluster, which goes on without this node. It drains as in `close()` first, and a coordinator hands over.
+   * Then the replicator closes. Rejects, and goes on as before, with LEVEL_CHANGE_REFUSED if the others could not go
+   * on, or would be too few for the `minConsensus` of one of them (unless `force`), and with LEVEL_TIMEOUT if it does
+   * not get through. An observer is not a member, and just closes.
+   */
+  async leave (options: { force?: boolean } = {}): Promise<void> {
+    const { force } = readForce(options)
+    if (this.#runner.node.standing.isObserver) {
+      // An observer has nothing to leave. On the database of a member, it fails when it starts: wait for that.
+      await this.#runner.opened()
+      await this.#runner.node.starting
+      this.#runner.assertNotFailed()
+    } else await this.#live.leave(force)
+    await this.close()
+  }
+
+  /**
+   * Removes a member, given by its name or id, from the cluster. Call it on any other member. One that is down is
+   * removed when the others have excluded it. `force`: the caller vouches that it is down for good; needed where no
+   * member can be excluded. Rejects like `leave()`.
+   */
+  async removePeer (member: string, options: { force?: boolean } = {}): Promise<void> {
+    const { force } = readForce(options)
+    if (typeof member !== 'string' || member === '') {
+      throw new TypeError("The first argument 'member' must be the name or id of a member")
+    }
+    await this.#live.node.changes.remove(member, force)
+  }
+
+  /**
+   * The last resort, when a majority of the members is gone for good: the survivors, given by names or ids, go on as a
+   * new cluster, with the log of the best of them. Call it on each survivor, with the same list. **Writes that only the
+   * others had are lost**, and if one of them lives on, there are two clusters. Rejects with LEVEL_CHANGE_REFUSED if
+   * the cluster works, or a survivor was left out.
+   */
+  async recover (members: readonly string[]): Promise<{ cluster: string, epoch: number }> {
+    if (
+      !Array.isArray(members) ||
+      members.length === 0 ||
+      members.some(member => typeof member !== 'string' || member === '')
+    ) {
+      throw new TypeError("The first argument 'members' must be the names or ids of the survivors")
+    }
+    await this.#live.node.changes.recover(members)
+    const { cluster, epoch } = this.#runner.node.core?.knownView ?? { cluster: '', epoch: 0 }
+    return { cluster, epoch }
+  }
+
+  /** The version of your data that all members can read: write that one. It never falls. See the option `schema`. */
+  get schema (): number {
+    return this.#runner.node.core?.knownView?.schema ?? this.#settings.schema.oldest
+  }
+
+  stats (): ReplicatorStats {
+    const { node, status, statusSince, lastError } = this.#runner
+    const waitingFor = status === 'ready' ? '' : this.#runner.waitingFor
+    const autopilot = this.#runner.autopilot?.stats ?? null
+    const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
+    const { secrets = [] } = this.#runner.run.network
+    return statsOf(node, { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }, this.#settings)
+  }
+
+  /**
+   * The last events of this node, oldest first, up to `traceMax` of them: they explain an error, or why a node is not
+   * ready.
+   */
+  trace (): TraceEvent[] {
+    return this.#runner.trace.list()
+  }
+
+  /**
+   * All changes of the database, in the same order on every node: first the present state, in pieces, or the writes
+   * after `since`; then each write, whole, when it is in the data here. A caller that stores the `position` with its
+   * results misses nothing and gets nothing twice. If the log does not reach back to `since`, the state comes again.
+   */
+  changes<K = KeyOf<T>, V = ValueOf<T>>(
+    options: ChangesOptions<K, V> = {}
+  ): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+    return this.#feedsOf().follow(options)
+  }
+
+  /**
+   * The log itself, after a `position` of `changes()` for the whole database: groups of encoded writes, for archives.
+   * At the end of the log, it says so, and costs nothing until the caller asks for more. Ends if the log does not reach
+   * back any more. With `local`, it begins without the cluster, with what is applied here.
+   */
+  log (since: string, { local = false }: { local?: boolean | undefined } = {}): AsyncIterable<LogNews> {
+    return this.#feedsOf().log(since, local)
+  }
+
+  #feedsOf (): Changes {
+    if (this.#runner.closed) throw closedError('replicator')
+    this.#feeds ??= new Changes(
+      this.#level,
+      this.#runner.interception.store,
+      this.#internals.env,
+      this.#settings,
+      () => this.#runner.node,
+      () => this.#runner.notOpening(),
+      this.#internals.feedBytes
+    )
+    return this.#feeds
+  }
+
+  /**
+   * The names of the log, oldest first, each with its first number. Two nodes that have the same name at one number
+   * have the same writes up to there. Each view of the cluster gives the log a new name; it remembers the last 256.
+   */
+  lineage (): Array<{ line: string, from: number }> {
+    return (this.#runner.node.core?.lineageApplied.lines ?? []).map(([from, line]) => ({ line, from }))
+  }
+
+  /**
+   * For how many milliseconds this node surely owns the keys that it put with `ephemeral`; 0: it may have lost them.
+   * While it reaches the cluster, that is about three times its `failureTimeoutMs`, and is renewed all the time.
+   */
+  get ownedMs (): number {
+    return this.#runner.closed ? 0 : this.#runner.node.standing.ownedMs
+  }
+
+  /**
+   * Resolves when the cluster has heard of this node since it put a key with `ephemeral`, with a signal that aborts
+   * before any other node can see that its keys are gone, as long as this process runs on time.
+   */
+  async owning (): Promise<AbortSignal> {
+    await this.#runner.opened()
+    return await this.#runner.node.session.begin()
+  }
+
+  /**
+   * After how many milliseconds this key expires; null if it never does, or is absent. See the option `ttlMs` of a put.
+   */
+  async timeLeft<K = KeyOf<T>>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
+    readTimeLeftOptions(options)
+    const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
+    await this.#runner.opened()
+    await this.#consistent()
+    return await this.#runner.node.standing.timeLeft(bytes)
+  }
+
+  /**
+   * Tells what became of a rejected write of any node, by the `transaction` of its error: `'committed'`, `'aborted'`;
+   * `'pending'` while its node may still bring it in; `'forgotten'` if the cluster has forgotten it. The cluster
+   * remembers the writes of the last 256 starts of members, and of as many of observers, and of each of these the last
+   * 64 runs of rejected writes. If the node that called it is gone, asking settles it: then it is never applied.
+   *
+   * Rejects like a consistent read, and with a TypeError if that is no id.
+   */
+  async outcome (transaction: string): Promise<WriteOutcome> {
+    const name = readTransaction(transaction)
+    if (name === null) {
+      throw new TypeError(
+        "The first argument 'transaction' must be the transaction of an error of a write, like '12:3'"
+      )
+    }
+    // Never submitted.
+    if (name.origin === 0) return 'aborted'
+    await this.#runner.opened()
+    return await this.#runner.node.requests.outcome(name.origin, name.number)
+  }
+
+  /**
+   * Resolves when this node has everything that was acknowledged anywhere before the call. On an observer, reads that
+   * begin afterwards see all that; before, they see some earlier state, with the observer's own writes. On a member,
+   * all consistent reads do, so there it is not needed. Rejects like a consistent read.
+   */
+  async sync (): Promise<void> {
+    await this.#runner.opened()
+    await this.#runner.node.requests.sync()
+  }
+
+  /**
+   * A digest of this replica, which sees every write that was acknowledged anywhere before the call. Reads all of it.
+   */
+  async digest (): Promise<ReplicaDigest> {
+    await this.#runner.databaseOpen()
+    await this.#consistent()
+    this.#runner.assertState()
+    return await digestReplica(this.#runner.interception.store)
+  }
+
+  /**
+   * Checks the tables of all members, compares their data, and repairs a member that a majority outvotes. The same
+   * runs in the background: see the option `scrubIntervalMs`. Rejects with LEVEL_CORRUPTION if a table of this node is
+   * damaged.
+   *
+   * @example
+   * const { complete, repairedKeys, disputedKeys } = await replicator.scrub()
+   */
+  async scrub (options: ScrubOptions = {}): Promise<ScrubReport> {
+    const { signal } = readScrubOptions(options)
+    await abortable(this.#runner.opened(), signal)
+    const { node } = this.#runner
+    // A node that has just started has to find its cluster first.
+    await abortable(node.requests.until(() => node.ready), signal)
+    return await node.scrubber.scrub(signal)
+  }
+
+  /**
+   * Reads, decides and writes, isolated from all other writes: `fn` reads one state of the database, and its writes
+   * happen after it has returned, all at once. If other writes have changed what it has read, it runs again. Resolves
+   * with what `fn` returns; rejects with what it throws, and then nothing is written. Other errors are those of a
+   * write, and LEVEL_CONFLICT.
+   */
+  async transaction<Result>(
+    fn: (tx: Transaction<KeyOf<T>, ValueOf<T>>) => Result,
+    options: TransactionOptions & { idempotencyKey: string }
+  ): Promise<Awaited<Result> | undefined>
+  async transaction<Result>(
+    fn: (tx: Transaction<KeyOf<T>, ValueOf<T>>) => Result,
+    options?: TransactionOptions
+  ): Promise<Awaited<Result>>
+  async transaction (fn: (tx: any) => unknown, options: TransactionOptions = {}): Promise<unknown> {
+    if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
+    try {
+      if (!this.#runner.isOpen) await this.#runner.opened().catch(error => { throw notWritten(error) })
+      if (this.#runner.node.isRestarting) await this.#runner.restarted(true)
+      return await this.#transactions.run(fn, options)
+    } catch (error) {
+      const code = (error as { code?: unknown } | null | undefined)?.code
+      // It may have come to no write at all.
+      const isRejected = error instanceof ReplicatorError && error.outcome !== undefined && code !== codes.condition
+      if (isRejected) this.#runner.node.requests.callers.count(error)
+      // The database was closed while the function read it, or before.
+      const notOpen = this.#level.status === 'open' ? /SNAPSHOT_NOT_OPEN$/ : /_NOT_OPEN$/
+      const isClosed = code === codes.closed || notOpen.test(String(code))
+      if (!isClosed || (error as ReplicatorError).outcome !== undefined) throw error
+      throw closedError((error as ReplicatorError).reason ?? 'database', 'aborted')
+    }
+  }
+
+  /**
+   * Like `db.put()`, but only if the key is absent, or has a certain value: `{ ifAbsent: true }`, `{ ifValue }`.
+   * Otherwise it rejects with LEVEL_CONDITION_FAILED. `db` or `sublevel` in the options: a sublevel.
+   */
+  put (key: KeyOf<T>, value: ValueOf<T>, options?: Conditional<KeyOf<T>, ValueOf<T>> & PutOptions & Here): Promise<void>
+  put<K, V>(key: K, value: V, options: Conditional<K, V> & PutOptions & Elsewhere<K, V>): Promise<void>
+  async put (
+    key: any,
+    value: any,
+    { idempotencyKey, timeoutMs, signal, ...options }: Conditional<any, any> & PutOptions = {}
+  ): Promise<void> {
+    await this.batch([{ ...options, type: 'put', key, value }], { idempotencyKey, timeoutMs, signal })
+  }
+
+  /** Like `db.del()`, on a condition, as `put()`. */
+  async del<K = KeyOf<T>, V = ValueOf<T>>(
+    key: K,
+    { idempotencyKey, timeoutMs, signal, ...options }: Conditional<K, V> = {}
+  ): Promise<void> {
+    await this.batch([{ ...options, type: 'del', key }], { idempotencyKey, timeoutMs, signal })
+  }
+
+  /**
+   * Several such writes as one: if all conditions hold, all are written, else none. The error has the `key` of a
+   * condition that fails. The options of the call are the defaults of its operations.
+   */
+  async batch<K = KeyOf<T>, V = ValueOf<T>>(
+    operations: Array<ConditionalOperation<K, V>>,
+    options: Conditional<any, any> & PutOptions = {}
+  ): Promise<void> {
+    const { idempotencyKey, timeoutMs, signal } = options
+    await this.transaction(conditionalBatch(operations, options, this.#level), { idempotencyKey, timeoutMs, signal })
+  }
+
+  /**
+   * Adds `by` to the number that this key has, and resolves with the sum. A key that is absent, or whose time is up,
+   * counts as 0. Rejects like a transaction, and with LEVEL_NOT_A_NUMBER.
+   */
+  increment<K = KeyOf<T>>(
+    key: K, by?: number, options?: IncrementOptions<K> & { idempotencyKey?: undefined }
+  ): Promise<number>
+  increment<K = KeyOf<T>>(key: K, by: number | undefined, options: IncrementOptions<K>): Promise<number | undefined>
+  async increment (key: unknown, by = 1, options: IncrementOptions = {}): Promise<number | undefined> {
+    const { idempotencyKey, timeoutMs, signal } = options
+    return await this.transaction(incrementing(key, by, options, this.#level), { idempotencyKey, timeoutMs, signal })
+  }
+
+  /**
+   * A snapshot that sees every write that was acknowledged anywhere before the call; `db.snapshot()` cannot wait, and
+   * gives the state that is applied here.
+   */
+  async consistentSnapshot (): Promise<AbstractSnapshot> {
+    await this.#runner.databaseOpen()
+    await this.#consistent()
+    return this.#level.snapshot()
+  }
+
+  /** After that, reads that begin in the same turn are consistent; as far as this replicator gives that at all. */
+  async #consistent (): Promise<void> {
+    if (!this.#runner.readsLocally) await this.#runner.node.requests.sync()
+  }
+
+  /**
+   * Calls `hook` at the start of each graceful shutdown: `close()`, `db.close()`, `leave()`. The node works as before
+   * until its promise settles, for at most `drainTimeoutMs`. Returns a function that removes the hook.
+   */
+  beforeClose (hook: () => unknown): () => void {
+    if (typeof hook !== 'function') throw new TypeError("The first argument 'hook' must be a function")
+    if (this.#runner.closed) throw closedError('replicator')
+    const context = captureContext()
+    const entry = { fn: () => context(hook) }
+    this.#runner.hooks.add(entry)
+    return () => { this.#runner.hooks.delete(entry) }
+  }
+
+  /**
+   * Runs `fn`, and settles like it. A graceful shutdown aborts its signal and waits for it, for at most
+   * `drainTimeoutMs`. Rejects with LEVEL_REPLICATOR_CLOSED, without calling `fn`, once a shutdown has begun.
+   */
+  async task<Result> (fn: (signal: AbortSignal) => Result, options: TaskOptions = {}): Promise<Awaited<Result>> {
+    if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
+    return await this.#runner.task(fn, readTaskOptions(options).readOnly)
+  }
+
+  /**
+   * Shuts down gracefully: tasks and hooks finish, pending writes get the chance to settle, and then all calls that
+   * wait reject and all connections close. The database stays open for reads and refuses writes, until `release()`.
+   * Idempotent.
+   */
+  close (): Promise<void> { return this.#runner.run.stop('replicator') }
+
+  /**
+   * Closes, and gives the plain database back. With `purge`, everything that the replicator has stored in it is
+   * deleted; then the database must be open. Without, another Replicator on it goes on where this one stopped.
+   *
+   * Writes that are in the log and not yet in the data would go with the log: then `purge` rejects with LEVEL_IN_DOUBT,
+   * unless `force` says that the data may be left without them.
+   */
+  async release (options: { purge?: boolean, force?: boolean } = {}): Promise<void> {
+    const { purge: purged, force } = readReleaseOptions(options)
+    const before = this.#released
+    // One after the other: each would take the files that the other purges for those of another replicator.
+    const released = Promise.all([before, this.close()]).then(([state]) => this.#release(state, purged, force))
+    this.#released = released.catch(() => before)
+    await released
+  }
+
+  async #release (state: Released, purged: boolean, force: boolean): Promise<Released> {
+    if (state === 'released' && purged) {
+      const message = 'The database was released before: wrap it again to purge it'
+      throw new ReplicatorError(codes.closed, message, { reason: 'replicator' })
+    }
+    if (state !== 'no') return state
+    if (purged) await this.#runner.purge(force)
+    this.#transacting?.end(closedError('replicator', 'aborted'))
+    this.#runner.interception.uninstall()
+    this.#runner.autopilot?.uninstall()
+    kernelParts.delete(this.#level)
+    return purged ? 'purged' : 'released'
+  }
+
+  async [asyncDispose] (): Promise<void> { await this.close() }
+
+  /** The runner, if it has a node to ask. */
+  get #live (): Runner {
+    if (this.#runner.closed) throw closedError('replicator')
+    this.#runner.assertNotFailed()
+    return this.#runner
+  }
+
+  get #transactions (): Transactions {
+    this.#transacting ??= transactionsOf(this.#level, this.#settings, this.#internals.env, () => this.#runner.node)
+    return this.#transacting
+  }
+}

@@ -1,0 +1,300 @@
+import type { ErrorCode, ReplicatorError } from '../base/errors.ts'
+import type { AutopilotAction, SyncProgress } from './events.ts'
+import type { Address, SecretUse } from '../net/network.ts'
+import { bestOf } from '../net/whereabouts.ts'
+import type { ExchangeStats } from './exchange-stats.ts'
+import { failureToleranceOf } from '../node/failure-tolerance.ts'
+import type { Node } from '../node/node.ts'
+import type { WritePause } from '../node/readiness.ts'
+import type { SlowMember } from '../node/slow-members.ts'
+import { slowMembersOf } from '../node/slow-members.ts'
+import type { Settings } from '../config/options.ts'
+import type { ScrubStats } from '../node/scrub/report.ts'
+import type { DiskPace } from '../node/tracer.ts'
+import type { Latency } from '../base/latency.ts'
+import { nameOf as memberName } from '../core/model/view.ts'
+import { version } from '../base/version.ts'
+import { ownVersions } from '../wire/handshake.ts'
+
+/** The state of a replicator. */
+export type ReplicatorStatus = 'opening' | 'notready' | 'ready' | 'failed' | 'closed'
+
+export interface PeerStats {
+  /** 32 hex digits. */
+  id: string
+  /** A member keeps the name with which it joined. */
+  name: string
+  address: Address | null
+  connected: boolean
+  /** The peer is not a member, and follows the log. */
+  observer: boolean
+  /** A member that holds every write, by the newest view known here. */
+  live: boolean
+  /** Why it is not live, for people; empty if it is, or if it is not a member. */
+  why: string
+  /**
+   * The peer holds everything up to this position of the log, as far as this node knows. The coordinator knows the
+   * most.
+   */
+  applied: number
+  /** This node dialled the peer, not the other way round. */
+  outbound: boolean
+  /** The index of this node's secret that authenticates the connection; null without a connection or a secret. */
+  secret: number | null
+  /** Since when it is connected, by the wall clock, in milliseconds; null if it is not. */
+  since: number | null
+  /** How long the peer has been silent, in milliseconds; null if it is not connected. */
+  heardMs: number | null
+  /** Received and sent over this connection. */
+  bytesIn: number
+  bytesOut: number
+}
+
+export interface AutopilotStats {
+  /** The options of this node. */
+  members: number
+  deadAfterMs: number
+  /** How many `autopilot` events of each kind this replicator has emitted. */
+  actions: Record<AutopilotAction, number>
+}
+
+/** What a node knows of itself and its cluster. */
+export interface ReplicatorStats {
+  /** 32 hex digits; empty until the store has been read. */
+  id: string
+  /** Of a member, the name with which it joined; of other nodes, the option `name`. */
+  name: string
+  role: 'member' | 'witness' | 'observer'
+  /** `'eventual'`: this node writes alone, and its connections are among `exchanges`. */
+  consistency: 'strong' | 'eventual'
+  /** Of this package. */
+  version: string
+  /** The newest version of the protocol that it speaks. */
+  protocol: number
+  status: ReplicatorStatus
+  /** Since when, by the wall clock, in milliseconds. */
+  statusSince: number
+  /** Null unless the status is `'ready'` and writes wait, as during a failover. */
+  pause: WritePause | null
+  /**
+   * How often this node was started, this time included; 0 until the store has been read. All counters begin at the
+   * last start.
+   */
+  start: number
+  /** 32 hex digits; empty until a cluster has formed. */
+  cluster: string
+  /** The level of the protocol at which the cluster works; 0 if there is none. */
+  level: number
+  /**
+   * The members that keep `level` below 2, or below what a member asks for; by name, or by id if they have none. They
+   * are older, or away.
+   */
+  heldBackBy: string[]
+  /** The version of the application's data that all members read; 0 if there is no cluster. */
+  schema: number
+  /** How far the time that the log gives to writes is ahead of the clocks of the live members, in milliseconds. */
+  timeAheadMs: number
+  /** The epoch of the view that is installed here; 0 if none. */
+  epoch: number
+  /** Of that view; null if none. */
+  coordinator: { id: string, name: string } | null
+  isCoordinator: boolean
+  /** The ids of all members; empty until a cluster has formed. */
+  members: string[]
+  /** The ids of the members that only vote. */
+  witnesses: string[]
+  /** The ids of the members that hold every write, by the newest view known here, which need not be installed. */
+  live: string[]
+  /** The members that are slow now, or were demoted since this node started; also this node itself. */
+  slowMembers: SlowMember[]
+  /** How many live peers must hold a write that is called here. */
+  minConsensus: number
+  /** False if that is the default, all other members with data. */
+  hasMinConsensus: boolean
+  /**
+   * How many more members may fail, whichever they are, before writes on this node stop: the rest must be a majority,
+   * and enough for `minConsensus`. 0 while the node is not ready. Null unless it is a member with data.
+   */
+  failureTolerance: number | null
+  /** This node answers consistent reads. */
+  readable: boolean
+  /**
+   * The right to answer them without asking others: `'free'` if none is needed, since no member is ever excluded;
+   * `'valid'`, `'expired'`; `'none'` outside of a view.
+   */
+  lease: 'free' | 'valid' | 'expired' | 'none'
+  /** How far this node has caught up; null if it lacks nothing, or gets nothing. */
+  sync: SyncProgress | null
+  /** The first position that is still in the log. */
+  logStart: number
+  /** Positions of the log: appended, on this node's disk, known to be committed, in the data. */
+  end: number
+  durable: number
+  committed: number
+  applied: number
+  /** About how many bytes the log takes. */
+  logBytes: number
+  /** Where it is: in files beside the database, or in the database; null until that is known. */
+  logPlace: 'files' | 'store' | null
+  /**
+   * How long the oldest step of the store that is under way has taken so far, 0 if none is, and the slowest one took
+   * since the start; in milliseconds.
+   */
+  disk: DiskPace
+  /**
+   * How long committed writes took that were called here, and steps of the store: to append to the log, durably, and to
+   * apply committed writes to the data.
+   */
+  latency: { write: Latency, append: Latency, apply: Latency }
+  /** Writes called here that are submitted and undecided. */
+  pendingWrites: number
+  /** Writes called here that are not submitted yet. */
+  queuedWrites: number
+  /** The bytes of both. */
+  waitingBytes: number
+  /** Reads called here that wait. */
+  waitingReads: number
+  /** Writes called here that are committed. */
+  committedWrites: number
+  /** Those that were rejected, by the code of their error. */
+  rejectedWrites: Partial<Record<ErrorCode, number>>
+  /** How many of these had the outcome `'unknown'`. */
+  unknownWrites: number
+  peers: PeerStats[]
+  /** One for each entry of the option `secret`, in that order. */
+  secrets: SecretUse[]
+  /** Those of `quorum-level/exchange` that run on this node. */
+  exchanges: ExchangeStats[]
+  /** Null without the option `autopilot`. */
+  autopilot: AutopilotStats | null
+  scrub: ScrubStats
+  /** What this node waits for before it can be ready; empty if for nothing. */
+  waitingFor: string
+  /** Why this node has stopped taking part; null if it has not. */
+  failure: ReplicatorError | null
+  lastError: Error | null
+}
+
+/** Of a member that is not connected. */
+const absent = {
+  address: null,
+  connected: false,
+  observer: false,
+  outbound: false,
+  secret: null,
+  since: null,
+  heardMs: null,
+  bytesIn: 0,
+  bytesOut: 0
+}
+
+/** What the node does not know. */
+type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets' | 'autopilot' | 'waitingFor'
+
+export function statsOf (
+  node: Node,
+  { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }: Pick<ReplicatorStats, Given>,
+  settings: Settings
+): ReplicatorStats {
+  const { core, standing } = node
+  const view = core?.installedView ?? null
+  const knownView = core?.knownView ?? view
+  const live = knownView === null ? [] : knownView.live.map(({ id }) => id)
+  const { committed, unknown, rejected } = node.requests.callers.settled
+  const standingOf = (id: string): Pick<PeerStats, 'live' | 'why' | 'applied'> => {
+    const isLive = live.includes(id)
+    return {
+      live: isLive,
+      why: core === null || isLive || knownView?.members.includes(id) !== true ? '' : core.agreement.whyNotLive(id),
+      applied: core?.heldBy(id) ?? 0
+    }
+  }
+  // A member has the name that the view gives it, whatever it says itself.
+  const nameOf = (id: string, said = ''): string => {
+    const where = [knownView, view].find(view => view?.members.includes(id) === true) ?? null
+    return where === null ? said : memberName(where, id)
+  }
+  const connected = node.traffic.map(({ session, since, heardMs, bytesIn, bytesOut }): PeerStats => ({
+    id: session.peer.id,
+    name: nameOf(session.peer.id, session.peer.name),
+    address: bestOf([session.peer.address, session.address]),
+    connected: true,
+    observer: session.peer.observer,
+    outbound: session.outbound,
+    secret: session.secret ?? null,
+    since,
+    heardMs,
+    bytesIn,
+    bytesOut,
+    ...standingOf(session.peer.id)
+  }))
+  const missing = (knownView?.members ?? [])
+    .filter(id => id !== standing.id && !connected.some(peer => peer.id === id))
+    .map((id): PeerStats => ({
+      ...absent,
+      id,
+      name: nameOf(id),
+      ...standingOf(id)
+    }))
+
+  return {
+    id: standing.id,
+    name: standing.name,
+    role: settings.role,
+    consistency: settings.consistency ?? 'strong',
+    version,
+    protocol: ownVersions.max,
+    status,
+    statusSince,
+    pause: status === 'ready' ? node.pause : null,
+    start: standing.start,
+    cluster: knownView?.cluster ?? '',
+    level: knownView?.level ?? 0,
+    heldBackBy: core?.agreement.holdingBack.map(id => nameOf(id) || id) ?? [],
+    schema: knownView?.schema ?? 0,
+    timeAheadMs: core?.clock.aheadMs ?? 0,
+    epoch: view?.epoch ?? 0,
+    coordinator: view === null ? null : { id: view.coordinator, name: nameOf(view.coordinator) },
+    isCoordinator: core?.leads ?? false,
+    members: [...(knownView?.members ?? [])],
+    witnesses: [...(knownView?.witnesses ?? [])],
+    live,
+    slowMembers: core === null ? [] : slowMembersOf(core),
+    minConsensus: core?.minConsensus ?? settings.minConsensus ?? settings.peers.length,
+    hasMinConsensus: settings.minConsensus !== null,
+    failureTolerance: failureToleranceOf(core, status === 'ready'),
+    readable: standing.answersReads,
+    lease: standing.lease,
+    sync: core?.progress == null ? null : { ...core.progress },
+    logStart: core === null ? 0 : core.base.position + 1,
+    end: core?.end ?? 0,
+    durable: core?.testimony.end.position ?? 0,
+    committed: core?.committed ?? 0,
+    applied: core?.visible ?? 0,
+    logBytes: core?.logBytes ?? 0,
+    logPlace: standing.logPlace,
+    disk: node.disk,
+    latency: { write: committed, ...node.latency },
+    pendingWrites: core?.submissions.undecided ?? 0,
+    queuedWrites: core === null ? node.requests.callers.size : core.submissions.queued + node.gathered,
+    waitingBytes: node.requests.callers.bytes,
+    waitingReads: node.requests.reads.queue.size,
+    committedWrites: committed.count,
+    rejectedWrites: rejected,
+    unknownWrites: unknown,
+    peers: [...connected, ...missing],
+    secrets,
+    exchanges,
+    autopilot,
+    scrub: node.scrubber.stats,
+    waitingFor:
+      status === 'ready' || status === 'closed'
+        ? ''
+        : status === 'failed'
+          ? (lastError?.message ?? '')
+          : waitingFor,
+    // If the database cannot be opened, there is no node that could fail, or only the previous one.
+    failure: status === 'failed' ? (lastError as ReplicatorError) : node.isRestarting ? null : node.failure,
+    lastError
+  }
+}

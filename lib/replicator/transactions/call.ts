@@ -1,0 +1,143 @@
+import { abortError } from '../../base/abort-error.ts'
+import { idempotencyKeyOf } from '../../database/submission.ts'
+import type { Context } from '../../base/context.ts'
+import type { Environment, Timer } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { number, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
+import { onAbort } from '../../base/wait.ts'
+import type { Transaction } from './transaction.ts'
+
+/** What `transaction()` takes beside its function. */
+export interface TransactionOptions {
+  /**
+   * As of a write: of all transactions and writes under the same key only the first takes effect. For one that had
+   * taken effect before, `transaction()` resolves with `undefined`.
+   */
+  idempotencyKey?: string | undefined
+  /** How long it may take in all, in milliseconds. Default: `writeTimeoutMs`. */
+  timeoutMs?: number | undefined
+  /** Ends it, unless its writes are submitted already. */
+  signal?: AbortSignal | undefined
+}
+
+export const transactionOptions = {
+  idempotencyKey: unchecked,
+  timeoutMs: optional(number({ min: 1, infinity: true })),
+  signal
+}
+
+const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
+
+/** One call of `transaction()`, from its first run to its end. */
+export class Call {
+  readonly fn: (tx: Transaction) => unknown
+  readonly idempotencyKey: string
+  /** By the clock of this node. */
+  readonly deadline: number
+  attempts = 0
+  /** How often others were first, in a row. */
+  conflicts = 0
+  /** How long its function took the last time. */
+  ranMs = 0
+  /** It may be submitted in a group with others. */
+  joins = true
+  /** Calls a function in the async context of the caller. It is captured only if the function has to run again. */
+  context: Context = fn => fn()
+  /** A write with its key is in the log already: its function does not run again. */
+  isRepeated = false
+  /** Made when the function asks for its signal: most do not. */
+  #controller: AbortController | null = null
+  /** Why it is over, whatever its function does. */
+  #interruption: Error | null = null
+  #interrupt: ((error: Error) => void) | null = null
+  readonly #timer: Timer
+  readonly #waitingFor: () => string
+  readonly #unlisten: (() => void) | null
+
+  /** `waitingFor`: what keeps the node from being ready, for people. */
+  constructor (
+    env: Environment,
+    fn: (tx: Transaction) => unknown,
+    options: TransactionOptions,
+    defaultTimeoutMs: number,
+    waitingFor: () => string
+  ) {
+    const { timeoutMs = defaultTimeoutMs, signal } = readOptions(options)
+    this.fn = fn
+    this.idempotencyKey = idempotencyKeyOf(options)
+    this.deadline = env.now() + timeoutMs
+    this.#waitingFor = waitingFor
+    this.#timer = env.setTimer(() => {
+      this.end(this.#lateError())
+    }, timeoutMs)
+    this.#unlisten = signal === undefined
+      ? null
+      : onAbort(signal, () => {
+        this.end(abortError('The transaction was aborted by its signal, and not applied', signal.reason))
+      })
+  }
+
+  /** Of `tx`. */
+  get signal (): AbortSignal {
+    if (this.#controller === null) {
+      this.#controller = new AbortController()
+      if (this.#interruption !== null) this.#controller.abort(this.#interruption)
+    }
+    return this.#controller.signal
+  }
+
+  get isOver (): boolean {
+    return this.#interruption !== null
+  }
+
+  assertGoing (): void {
+    if (this.#interruption !== null) throw this.#interruption
+  }
+
+  /** From now on, only `reject` is told when the call is over. */
+  interrupts (reject: (error: Error) => void): void {
+    this.#interrupt = reject
+    if (this.#interruption !== null) reject(this.#interruption)
+  }
+
+  /** The promise, unless the call is over before: then `onOver` is told at once. */
+  within<T>(promise: Promise<T>, onOver: () => void = () => {}): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.interrupts(error => {
+        onOver()
+        reject(error)
+      })
+      promise.then(resolve, reject)
+    })
+  }
+
+  close (): void {
+    this.#timer.cancel()
+    this.#unlisten?.()
+  }
+
+  /** Ends it with this error, unless its writes are submitted. */
+  end (error: Error): void {
+    if (this.#interruption !== null) return
+    this.#interruption = error
+    this.#interrupt?.(error)
+    this.#controller?.abort(error)
+  }
+
+  #lateError (): ReplicatorError {
+    const reason = this.#waitingFor()
+    return this.conflicts > 0
+      ? new ReplicatorError(
+        codes.conflict,
+          `The transaction was not applied: ${this.conflicts} times in a row, ` +
+            'others, or its own function by another way than its argument, had written what it had read. ' +
+          'Let it read less, or write less often',
+          { outcome: 'aborted' }
+      )
+      : new ReplicatorError(
+        codes.timeout,
+          `The transaction was not applied: it took too long${reason === '' ? '' : ` (${reason})`}`,
+          { outcome: 'aborted' }
+      )
+  }
+}

@@ -1,0 +1,103 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { ReadSet } from '../../core/model/read-set.ts'
+import { NO_LINE } from '../../core/model/read-set.ts'
+import { Overlay } from '../../database/overlay.ts'
+import { readsAt } from '../../database/read-tracker.ts'
+import type { Ending, Moment, Run, TransactionsHost } from './run.ts'
+
+/** Runs that share one entry of the log. */
+interface Entry {
+  /** Its outcome is theirs. */
+  readonly writers: Run[]
+  /** They write nothing, and have seen what it writes: their results hold if it commits. */
+  readonly readers: Run[]
+  readonly key: string
+  deadline: number
+}
+
+/** Calls share an entry if its deadline takes no more than this share of the time that one of them has left. */
+const DEADLINE_SHARE = 0.05
+
+/** For these, one run of a group may be refused, or all together be too much: then each tries by itself. */
+const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
+
+let links = 0
+
+/**
+ * Submits runs that were made one on the result of the other, in one round trip. The first entry has the reads of all,
+ * and each further one commits only right behind the one before. So each idempotency key and each deadline can have an
+ * entry of its own. Gives the ending of each run; null: it has to run again.
+ */
+export function commit (
+  host: TransactionsHost, runs: readonly Run[], moment: Moment, claimMs: number
+): Array<Promise<Ending | null>> {
+  const { entries, free } = toEntries(runs, moment, host.env.now())
+  const endings = free.map(run => end(run, run.result))
+  if (entries.length === 0) return endings
+  const reads = readsAt(runs.slice(free.length).map(({ view }) => view.reads), moment, claimMs)
+  const byRun = new Map<Run, Promise<Ending | null>>()
+  entries.forEach((entry, i) => {
+    const own: ReadSet = i === 0 ? reads : { line: NO_LINE, position: 0, keys: [], ranges: [], favourMs: 0 }
+    const linked = entries.length === 1 ? own : { ...own, link: { number: ++links, follows: i > 0 } }
+    const submitted = host.submit(operationsIn(entry), entry.key, linked, entry.deadline)
+    for (const run of entry.writers) byRun.set(run, endWriter(run, submitted, runs.length > 1))
+    for (const run of entry.readers) byRun.set(run, endReader(run, submitted))
+  })
+  return [...endings, ...runs.slice(free.length).map(run => byRun.get(run) as Promise<Ending | null>)]
+}
+
+/** `free`: the first runs, if they write nothing. What a snapshot shows was all there at one moment. */
+function toEntries (runs: readonly Run[], moment: Moment, now: number): { entries: Entry[], free: Run[] } {
+  const entries: Entry[] = []
+  const free: Run[] = []
+  for (const run of runs) {
+    const { idempotencyKey, deadline, isRepeated } = run.call
+    // One that has thrown has not taken effect, and may be called again.
+    const key = 'error' in run.result ? '' : idempotencyKey
+    const last = entries.at(-1)
+    const isReader = !run.writes && !isRepeated && (moment.snapshot !== null || (last !== undefined && key === ''))
+    if (isReader) (last?.readers ?? free).push(run)
+    else if (key === '' && last?.key === '' && isNear(deadline - now, last.deadline - now)) {
+      last.writers.push(run)
+      last.deadline = Math.min(last.deadline, deadline)
+    } else entries.push({ writers: [run], readers: [], key, deadline })
+  }
+  return { entries, free }
+}
+
+function isNear (leftMs: number, otherMs: number): boolean {
+  return leftMs === otherMs || Math.abs(leftMs - otherMs) <= DEADLINE_SHARE * Math.min(leftMs, otherMs)
+}
+
+function operationsIn ({ writers }: Entry): Parameters<TransactionsHost['submit']>[0] {
+  const [first] = writers as [Run]
+  if (writers.length === 1) return first.writes ? [...first.view.writes.operations] : []
+  const writes = new Overlay()
+  for (const run of writers) if (run.writes) writes.take(run.view.writes)
+  return [...writes.operations]
+}
+
+async function endWriter (run: Run, submitted: Promise<boolean>, isShared: boolean): Promise<Ending | null> {
+  try {
+    if (!await submitted) return await end(run, run.result)
+    run.discard('An earlier call has taken effect')
+    return await end(run, { value: undefined })
+  } catch (error) {
+    const { code, outcome } = error as Partial<ReplicatorError>
+    if (error instanceof ReplicatorError && error.code === codes.conflict) run.call.conflicts++
+    else if (isShared && outcome === 'aborted' && ofOne.has(code)) run.call.joins = false
+    else return await end(run, { error })
+    return run.discard()
+  }
+}
+
+/** It has written nothing, so it may run again whatever became of the entry, and need not outwait its own time. */
+async function endReader (run: Run, submitted: Promise<boolean>): Promise<Ending | null> {
+  const holds = await run.call.within(submitted).then(isRepeated => !isRepeated, () => false)
+  return holds ? await end(run, run.result) : run.discard()
+}
+
+async function end (run: Run, ending: Ending): Promise<Ending> {
+  await run.settle(ending)
+  return ending
+}

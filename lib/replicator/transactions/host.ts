@@ -1,0 +1,145 @@
+import type { AbstractSnapshot } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Core } from '../../core/core.ts'
+import { lineAt } from '../../core/model/lineage.ts'
+import type { Deadline, ReadSet } from '../../core/model/read-set.ts'
+import { hasExtras, NO_LINE, PROBE_POSITION, readBytes } from '../../core/model/read-set.ts'
+import type { Environment } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { reachLevel } from '../../node/reach-level.ts'
+import type { Node } from '../../node/node.ts'
+import type { Settings } from '../../config/options.ts'
+import { WRITE_ITEMS_MAX } from '../../wire/bytes.ts'
+import type { Lasting, Operation } from '../../wire/operations.ts'
+import { encodeOperations, OPERATIONS_MAX } from '../../wire/operations.ts'
+import type { Moment } from './run.ts'
+import { Transactions } from './transactions.ts'
+
+/** The newest state, for all transactions that begin while it is that. */
+class SharedMoment implements Moment {
+  readonly core: Core | null
+  readonly snapshot: AbstractSnapshot | null
+  readonly line: string
+  readonly position: number
+  readonly #node: Node
+  #users = 0
+
+  constructor (node: Node, snapshot: AbstractSnapshot | null) {
+    const { core } = node
+    this.#node = node
+    this.core = core
+    this.snapshot = snapshot
+    this.line = lineOf(core)
+    this.position = core?.applied ?? 0
+  }
+
+  get isNewest (): boolean {
+    return (
+      this.#users > 0 &&
+      this.position > this.#node.standing.repairedAt &&
+      this.core?.applied === this.position &&
+      lineAt(this.core.lineageApplied, this.position) === this.line
+    )
+  }
+
+  get isCurrent (): boolean {
+    return this.isNewest && this.#node.standing.passes
+  }
+
+  take (): this {
+    this.#users++
+    return this
+  }
+
+  release (): Promise<void> | null {
+    return --this.#users === 0 && this.snapshot !== null ? this.snapshot.close() : null
+  }
+}
+
+/** The transactions of a database that is replicated by `nodeOf()`, which may be another one later. */
+export function transactionsOf (db: AnyLevel, settings: Settings, env: Environment, nodeOf: () => Node): Transactions {
+  const { writeTimeoutMs, writeBytesMax, part } = settings
+  const hasSnapshots = db.supports.explicitSnapshots === true
+  let newest: SharedMoment | null = null
+  return new Transactions({
+    db,
+    env,
+    timeoutMs: writeTimeoutMs,
+    writeBytesMax,
+    part,
+    sync (isKeyed) {
+      const node = nodeOf()
+      const waiting = reachLevel(node, 'Transactions', 2)
+      if (!isKeyed || !node.standing.isObserver) return waiting
+      // An earlier call under this key may have taken effect, and an observer not know it yet.
+      return Promise.all([waiting, node.requests.sync()]).then(() => {})
+    },
+    moment () {
+      const node = nodeOf()
+      if (newest?.core !== node.core || !newest.isNewest) {
+        newest = new SharedMoment(node, hasSnapshots ? db.snapshot() : null)
+      }
+      return newest.take()
+    },
+    hasKey: key => nodeOf().core?.hasKey(key) === true,
+    waitingFor: () => nodeOf().waitingFor,
+    async probe ({ hashes, ranges, writes }, favourMs, deadline) {
+      const node = nodeOf()
+      const line = lineOf(node.core)
+      const copies = { keys: [...hashes], ranges: [...ranges], writes: [...writes] }
+      const reads = { line, position: PROBE_POSITION, favourMs, ...copies }
+      // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
+      const items = hashes.size + ranges.length + writes.length
+      if (items >= WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
+      const probed = node.requests.probe(reads, deadline)
+      return await probed.then(() => true, (error: ReplicatorError) => error.code !== codes.conflict)
+    },
+    async submit (operations, idempotencyKey, given, deadline) {
+      const reads = withDeadlines(given, operations)
+      if (operations.length > OPERATIONS_MAX) {
+        throw tooLarge(`writes ${operations.length} keys, and the limit is ${OPERATIONS_MAX}: split it`)
+      }
+      const read = reads.keys.length + reads.ranges.length
+      const extras = hasExtras(reads) ? 1 + (reads.deadlines?.length ?? 0) : 0
+      if (read + extras + operations.length > WRITE_ITEMS_MAX) {
+        throw tooLarge(
+          `has read ${read} keys and ranges, and the limit is ${WRITE_ITEMS_MAX}, with what it writes: ` +
+            'read a range instead of many keys'
+        )
+      }
+      const body = encodeOperations(operations)
+      const bytes = body.length + readBytes(reads)
+      if (bytes > writeBytesMax) {
+        throw tooLarge(
+          `takes ${bytes} bytes, with what it has read, and the limit is ${writeBytesMax}: ` +
+            'read a range instead of many keys, split it, or raise writeBytesMax (an observer writes at most 1 ' +
+            'MiB)'
+        )
+      }
+      return await nodeOf().requests.transact(
+        body,
+        idempotencyKey,
+        operations.some(({ type, lasts }: { type: string, lasts?: Lasting }) => type === 'put' && lasts === 'owned'),
+        reads,
+        deadline
+      )
+    }
+  })
+}
+
+/** Before the first entry that names the log, a transaction runs again. */
+function lineOf (core: Core | null): string {
+  return (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
+}
+
+function withDeadlines (reads: ReadSet, operations: readonly Operation[]): ReadSet {
+  const deadlines: Deadline[] = []
+  operations.forEach((operation, index) => {
+    if (operation.type === 'put' && operation.deadline !== undefined) deadlines.push({ index, age: operation.deadline })
+  })
+  return deadlines.length === 0 ? reads : { ...reads, deadlines }
+}
+
+function tooLarge (what: string): ReplicatorError {
+  return new ReplicatorError(codes.tooLarge, `The transaction ${what}`, { outcome: 'aborted' })
+}

@@ -1,0 +1,309 @@
+import type {
+  AbstractBatchOperation,
+  AbstractBatchOptions,
+  AbstractClearOptions,
+  AbstractDelOptions,
+  AbstractGetManyOptions,
+  AbstractGetOptions,
+  AbstractHasOptions,
+  AbstractIterator,
+  AbstractIteratorOptions,
+  AbstractKeyIterator,
+  AbstractKeyIteratorOptions,
+  AbstractPutOptions,
+  AbstractValueIterator,
+  AbstractValueIteratorOptions
+} from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { optionsOf, sublevelOptions } from '../../base/options.ts'
+import { assertWithin, keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { privateApi } from '../../database/private-api.ts'
+import { transactedKeysOf } from '../../database/transacted-keys.ts'
+import { TransactionStep } from '../../database/transaction-view.ts'
+import type { TransactionView } from '../../database/transaction-view.ts'
+import { sendAll, sendOne } from '../../database/write-calls.ts'
+import type { In } from '../../database/write-options.ts'
+import { assertNone } from '../../database/write-options.ts'
+import { tooManyOperations } from '../../database/too-large.ts'
+import { OPERATIONS_MAX } from '../../wire/operations.ts'
+import { HeapBudget } from './heap-budget.ts'
+
+/** Of its keys; `any` where that cannot be told. */
+export type KeyOf<T> = T extends AnyLevel<infer K, any> ? K : any
+export type ValueOf<T> = T extends AnyLevel<any, infer V> ? V : any
+
+/** What `timeLeft()` takes. */
+export interface TimeLeftOptions extends In<any, any> {
+  keyEncoding?: any
+}
+
+export const readTimeLeftOptions = optionsOf<TimeLeftOptions>('any argument')(sublevelOptions)
+
+/** A call on a database. Its options name no database any more. */
+type StepCall<Result> = (db: AnyLevel, options: any, step: TransactionStep) => Result
+
+/** Keys and values are those of the database. */
+export interface Here {
+  db?: undefined
+  sublevel?: undefined
+  keyEncoding?: undefined
+  valueEncoding?: undefined
+}
+
+/** Where keys and values need not be those of the database. */
+export type Elsewhere<K, V> =
+  { db: AnyLevel<K, V> } | { sublevel: AnyLevel<K, V> } | { keyEncoding: any } | { valueEncoding: any }
+
+/**
+ * The argument of a transaction's function. It reads one state of the database, with its own writes. The writes happen
+ * when the function has returned, all at once, or not at all. All methods take the options that those of a database
+ * take, and `db` or `sublevel`.
+ */
+export class Transaction<KDefault = any, VDefault = any> {
+  /** How often the function has been called, this time included. */
+  readonly attempt: number
+  readonly #db: AnyLevel
+  readonly #view: TransactionView
+  readonly #call: { readonly signal: AbortSignal }
+  /** Writes that have not arrived at the view yet. */
+  readonly #entering: Array<Promise<unknown>> = []
+  readonly #settling: Array<Promise<unknown>> = []
+  readonly #iterators: Array<{ close(): Promise<void> }> = []
+  /** Null, or resolves when all calls so far have arrived: those of a sublevel that is opening come late. */
+  #arriving: Promise<void> | null = null
+  /** A read waits for that: writes that are called later come behind it. */
+  #readsWait = false
+  #calls = 0
+  readonly #budget = new HeapBudget()
+  #refusal: Promise<never> | null = null
+
+  constructor (db: AnyLevel, view: TransactionView, attempt: number, call: { readonly signal: AbortSignal }) {
+    this.#db = db
+    this.#view = view
+    this.attempt = attempt
+    this.#call = call
+  }
+
+  /** For writes that are in bytes already. */
+  static viewOf (tx: Transaction): TransactionView {
+    return tx.#view
+  }
+
+  /** Aborts when no caller waits for the function any more. */
+  get signal (): AbortSignal {
+    return this.#call.signal
+  }
+
+  get<K = KDefault, V = VDefault>(key: K, options: AbstractGetOptions<K, V> & In<K, V> = {}): Promise<V | undefined> {
+    return this.#read(options, (db, options) => db.get(key, options))
+  }
+
+  getMany<K = KDefault, V = VDefault>(
+    keys: K[],
+    options: AbstractGetManyOptions<K, V> & In<K, V> = {}
+  ): Promise<Array<V | undefined>> {
+    return this.#read(options, (db, options) => db.getMany(keys, options))
+  }
+
+  has<K = KDefault>(key: K, options: AbstractHasOptions<K> & In<K, any> = {}): Promise<boolean> {
+    return this.#read(options, (db, options) => db.has(key, options))
+  }
+
+  hasMany<K = KDefault>(keys: K[], options: AbstractHasOptions<K> & In<K, any> = {}): Promise<boolean[]> {
+    return this.#read(options, (db, options) => db.hasMany(keys, options))
+  }
+
+  /** After how many milliseconds this key expires; null if it never does, or is absent. The key counts as read. */
+  timeLeft<K = KDefault>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
+    return this.#read(options, async (db, { keyEncoding }) => {
+      readTimeLeftOptions(options)
+      const bytes = keyBytesOf(db, this.#db, key, keyEncoding)
+      const [ttl] = await transactedKeysOf(this.#db).ttls(this.#view, [bytes])
+      if (ttl == null) return null
+      this.#view.tell(bytes, ttl)
+      return ttl.leftMs
+    })
+  }
+
+  iterator<K = KDefault, V = VDefault>(
+    options: AbstractIteratorOptions<K, V> & In<K, V> = {}
+  ): AbstractIterator<AnyLevel, K, V> {
+    return this.#iterate(options, (db, options) => db.iterator<K, V>(options))
+  }
+
+  keys<K = KDefault>(options: AbstractKeyIteratorOptions<K> & In<K, any> = {}): AbstractKeyIterator<AnyLevel, K> {
+    return this.#iterate(options, (db, options) => db.keys<K>(options))
+  }
+
+  values<K = KDefault, V = VDefault>(
+    options: AbstractValueIteratorOptions<K, V> & In<K, V> = {}
+  ): AbstractValueIterator<AnyLevel, K, V> {
+    return this.#iterate(options, (db, options) => db.values<K, V>(options))
+  }
+
+  /** Need not be awaited, like all that writes here: the transaction rejects if it fails. */
+  put (key: KDefault, value: VDefault, options?: AbstractPutOptions<KDefault, VDefault> & Here): Promise<void>
+  put<K, V>(key: K, value: V, options: AbstractPutOptions<K, V> & Elsewhere<K, V>): Promise<void>
+  put (key: any, value: any, options: AbstractPutOptions<any, any> & In<any, any> = {}): Promise<void> {
+    return this.#send(options, sendOne, { type: 'put', key, value })
+  }
+
+  del<K = KDefault>(key: K, options: AbstractDelOptions<K> & In<K, any> = {}): Promise<void> {
+    return this.#send(options, sendOne, { type: 'del', key })
+  }
+
+  batch<K = KDefault, V = VDefault>(
+    operations: Array<AbstractBatchOperation<any, K, V>>,
+    options: AbstractBatchOptions<K, V> & In<K, V> = {}
+  ): Promise<void> {
+    return this.#send(options, sendAll, operations)
+  }
+
+  /** Deletes all keys of a range that are there now, with the other writes: at once. */
+  clear<K = KDefault>(options: AbstractClearOptions<K> & In<K, any> = {}): Promise<void> {
+    const isLimited = (options?.limit ?? -1) >= 0
+    if (isLimited) this.#awaitOpening(options)
+    const before = this.#arriving
+    const cleared = this.#write(options, (db, others, step) => {
+      const options = { ...others, snapshot: step }
+      step.hideIn(options)
+      return before === null
+        ? db.clear(options)
+        : before.then(() => {
+          this.#view.assertOpen()
+          return db.clear(options)
+        })
+    })
+    // It counts the keys that are there now.
+    this.#readsWait ||= isLimited && this.#arriving !== null
+    return cleared
+  }
+
+  /**
+   * The function has returned. Resolves when all of its writes are known, null if they are; rejects if one is wrong.
+   */
+  finish (): Promise<void> | null {
+    return this.#entering.length === 0 ? null : this.#enter()
+  }
+
+  /** Null if nothing is open. */
+  close (): Promise<unknown> | null {
+    return this.#iterators.length === 0 ? null : Promise.all(this.#iterators.map(iterator => iterator.close()))
+  }
+
+  /** The transaction has ended, and the events of its writes are emitted. */
+  async settled (): Promise<void> {
+    for (const settling of this.#settling) await settling
+  }
+
+  async #enter (): Promise<void> {
+    // If the function has not awaited them, more may come meanwhile.
+    for (const entering of this.#entering) await entering
+  }
+
+  #read<Result>(options: In<any, any>, read: (db: AnyLevel, options: any) => Promise<Result>): Promise<Result> {
+    try {
+      this.#awaitOpening(options)
+      if (this.#arriving === null) return this.#step(options, reading(read)).result
+      this.#readsWait = true
+      return this.#arriving.then(() => this.#step(options, reading(read)).result)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #iterate<Iterator extends { close(): Promise<void> }>(
+    options: In<any, any>,
+    open: (db: AnyLevel, options: any) => Iterator
+  ): Iterator {
+    const { result } = this.#step(options, reading(open))
+    this.#awaitOpening(options)
+    this.#readsWait ||= this.#arriving !== null
+    this.#iterators.push(result)
+    return result
+  }
+
+  /** Null if there is room for a write. After one refusal, all writes share it, and take no more memory. */
+  #admit (operations: number): Promise<never> | null {
+    if (this.#refusal !== null) return this.#refusal
+    try {
+      if (operations > OPERATIONS_MAX) throw tooManyOperations(operations)
+      this.#budget.spend(operations)
+    } catch (error) {
+      this.#refusal = Promise.reject(error)
+      this.#refusal.catch(() => {})
+      this.#entering.push(this.#refusal)
+    }
+    return this.#refusal
+  }
+
+  #send (options: In<any, any>, send: typeof sendOne | typeof sendAll, what: any): Promise<void> {
+    const refusal = this.#admit(Array.isArray(what) ? what.length : 1)
+    if (refusal !== null) return refusal
+    const before = this.#arriving
+    const written = this.#write(options, (db, options, step) =>
+      send(privateApi(db), privateApi(this.#db), db, what, options, step)
+    )
+    // One that has not arrived may read: for a condition, or for `keepTtl`.
+    this.#readsWait ||= this.#arriving !== before
+    return written
+  }
+
+  #write (options: In<any, any>, write: StepCall<Promise<void>>): Promise<void> {
+    try {
+      const { step, result } = this.#step(options, write)
+      // Its own promise settles with the transaction.
+      this.#settling.push(result.catch(() => {}))
+      if (step.hasEntered) return Promise.resolve()
+      const entering = new Promise<void>((resolve, reject) => {
+        step.onEnter = resolve
+        result.then(resolve, reject)
+      })
+      this.#entering.push(entering)
+      this.#await(entering)
+      return entering
+    } catch (error) {
+      const rejected = Promise.reject(error)
+      // A function that runs on after its time need not know, and its caller does.
+      const isOpen = this.#view.ending === null
+      if (isOpen) this.#entering.push(rejected)
+      if (isOpen || this.signal.aborted) rejected.catch(() => {})
+      return rejected
+    }
+  }
+
+  #await (what: Promise<unknown>): void {
+    const arriving = Promise.allSettled([this.#arriving, what]).then(() => {
+      if (this.#arriving !== arriving) return
+      this.#arriving = null
+      this.#readsWait = false
+    })
+    this.#arriving = arriving
+  }
+
+  /** A sublevel that is opening reads only then, and must not see what is written through another object meanwhile. */
+  #awaitOpening (options: In<any, any>): void {
+    const db: AnyLevel | undefined = namedIn(options)
+    if (db?.status === 'opening') this.#await(db.open({ passive: true }))
+  }
+
+  #step<Result>(
+    { db: named, sublevel, ...options }: In<any, any>,
+    call: StepCall<Result>
+  ): { step: TransactionStep, result: Result } {
+    this.#view.assertOpen()
+    const db: AnyLevel = namedIn({ db: named, sublevel }) ?? this.#db
+    assertWithin(db, this.#db)
+    assertNone(options, ['snapshot'], 'A call in a transaction', 'all of them read that of the transaction')
+    assertNone(options, ['idempotencyKey'], 'A call in a transaction', 'give it to transaction()')
+    const step = new TransactionStep(this.#view, ++this.#calls, this.#arriving, this.#readsWait)
+    return { step, result: call(db, options, step) }
+  }
+}
+
+function reading<Result> (read: (db: AnyLevel, options: any) => Result): StepCall<Result> {
+  return (db, options, step) => {
+    if (options.ifAbsent != null || options.ifValue != null) throw new TypeError('A read takes no condition')
+    return read(db, { ...options, snapshot: step })
+  }
+}

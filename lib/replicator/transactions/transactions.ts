@@ -1,0 +1,101 @@
+import { captureContext } from '../../base/context.ts'
+import { Call } from './call.ts'
+import type { TransactionOptions } from './call.ts'
+import { commit } from './commit.ts'
+import type { LaneHost, Waiting } from './lane.ts'
+import { Lane } from './lane.ts'
+import type { Ending, TransactionsHost } from './run.ts'
+import { begin, Run } from './run.ts'
+import type { Transaction } from './transaction.ts'
+
+/** Keys that several have contended for are wanted again soon: for so long, new calls queue for them at once. */
+const LINGER_MS = 50
+/** Beyond this, calls that do not contend with each other share a lane. */
+const LANES_MAX = 128
+
+/**
+ * Runs transactions optimistically, without locks: each on a state of its own; then the coordinator checks whether its
+ * reads still hold. Those that conflict, or want the keys of those, queue in lanes. See `spec/protocol.md`,
+ * "Transactions".
+ */
+export class Transactions implements LaneHost {
+  readonly host: TransactionsHost
+  tripMs = 0
+  /** Under way. */
+  readonly #calls = new Set<Call>()
+  /** The oldest first. */
+  #lanes: Lane[] = []
+  #count = 0
+
+  constructor (host: TransactionsHost) {
+    this.host = host
+  }
+
+  async run (fn: (tx: Transaction) => unknown, options: TransactionOptions): Promise<unknown> {
+    const call = new Call(this.host.env, fn, options, this.host.timeoutMs, this.host.waitingFor)
+    const age = this.next()
+    this.#calls.add(call)
+    try {
+      const first = await this.runAlone(call, true)
+      const ending = first instanceof Run ? await this.#again(first, age) : first
+      if ('error' in ending) throw ending.error
+      return ending.value
+    } finally {
+      call.close()
+      this.#calls.delete(call)
+    }
+  }
+
+  /** The database is not replicated from here on: what a function writes yet would get into it alone. */
+  end (error: Error): void {
+    for (const call of this.#calls) call.end(error)
+  }
+
+  next (): number { return ++this.#count }
+
+  enter (waiting: Waiting, run: Run): void {
+    waiting.call.interrupts(error => { waiting.resolve({ error }) })
+    if (waiting.call.isOver) return
+    waiting.footprint = run.footprint
+    const [lane = this.#newLane(), ...others] = this.#lanesOf(run)
+    lane.add(waiting)
+    for (const other of others) lane.absorb(other)
+  }
+
+  async runAlone (call: Call, isFirst: boolean): Promise<Ending | Run> {
+    const moment = await begin(this.host, call)
+    const run = call.context(() => new Run(call, this.host, moment, null))
+    try {
+      await run.done
+      // It does not overtake older calls.
+      if (isFirst && run.writes && this.#lanesOf(run).length > 0) return run.discard() ?? run
+      const submitted = this.host.env.now()
+      const ending = await commit(this.host, [run], moment, 0)[0] ?? null
+      if (ending === null) this.tripMs = this.host.env.now() - submitted
+      return ending ?? run
+    } finally {
+      const releasing = moment.release()
+      if (releasing !== null) await releasing
+    }
+  }
+
+  #again (run: Run, age: number): Promise<Ending> {
+    const { call, footprint } = run
+    call.context = captureContext()
+    return new Promise(resolve => { this.enter({ call, age, entered: 0, footprint, resolve }, run) })
+  }
+
+  #lanesOf (run: Run): Lane[] {
+    if (this.#lanes.length === 0) return []
+    const since = this.host.env.now() - LINGER_MS
+    this.#lanes = this.#lanes.filter(({ idleSince }) => idleSince === null || idleSince > since)
+    return this.#lanes.filter(lane => lane.footprint.overlaps(run.footprint))
+  }
+
+  #newLane (): Lane {
+    if (this.#lanes.length >= LANES_MAX) return this.#lanes[this.next() % LANES_MAX] as Lane
+    const lane = new Lane(this)
+    this.#lanes.push(lane)
+    return lane
+  }
+}

@@ -1,0 +1,210 @@
+import { readFile } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
+import * as http from 'node:http'
+import * as https from 'node:https'
+import { codes, secondsOf } from '../../../base/errors.ts'
+import type { Bytes, Failure, Replies, RouteName } from '../../../add-ons/monitor/admin/protocol.ts'
+import { adminLimits, changingRoutes, CONTENT_TYPE, TOKEN_HEADER } from '../../../add-ons/monitor/admin/protocol.ts'
+import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
+import { explainRequestError, loginOf, withoutLogin } from '../../../add-ons/monitor/ask.ts'
+import { monitorAt } from '../ask-monitor.ts'
+import type { Given } from '../command.ts'
+import { AdminError, UsageError } from '../command.ts'
+import { printableInLine } from '../printable.ts'
+
+const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
+const CONNECT_MS = 10_000
+/** The largest write of a node, if JSON has to escape each byte. */
+const LINE_LENGTH_MAX = 160 * 2 ** 20
+
+/** No option takes the token itself, since a list of processes shows the command line. */
+export const tokenOption = {
+  'token-file': { value: 'FILE', what: `has the admin token (default: the variable ${TOKEN_VARIABLE})` }
+} as const
+
+export const nodeHelp = "NODE is the address of a monitor that has the option 'adminToken', like db1:9000."
+
+type Line<Route extends RouteName> = Replies[Route][0]
+type End<Route extends RouteName> = Replies[Route][1]
+
+/** The admin routes of one node. The token goes to the address that was typed, and nowhere else. */
+export class Client {
+  /** For people. */
+  readonly label: string
+  readonly #url: URL
+  readonly #token: string
+  readonly #outcomeOfReads: 'aborted' | undefined
+
+  static async of (text: string, options: Given<typeof tokenOption>): Promise<Client> {
+    return new Client(monitorAt(text), await tokenOf(options['token-file']), undefined)
+  }
+
+  /** For a command that changes something: if a read before that fails, nothing was changed. */
+  static async forChange (text: string, options: Given<typeof tokenOption>): Promise<Client> {
+    return new Client(monitorAt(text), await tokenOf(options['token-file']), 'aborted')
+  }
+
+  private constructor (url: URL, token: string, outcomeOfReads: 'aborted' | undefined) {
+    this.label = withoutLogin(url).href.replace(/\/$/, '')
+    this.#url = url
+    this.#token = token
+    this.#outcomeOfReads = outcomeOfReads
+  }
+
+  async call<Route extends RouteName> (
+    route: Route, fields: object, onLine: (line: Line<Route>) => void = () => {}
+  ): Promise<End<Route>> {
+    const reply = this.stream(route, fields)
+    for (;;) {
+      const { done, value } = await reply.next()
+      if (done === true) return value
+      for (const line of value) onLine(line)
+    }
+  }
+
+  /** The lines of the reply, some at a time, as fast as the caller takes them. Throws unless its end arrives. */
+  async * stream<Route extends RouteName> (
+    route: Route, fields: object
+  ): AsyncGenerator<Array<Line<Route>>, End<Route>, void> {
+    let response: IncomingMessage | undefined
+    try {
+      response = await this.#request(route, Buffer.from(JSON.stringify(fields)))
+      assertIsAdmin(response)
+      for await (const texts of linesOf(response)) {
+        const lines = texts.map(parse)
+        const { end, error } = lines.at(-1) as { end?: End<Route>, error?: Failure }
+        if (end !== undefined || error !== undefined) lines.pop()
+        if (lines.length > 0) yield lines as Array<Line<Route>>
+        if (error !== undefined) throw response.statusCode === 200 ? new AdminError(error) : refused(error)
+        if (end !== undefined) return end
+      }
+      throw cut('its answer broke off')
+    } catch (error) {
+      const { message, code, outcome } = error as AdminError
+      throw new AdminError({
+        message: `${this.label}: ${printableInLine(inCommandTerms(String(message)))}`,
+        code,
+        outcome: !changingRoutes.has(route) ? this.#outcomeOfReads : outcome === 'aborted' ? outcome : 'unknown'
+      })
+    } finally {
+      response?.destroy()
+    }
+  }
+
+  /** On a connection of its own: one that was kept may be dead, and leave the outcome of a write unknown. */
+  async #request (route: RouteName, body: Buffer): Promise<IncomingMessage> {
+    if (body.length > adminLimits.requestBytes) {
+      throw refused({ code: codes.tooLarge, message: `an admin request has at most ${adminLimits.requestBytes} bytes` })
+    }
+    const url = withoutLogin(this.#url)
+    url.pathname = `${url.pathname.replace(/\/$/, '')}/admin/${route}`
+    const isSecure = url.protocol === 'https:'
+    const headers = { ...loginOf(this.#url), [TOKEN_HEADER]: this.#token, 'content-type': CONTENT_TYPE }
+    return await new Promise((resolve, reject) => {
+      let isConnected = false
+      const request = (isSecure ? https : http)
+        .request(url, { method: 'POST', headers, agent: false, timeout: CONNECT_MS })
+      request.on('socket', socket => {
+        socket.once(isSecure ? 'secureConnect' : 'connect', () => {
+          isConnected = true
+          socket.setTimeout(adminLimits.silenceMs)
+        })
+      })
+      request.on('timeout', () => { request.destroy(silent(isConnected ? adminLimits.silenceMs : CONNECT_MS)) })
+      request.on('error', ({ message, code }: NodeJS.ErrnoException) => {
+        const failure = { message: explainRequestError({ message, code }), code }
+        reject(isConnected ? new AdminError(failure) : refused(failure))
+      })
+      request.on('response', response => {
+        // From here on, the connection also rests while nobody reads our output.
+        response.socket.setTimeout(0)
+        resolve(response)
+      })
+      request.end(body)
+    })
+  }
+}
+
+async function tokenOf (file: string | undefined): Promise<string> {
+  const given = file === undefined
+    ? process.env[TOKEN_VARIABLE]
+    : await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
+      // Not its name: that may be the token, given by mistake.
+      throw new UsageError(`The file of --token-file could not be read (${code})`)
+    })
+  if (given === undefined) {
+    throw new UsageError(`This needs the node's admin token: set ${TOKEN_VARIABLE}, or add --token-file FILE`)
+  }
+  const token = readToken(given)
+  if (token === null) throw new UsageError(`${file ?? TOKEN_VARIABLE} must have ${TOKEN_RULE}`)
+  return token
+}
+
+/** Throws if something else has answered. */
+function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: IncomingMessage): void {
+  if (statusCode >= 300 && statusCode < 400) {
+    throw refused({ message: 'it redirects to another address: give that one' })
+  }
+  if (headers['content-type']?.startsWith(CONTENT_TYPE) === true) return
+  const message = statusCode === 404
+    ? "there are no admin routes: check the path of the monitor, and that the program gives it an 'adminToken'"
+    : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
+  // A proxy that gives up may have passed the request on.
+  throw statusCode >= 400 && statusCode < 500 && statusCode !== 408 ? refused({ message }) : new AdminError({ message })
+}
+
+/** Whole lines that are not empty. */
+async function * linesOf (response: IncomingMessage): AsyncGenerator<string[], void, void> {
+  const chunks = response.setEncoding('utf8')[Symbol.asyncIterator]() as AsyncIterator<string>
+  for (let rest = ''; ;) {
+    const timer = setTimeout(() => { response.destroy(silent(adminLimits.silenceMs)) }, adminLimits.silenceMs)
+    const { done, value } = await chunks.next()
+      .catch((error: Error) => { throw error instanceof AdminError ? error : cut('its answer broke off') })
+      .finally(() => { clearTimeout(timer) })
+    if (done === true) return
+    const lines = value.split('\n')
+    lines[0] = rest + (lines[0] as string)
+    rest = lines.pop() as string
+    if (rest.length > LINE_LENGTH_MAX) throw foreign()
+    const whole = lines.filter(line => line !== '')
+    if (whole.length > 0) yield whole
+  }
+}
+
+function parse (line: string): object {
+  try {
+    return Object(JSON.parse(line))
+  } catch {
+    throw foreign()
+  }
+}
+
+/** The library's messages name its calls and options. */
+function inCommandTerms (message: string): string {
+  return message
+    .replaceAll('say force: true', 'add --force')
+    .replaceAll('see stats().members', "see 'quorum-level members'")
+    .replaceAll('call recover() on', "run 'quorum-level recover' with")
+    .replaceAll("The option 'since'", '--since')
+}
+
+function refused (failure: Failure): AdminError {
+  return new AdminError({ ...failure, outcome: 'aborted' })
+}
+
+function cut (message: string): AdminError {
+  return new AdminError({ code: codes.connectionLost, message })
+}
+
+function silent (ms: number): AdminError {
+  return cut(`no answer for ${secondsOf(ms)}`)
+}
+
+function foreign (): AdminError {
+  return new AdminError({ code: codes.protocol, message: 'what answers there is no admin route' })
+}
+
+/** Bytes, as a request has them. Not as text: JSON takes six characters for some bytes. */
+export function base64 (bytes: Uint8Array): Bytes {
+  return { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') }
+}

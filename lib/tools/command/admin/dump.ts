@@ -1,0 +1,93 @@
+import { randomBytes } from 'node:crypto'
+import { open, realpath, rename, stat } from 'node:fs/promises'
+import { size } from '../../../add-ons/monitor/format.ts'
+import type { Given } from '../command.ts'
+import { command, UsageError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { printableJson } from '../printable.ts'
+import { confirm, counted, yesOption } from './confirm.ts'
+import { boundOptions, keyOptions, Keys } from './keys.ts'
+import { sourceHelp, sourceOptions, withData } from './source.ts'
+import { withTemporary } from './temporary.ts'
+
+const dumpOptions = { ...boundOptions, ...keyOptions, ...yesOption, ...sourceOptions } as const
+
+interface Dumped {
+  entries: number
+  bytes: number
+}
+
+export const dump = command({
+  summary: 'Exports a range from one snapshot, as one line of JSON per entry.',
+  notes: `${sourceHelp} FILE appears only when it is complete. Without it, the lines go to standard output.`,
+  words: 'NODE [FILE]',
+  options: dumpOptions,
+  examples: [
+    ['dump db1:9000 shop.ndjson', 'everything'],
+    ['dump ./db1 --sublevel users | gzip > users.ndjson.gz', 'one sublevel, from a stopped node']
+  ],
+  async run ([node = '', file = '-'], options, output) {
+    const keys = new Keys(options)
+    const exportTo = exporter(node, keys, options, output, file !== '-')
+    if (file === '-') {
+      await exportTo(async text => { await output.write(text) }).catch(async (error: Error) => {
+        // A pipeline hides the exit code. No load takes this line.
+        if (!output.isTerminal) await output.write(`${printableJson({ error: 'This dump is incomplete' })}\n`)
+        throw error
+      })
+      return true
+    }
+    const there = await stat(file).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error
+    })
+    if (there?.isFile() === false) throw new UsageError(`${file} is no regular file: leave it out, and use > instead`)
+    if (there !== undefined && !await confirm(output, `This replaces ${file} (${size(there.size)})`, options.yes)) {
+      return false
+    }
+    const { entries, bytes } = await intoFile(there === undefined ? file : await realpath(file), exportTo)
+    await output.tell({ file, entries, bytes }, `${file} has ${counted(entries, 'entry', 'entries')} (${size(bytes)})`)
+    return true
+  }
+})
+
+type Exporter = (write: (text: string) => Promise<void>) => Promise<Dumped>
+
+function exporter (
+  node: string, keys: Keys, options: Given<typeof dumpOptions>, output: Output, isFile: boolean
+): Exporter {
+  const range = keys.range(options)
+  return async write => await withData(node, options, output, async data => {
+    const dumped = { entries: 0, bytes: 0 }
+    for await (const entries of data.scan({ range })) {
+      const text = entries.map(({ key, value }) => `${printableJson({ key: keys.local(key), value })}\n`).join('')
+      await write(text)
+      dumped.entries += entries.length
+      dumped.bytes += Buffer.byteLength(text)
+      if (!isFile && output.isTerminal) continue
+      output.count(() => `${counted(dumped.entries, 'entry', 'entries')}, ${size(dumped.bytes)}`)
+    }
+    return dumped
+  })
+}
+
+/** The file gets its name when all of it is on the disk. Only its owner can read it. */
+async function intoFile (path: string, exportTo: Exporter): Promise<Dumped> {
+  const partial = `${path}.${randomBytes(4).toString('hex')}.partial`
+  const file = await open(partial, 'wx', 0o600).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new UsageError(`${path} cannot be created (${code})`)
+  })
+  return await withTemporary(partial, async () => {
+    let dumped: Dumped
+    try {
+      dumped = await exportTo(async text => { await file.writeFile(text) })
+      await file.sync()
+    } catch (error) {
+      (error as Error).message = `${path} was not written: ${(error as Error).message}`
+      throw error
+    } finally {
+      await file.close()
+    }
+    await rename(partial, path)
+    return dumped
+  })
+}

@@ -1,0 +1,187 @@
+/** Keys, values and ranges as people type and read them. */
+import { toJson } from '../../../add-ons/archive/dump.ts'
+import type { Bytes } from '../../../add-ons/monitor/admin/protocol.ts'
+import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
+import type { Given } from '../command.ts'
+import { UsageError } from '../command.ts'
+import { printable, printableInLine } from '../printable.ts'
+import { base64 } from './client.ts'
+
+export const sublevelOption = {
+  sublevel: { value: 'NAME', many: true, what: 'keys are those of this sublevel; repeat it for a nested one' }
+} as const
+
+export const keyOptions = {
+  ...sublevelOption,
+  'key-encoding': { value: 'NAME', what: 'how keys are typed and shown: utf8 (default), hex or base64' }
+} as const
+
+export const valueOption = {
+  'value-encoding': { value: 'NAME', what: 'the same for values' }
+} as const
+
+export const boundOptions = {
+  prefix: { value: 'KEY', once: true, what: 'only keys that begin with this' },
+  gt: { value: 'KEY', once: true, what: 'only keys after this one' },
+  gte: { value: 'KEY', once: true, what: 'only from this key on' },
+  lt: { value: 'KEY', once: true, what: 'only keys before this one' },
+  lte: { value: 'KEY', once: true, what: 'only up to this key' }
+} as const
+
+type Bounds = Given<typeof boundOptions>
+
+/** In keys of the whole database. Without `lt`, it has no end. */
+export interface Range {
+  readonly gte: Buffer
+  readonly lt: Buffer | undefined
+}
+
+/** How bytes are typed and shown. */
+export class Encoding {
+  readonly #name: 'utf8' | 'hex' | 'base64'
+
+  constructor (option: string, name = 'utf8') {
+    const known = name.toLowerCase().replace('-', '')
+    if (known !== 'utf8' && known !== 'hex' && known !== 'base64') {
+      throw new UsageError(`--${option} takes utf8, hex or base64, not '${name}'`)
+    }
+    this.#name = known
+  }
+
+  read (text: string): Buffer {
+    if (this.#name === 'utf8') return Buffer.from(text)
+    const isHex = this.#name === 'hex'
+    const digits = (isHex ? text.replace(/^0x/i, '') : text.replace(/={1,2}\s*$/, '')).replace(/\s/g, '')
+    // The decoder would skip what it does not know, and give another key.
+    const isWrong = isHex
+      ? /[^\da-f]/i.test(digits) || digits.length % 2 === 1
+      : /[^\w+/-]/.test(digits) || digits.length % 4 === 1
+    if (isWrong) throw new UsageError(`${shortened(`'${text}'`)} is not ${this.#name}`)
+    return Buffer.from(digits, this.#name)
+  }
+
+  /** For programs. */
+  json (bytes: Bytes): Bytes {
+    return this.#name === 'utf8' ? bytes : bytesOf(bytes).toString(this.#name)
+  }
+
+  /** For people, in one line. Anything but plain text is in quotes, with escapes. */
+  show (bytes: Bytes): string {
+    const json = this.json(bytes)
+    if (typeof json !== 'string') return quoted(bytesOf(json).toString('latin1'), true)
+    return json !== '' && !/^["\s]|\s$/.test(json) && printableInLine(json) === json ? json : quoted(json, false)
+  }
+
+  /** The same, but text may have several lines, and quotes of its own. */
+  showWhole (bytes: Bytes): string {
+    const json = this.json(bytes)
+    return typeof json === 'string' && printable(json) === json ? json : this.show(bytes)
+  }
+}
+
+/** The keys of the database, or of a sublevel. */
+export class Keys {
+  readonly encoding: Encoding
+  readonly #names: readonly string[]
+  /** ASCII. */
+  readonly #prefix: string
+
+  constructor (options: Given<typeof sublevelOption> & Partial<Given<typeof keyOptions>>) {
+    const { sublevel: names, 'key-encoding': encoding } = options
+    this.encoding = new Encoding('key-encoding', encoding)
+    // As abstract-level does.
+    this.#names = names.map(name => name.replace(/^!+|!+$/g, ''))
+    const wrong = this.#names.find(name => !/^[#-~]+$/.test(name))
+    if (wrong !== undefined) {
+      throw new UsageError(
+        `The name of a sublevel has the ASCII characters from # to ~, not '${wrong}'. ` +
+          'For a nested one, repeat --sublevel'
+      )
+    }
+    this.#prefix = this.#names.map(name => `!${name}!`).join('')
+  }
+
+  /** To follow what is said of keys: empty, or ` in the sublevel users`. */
+  get where (): string {
+    return this.#names.length === 0 ? '' : ` in the sublevel ${this.#names.join(' > ')}`
+  }
+
+  /** The key in the whole database. */
+  read (text: string): Buffer {
+    return this.prefixed(this.encoding.read(text))
+  }
+
+  prefixed (key: string | Uint8Array): Buffer {
+    return Buffer.concat([Buffer.from(this.#prefix), Buffer.from(key)])
+  }
+
+  /** A key of the whole database, without the prefix of the sublevel. */
+  local (key: Bytes): Bytes {
+    const { length } = this.#prefix
+    return length === 0 ? key : typeof key === 'string' ? key.slice(length) : toJson(bytesOf(key).subarray(length))
+  }
+
+  /** For a message. */
+  describe (key: Uint8Array): string {
+    return shortened(this.encoding.show(this.local(toJson(key)))) + this.where
+  }
+
+  /** All bounds hold together. */
+  range ({ prefix, gt, gte, lt, lte }: Bounds): Range {
+    const read = (text: string | undefined): Buffer | undefined => text === undefined ? text : this.read(text)
+    const next = (key: Buffer | undefined): Buffer | undefined => key && Buffer.concat([key, Buffer.of(0)])
+    const sorted = (...keys: Array<Buffer | undefined>): Buffer[] =>
+      keys.filter(key => key !== undefined).sort(Buffer.compare)
+    const first = this.read(prefix ?? '')
+    return {
+      gte: sorted(first, read(gte), next(read(gt))).at(-1) as Buffer,
+      lt: sorted(endOf(first), read(lt), next(read(lte)))[0]
+    }
+  }
+
+  /** For a command that changes a range: an empty bound may stand for all keys, and is mostly an unset variable. */
+  refuseEmptyBound (bounds: Bounds, advice: string): void {
+    for (const name of Object.keys(boundOptions) as Array<keyof Bounds>) {
+      const text = bounds[name]
+      if (text !== undefined && this.encoding.read(text).length === 0) {
+        throw new UsageError(`--${name} is empty. ${advice}`)
+      }
+    }
+  }
+
+  /** For a message: empty, or like ` with the prefix a/ in the sublevel users`. */
+  describeRange (bounds: Bounds): string {
+    const words = { prefix: 'with the prefix', gt: 'after', gte: 'from', lt: 'before', lte: 'up to' }
+    const parts = Object.entries(words).flatMap(([bound, word]) => {
+      const text = bounds[bound as keyof Bounds]
+      return text === undefined ? [] : [` ${word} ${shortened(this.encoding.show(toJson(this.encoding.read(text))))}`]
+    })
+    return parts.join('') + this.where
+  }
+}
+
+/** As a request has it. */
+export function rangeFields ({ gte, lt }: Range): object {
+  return { gte: gte.length === 0 ? undefined : base64(gte), lt: lt && base64(lt) }
+}
+
+export function shortened (text: string): string {
+  const start = [...text.slice(0, 200)].slice(0, 100).join('')
+  return start === text ? text : `${start}…`
+}
+
+/** The first key after all that begin with `prefix`. */
+function endOf (prefix: Buffer): Buffer | undefined {
+  let length = prefix.length
+  while (prefix[length - 1] === 0xff) length--
+  if (length === 0) return undefined
+  return Buffer.concat([prefix.subarray(0, length - 1), Buffer.of(prefix.readUint8(length - 1) + 1)])
+}
+
+const escapes: Readonly<Record<string, string>> = { '"': '\\"', '\\': '\\\\', '\n': '\\n', '\r': '\\r', '\t': '\\t' }
+
+/** `isBinary`: each character stands for a byte. */
+function quoted (text: string, isBinary: boolean): string {
+  const escaped = printableInLine(text.replace(/["\\\n\r\t]/g, char => escapes[char] as string))
+  return `"${isBinary ? escaped.replace(/[^ -~]/g, char => `\\x${char.charCodeAt(0).toString(16)}`) : escaped}"`
+}

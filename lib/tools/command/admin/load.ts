@@ -1,0 +1,93 @@
+import { createReadStream } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import { Batches } from '../../../add-ons/archive/batches.ts'
+import { readEntries } from '../../../add-ons/archive/entries.ts'
+import type { Put } from '../../../add-ons/monitor/admin/protocol.ts'
+import { AdminError, command, UsageError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { afterPart, confirm, counted, yesOption } from './confirm.ts'
+import { Keys, sublevelOption } from './keys.ts'
+
+export const load = command({
+  summary: 'Imports a dump into the running cluster.',
+  notes: `${nodeHelp} FILE is checked whole before the first write; - is standard input, which cannot be. ` +
+    'A load is not atomic: repeat it if it is interrupted.',
+  words: 'NODE FILE',
+  options: {
+    ...sublevelOption,
+    'if-absent': { what: 'keep the keys that exist' },
+    ...yesOption,
+    ...tokenOption
+  },
+  examples: [
+    ['load db1:9000 users.ndjson --sublevel users --if-absent', 'only what is missing'],
+    ['load db1:9000 - --yes < shop.ndjson', 'from standard input']
+  ],
+  async run ([node = '', file = ''], options, output) {
+    const [keys, client] = [new Keys(options), await Client.forChange(node, options)]
+    const ifAbsent = options['if-absent']
+    const name = file === '-' ? 'standard input' : file
+    if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')
+    // A wrong address or token shows before a large file is read.
+    await client.call('members', {})
+    const checked = file === '-' ? null : await check(file, output)
+    const what = checked === null ? 'the entries' : entriesText(checked.entries)
+    const plan = `This writes ${what} of ${name}${keys.where} on ${client.label}, ` +
+      `and ${ifAbsent ? 'keeps' : 'overwrites'} the keys that exist`
+    if (!await confirm(output, plan, options.yes || checked?.entries === 0)) return false
+
+    let [entries, written] = [0, 0]
+    const batches = new Batches<Put>({
+      async batch (entries) {
+        const end = await client.call('put', { entries, ifAbsent })
+        written += end.written
+      }
+    })
+    try {
+      for await (const entry of readEntries(file === '-' ? output.input : createReadStream(file))) {
+        const [key, value] = [keys.prefixed(entry.key), Buffer.from(entry.value)]
+        const flushed = batches.add({ key: base64(key), value: base64(value) }, key.length + value.length)
+        entries++
+        if (flushed === null) continue
+        await flushed
+        if (checked === null) output.count(() => entriesText(entries))
+        else output.progress('loading', Math.min(1, entries / checked.entries))
+      }
+      await batches.flush()
+    } catch (error) {
+      throw afterPart(named(error, name), written, `it wrote ${entriesText(written)}`)
+    }
+    const kept = entries === written ? '' : `, and kept ${counted(entries - written, 'key')} that existed`
+    await output.tell({ entries, written }, `Wrote ${entriesText(written)}${kept}`)
+    return true
+  }
+})
+
+/** Throws if an entry is wrong. Null for a pipe, which can be read only once. */
+async function check (file: string, output: Output): Promise<{ entries: number } | null> {
+  const found = await stat(file).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new UsageError(`${file} cannot be read (${code})`)
+  })
+  if (found.isDirectory()) throw new UsageError(`${file} is a directory: 'quorum-level dump' makes a file of it`)
+  if (!found.isFile()) return null
+  let [entries, shown] = [0, 0]
+  try {
+    for await (const { bytes } of readEntries(createReadStream(file))) {
+      entries++
+      if (bytes > shown) output.progress('checking', Math.min(1, (shown = bytes) / found.size))
+    }
+  } catch (error) {
+    throw named(error, file)
+  }
+  return { entries }
+}
+
+function named (error: unknown, name: string): unknown {
+  if (!(error instanceof SyntaxError)) return error
+  return new AdminError({ message: `In ${name}, ${error.message}`, outcome: 'aborted' })
+}
+
+function entriesText (count: number): string {
+  return counted(count, 'entry', 'entries')
+}

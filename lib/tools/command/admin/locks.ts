@@ -1,0 +1,24 @@
+import type { HeldLock } from '../../../add-ons/monitor/admin/protocol.ts'
+import { command } from '../command.ts'
+import { formatTable } from '../table.ts'
+import { Client, nodeHelp, tokenOption } from './client.ts'
+import { labelOf } from './members.ts'
+
+export const locks = command({
+  summary: 'Which node holds each lock, and how many callers wait for it.',
+  notes: `${nodeHelp} A lock passes on when its holder releases it or shuts down, and some seconds after a crash.`,
+  words: 'NODE',
+  options: tokenOption,
+  examples: [['locks db1:9000', 'where the nightly job runs']],
+  async run ([node = ''], options, output) {
+    const held: HeldLock[] = []
+    await (await Client.of(node, options)).call('locks', {}, lock => { held.push(lock) })
+    if (output.isJson) for (const lock of held) await output.tell(lock, '')
+    else if (held.length === 0) await output.tell(null, 'No lock is held')
+    else {
+      const rows = held.map(({ name, holder, waiting }) => [holder && labelOf(holder), waiting, name])
+      await output.tell(null, formatTable(['holder', 'waiting', 'lock'], rows, Infinity))
+    }
+    return true
+  }
+})

@@ -1,0 +1,48 @@
+import { buffer } from 'node:stream/consumers'
+import { toJson } from '../../../add-ons/archive/dump.ts'
+import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
+import { duration } from '../../../add-ons/monitor/format.ts'
+import { command, durationOf } from '../command.ts'
+import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { confirm, yesOption } from './confirm.ts'
+import { dataOf } from './data.ts'
+import { Encoding, keyOptions, Keys, shortened, valueOption } from './keys.ts'
+
+export const put = command({
+  summary: 'Writes a key. It asks before it replaces a value.',
+  notes: `${nodeHelp} The VALUE - is standard input, to its last byte.`,
+  words: 'NODE KEY VALUE',
+  options: {
+    ...keyOptions,
+    ...valueOption,
+    ttl: { value: 'TIME', what: 'the key expires after this: 90s, 15m, 12h, 30d, 8w' },
+    'if-absent': { what: 'only if there is no such key; else the exit code is 1' },
+    ...yesOption,
+    ...tokenOption
+  },
+  examples: [
+    ['put db1:9000 maintenance on --ttl 30m', 'a flag for half an hour'],
+    ['put db1:9000 ann - --sublevel photos --yes < ann.jpg', 'a file as the value']
+  ],
+  async run ([node = '', keyText = '', valueText = ''], options, output) {
+    const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
+    const [key, ttlMs, ifAbsent] = [keys.read(keyText), durationOf('ttl', options.ttl), options['if-absent']]
+    const client = await Client.forChange(node, options)
+    const input = valueText === '-' ? await buffer(output.input as AsyncIterable<Uint8Array>) : null
+    const isRaw = input !== null && options['value-encoding'] === undefined
+    const value = isRaw ? input : values.read(input?.toString() ?? valueText)
+
+    const old = await dataOf(client).get(key)
+    if (old !== null && !ifAbsent && (!value.equals(bytesOf(old.value)) || (old.ttlMs ?? ttlMs) !== undefined)) {
+      const lasting = (ms: number | undefined): string => ms === undefined ? '' : ` (expires in ${duration(ms)})`
+      const plan = `This replaces the value of ${keys.describe(key)}\n` +
+        `  old: ${shortened(values.show(old.value))}${lasting(old.ttlMs)}\n` +
+        `  new: ${shortened(values.show(toJson(value)))}${lasting(ttlMs)}`
+      if (!await confirm(output, plan, options.yes)) return false
+    }
+    const entries = [{ key: base64(key), value: base64(value), ttlMs }]
+    const { written } = await client.call('put', { entries, ifAbsent })
+    await output.tell({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
+    return written === 1
+  }
+})

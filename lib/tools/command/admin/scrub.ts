@@ -1,0 +1,49 @@
+import type { Replies } from '../../../add-ons/monitor/admin/protocol.ts'
+import { counted, duration, size } from '../../../add-ons/monitor/format.ts'
+import { command } from '../command.ts'
+import { printableInLine, printableJson } from '../printable.ts'
+import { formatTable } from '../table.ts'
+import { Client, nodeHelp, tokenOption } from './client.ts'
+import { shortened } from './keys.ts'
+import { labelOf } from './members.ts'
+
+type Report = Replies['scrub'][1]
+
+export const scrub = command({
+  summary: 'Checks the data of all members now, and repairs one that the others outvote.',
+  notes: `${nodeHelp} The exit code is 1 if a member could not be checked, or damage is left.`,
+  words: 'NODE',
+  options: tokenOption,
+  examples: [
+    ['scrub db1:9000', 'after trouble with a disk'],
+    ['scrub db1:9000 --json | jq .repairedKeys', 'for a script']
+  ],
+  async run ([node = ''], options, output) {
+    const report = await (await Client.of(node, options)).call('scrub', {})
+    const rows = report.members.map(member => {
+      const { compared, tables, damagedKeys, repairedKeys } = member
+      return [labelOf(member), compared ? 'yes' : 'no', tables, damagedKeys, repairedKeys]
+    })
+    const table = formatTable(['member', 'compared', 'tables', 'damaged keys', 'repaired'], rows, Infinity)
+    await output.tell(report, [checkedIn(report), ...rows.length === 0 ? [] : [table], foundIn(report)].join('\n\n'))
+    return report.complete && report.disputedKeys === 0
+  }
+})
+
+function checkedIn ({ startedAt, endedAt, tables, tableBytes, keys, bytes, members }: Report): string {
+  const compared = members.length === 0 ? '' : `, and compared ${counted(keys, 'key')} (${size(bytes)})`
+  const took = duration(Math.max(0, endedAt - startedAt))
+  return `Checked ${counted(tables, 'table')} (${size(tableBytes)}) of this node${compared} in ${took}`
+}
+
+function foundIn ({ complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys }: Report): string {
+  const lines = [
+    ...complete ? [] : [`The scrub is incomplete: ${printableInLine(why)}`],
+    ...damagedKeys === 0 ? [] : [`Repaired ${repairedKeys} of ${counted(damagedKeys, 'damaged key')}`],
+    ...disputedKeys === 0
+      ? []
+      : [`The members differ on ${counted(disputedKeys, 'key')}, without a majority. Write or delete each again`],
+    ...differingKeys.map(key => `  ${shortened(printableJson(key))}`)
+  ]
+  return lines.length === 0 ? 'No damage was found' : lines.join('\n')
+}

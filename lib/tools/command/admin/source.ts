@@ -1,0 +1,33 @@
+import { codes } from '../../../base/errors.ts'
+import { isAddress } from '../ask-monitor.ts'
+import type { Given } from '../command.ts'
+import { AdminError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { Client, nodeHelp, tokenOption } from './client.ts'
+import type { Data } from './data.ts'
+import { dataOf } from './data.ts'
+import { withDirectory } from './stopped-node.ts'
+
+export const sourceOptions = {
+  local: { what: 'what this node has, which may be stale; it needs no majority' },
+  ...tokenOption
+} as const
+
+export const sourceHelp = `${nodeHelp} It may also be the directory of a stopped node, which is only read.`
+
+const withoutCluster = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable])
+
+/** Runs `fn` on the data of what was typed: an address, or a directory. */
+export async function withData<Result> (
+  text: string, options: Given<typeof sourceOptions>, output: Output, fn: (data: Data) => Promise<Result>
+): Promise<Result> {
+  if (!isAddress(text)) return await withDirectory(text, output, fn)
+  try {
+    return await fn(dataOf(await Client.of(text, options), options.local))
+  } catch (error) {
+    if (error instanceof AdminError && withoutCluster.has(error.code) && !options.local) {
+      error.message += '. To read what this node has without the others, add --local'
+    }
+    throw error
+  }
+}

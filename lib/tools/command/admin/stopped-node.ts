@@ -1,0 +1,81 @@
+import { existsSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { dump, toJson } from '../../../add-ons/archive/dump.ts'
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import type { Entry } from '../../../add-ons/monitor/admin/protocol.ts'
+import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
+import { describeWrong } from '../../../add-ons/monitor/ask.ts'
+import { RESERVED } from '../../../store/keys.ts'
+import * as layout from '../../../store/layout.ts'
+import { UsageError } from '../command.ts'
+import { directoryOf } from '../database-directory.ts'
+import type { Output } from '../output.ts'
+import type { Data, Scan } from './data.ts'
+import type { Database } from './shadow.ts'
+import { withShadow } from './shadow.ts'
+
+/** A scan gives entries of about this size at once. */
+const CHUNK_LENGTH = 2 ** 16
+
+/** Runs `fn` on the data in the directory of a node, or of a plain database. Changes nothing there. */
+export async function withDirectory<Result> (
+  text: string, output: Output, fn: (data: Data) => Promise<Result>
+): Promise<Result> {
+  const directory = text.includes('://') ? null : directoryOf(text)
+  if (directory === null || !existsSync(join(directory, 'CURRENT'))) {
+    throw new UsageError(`Give an address like db1:9000, or the directory of a database, not ${describeWrong(text)}`)
+  }
+  // Each replicated sublevel has its log in a directory that is named after its prefix.
+  const prefixes = (await readdir(directory)).flatMap(name => /^quorum-level-((?:[\da-f]{2})+)$/.exec(name)?.[1] ?? [])
+  return await withShadow(directory, async db => {
+    for (const prefix of ['', ...prefixes]) await describeNode(db, Buffer.from(prefix, 'hex'), directory, output)
+    return await fn({
+      async get (key) {
+        const value = isRecord(key) ? undefined : await db.get(key)
+        return value === undefined ? null : { value: toJson(value) }
+      },
+      scan: options => scan(db, options)
+    })
+  })
+}
+
+/** Says how far the data can be trusted. Throws if they are no state of the database. */
+async function describeNode (db: Database, prefix: Buffer, directory: string, output: Output): Promise<void> {
+  const keys = [layout.identityKey, layout.viewKey, layout.appliedKey, layout.copyKey, layout.partKey]
+  const [identity, view, applied, copy, part] = await db.getMany(keys.map(key => Buffer.concat([prefix, key])))
+  if (identity === undefined) return
+  if (copy !== undefined) {
+    throw new ReplicatorError(codes.incomplete, `${directory} has only a part of a copy of the data: read another node`)
+  }
+  if (view !== undefined && layout.decodeView(view).witnesses.includes(layout.decodeIdentity(identity).id)) {
+    throw new ReplicatorError(codes.witness, `${directory} belongs to a witness, which holds no data`)
+  }
+  const { position = 0, durable = 0 } = applied === undefined ? {} : layout.decodeApplied(applied)
+  output.note(
+    `${directory} has the writes up to position ${position}; the cluster may have newer ones` +
+      (durable < position ? `. Its node runs, or has crashed; a power cut may lose writes after ${durable}` : '') +
+      (part === undefined ? '' : `. It holds only the keys that begin with ${Buffer.from(layout.decodePart(part))}`)
+  )
+}
+
+async function * scan (db: Database, { range, limit = Infinity, reverse, keysOnly }: Scan): AsyncGenerator<Entry[]> {
+  const options = { gte: range.gte, ...range.lt && { lt: range.lt }, reverse: reverse === true, values: !keysOnly }
+  let [entries, length, left] = [[] as Entry[], 0, limit]
+  for await (const line of dump(db, options)) {
+    const entry = JSON.parse(line) as Entry
+    if (typeof entry.key !== 'string' && isRecord(bytesOf(entry.key))) continue
+    entries.push(entry)
+    if (--left === 0) break
+    if ((length += line.length) < CHUNK_LENGTH) continue
+    yield entries
+    ;[entries, length] = [[], 0]
+  }
+  yield entries
+}
+
+/** Whether a key is in the reserved space of the database, or of a sublevel. */
+function isRecord (key: Buffer): boolean {
+  const at = key.indexOf(RESERVED)
+  return at !== -1 && /^(![#-~]*!)*$/.test(key.toString('latin1', 0, at))
+}

@@ -1,0 +1,119 @@
+import type { Address } from '../../../index.ts'
+import { Replicator } from '../../../index.ts'
+import { archive as keep } from '../../add-ons/archive/index.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { quoted, quotedAddress } from '../../base/quoted.ts'
+import { readAddress } from '../../config/read-peers.ts'
+import { command, durationOf, interruption, UsageError } from './command.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { openDatabase } from './open-database.ts'
+import { secretHint, secretOf } from './secret.ts'
+
+const HOUR_MS = 3_600_000
+/** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
+const PATIENCE_MS = 5000
+const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
+
+export const archive = command({
+  summary: 'Follows a cluster as an observer, and keeps putting what is written into a folder, until it is stopped.',
+  notes: `${environmentHelp} The secret of the cluster is in --secret-file, or in QUORUM_LEVEL_SECRET.`,
+  words: 'FOLDER HOST:PORT…',
+  options: {
+    data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
+    keep: { value: 'AGE', what: 'delete older moments: 90m, 36h, 30d, 8w; a number alone is days (default: keep all)' },
+    'secret-file': { value: 'FILE', what: 'the secret of the cluster: all bytes of the file, with a final newline' }
+  },
+  examples: [
+    ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'beside a cluster whose program knows nothing of archives'],
+    ['archive s3://shop-backup/ db1:3000 --keep 30d', 'into a bucket, for a month']
+  ],
+  async run ([text = '', ...nodes], { data = './archived', keep: age, 'secret-file': secretFile }, output) {
+    if (PEER.test(text)) {
+      throw new UsageError(`The folder comes first, then the nodes. If '${text}' is a directory, call it ./${text}`)
+    }
+    // All is checked before a database is made.
+    const peers = nodes.flatMap(readNodes)
+    const retention = age === undefined ? {} : { keepMs: readAge(age) }
+    const [key, secret, folder] = [keyOf(), await secretOf(secretFile), await checkedFolderOf(text)]
+    const stop = interruption()
+    // Node.js forgets that nohup has the process ignore this.
+    if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
+    const stopped = new Promise<void>(resolve => { stop.addEventListener('abort', () => { resolve() }) })
+    const closing: Array<() => Promise<void>> = []
+    try {
+      const db = await openDatabase(data, folder)
+      closing.unshift(async () => { await db.close() })
+      const replicator = Replicator(db, {
+        peers,
+        role: 'observer',
+        secret,
+        // It takes values as they are, whatever the program has made of them.
+        schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
+      })
+      closing.unshift(async () => { await replicator.close() })
+      const failed = new Promise<never>((resolve, reject) => {
+        replicator.on('error', (error: Error & { code?: unknown }) => {
+          // Nothing follows any more, so whoever has started this has to know.
+          if (replicator.status === 'failed') reject(error)
+          else if (error.code === codes.unauthorized) output.note(`${error.message}. ${secretHint(secretFile, secret)}`)
+          else output.note(error.message)
+        })
+      })
+      failed.catch(() => {})
+      const kept = keep(replicator, folder, {
+        key,
+        onError: (error: Error & { code?: unknown }) => {
+          // These two end the command, with their own message.
+          if (replicator.status === 'failed' || error.code === codes.archiveBehind) return
+          output.note(`Waiting: ${error.message}`)
+        },
+        ...retention
+      })
+      // On the way out after another error, that one is the cause.
+      closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
+      const isThere = await Promise.race([kept.flush().then(() => true), stopped, failed])
+      const stats = kept.stats()
+      if (isThere === true) {
+        // It goes on, whether or not anybody can read this.
+        await output
+          .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
+          .catch(() => {})
+      }
+      const waits = setTimeout(() => {
+        const { running, error } = kept.stats()
+        if (running || error !== null || isThere !== true) return
+        output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
+      }, PATIENCE_MS).unref()
+      await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
+      // An observer lags: what was acknowledged before the signal belongs into the archive.
+      const doubt = replicator.status === 'ready'
+        ? await replicator.sync().then(() => null, ({ message }: Error) => message)
+        : replicator.stats().waitingFor
+      await kept.close()
+      if (doubt !== null) {
+        const held = kept.stats().position === 0 ? 'Nothing was archived' : 'The last writes may be missing'
+        throw new ReplicatorError(codes.archiveBehind, `${held}, since the cluster could not be asked: ${doubt}`)
+      }
+    } finally {
+      for (const close of closing) await close()
+    }
+    return true
+  }
+})
+
+/** One node, or several with commas between them. */
+function readNodes (word: string): Address[] {
+  try {
+    return word.split(',').map(text => readAddress(text, '', true, () => {}))
+  } catch {
+    throw new UsageError(`A node is like db1:3000 or [::1]:3000, not ${quotedAddress(word)}`)
+  }
+}
+
+/** The retention in milliseconds. A whole number alone is days. */
+export function readAge (text: string): number {
+  const ms = durationOf('keep', /^\s*[1-9]\d*\s*$/.test(text) ? `${text}d` : text) as number
+  // Whoever writes 6m most likely means months, and would lose all but the last day.
+  if (ms < HOUR_MS) throw new UsageError(`--keep takes an hour or more, and m means minutes: not ${quoted(text)}`)
+  return ms
+}

@@ -1,0 +1,84 @@
+import type { ReplicaDigest } from '../../../index.ts'
+import type { Status } from '../../add-ons/monitor/index.ts'
+import { withoutLogin } from '../../add-ons/monitor/ask.ts'
+import { askMonitor, monitorAt } from './ask-monitor.ts'
+import { command, UsageError } from './command.ts'
+import { printableInLine } from './printable.ts'
+import { formatTable } from './table.ts'
+
+type Digest = ReplicaDigest & { id: string, name: string }
+
+/** While others write, it takes some luck to meet all nodes at one position. */
+const ATTEMPTS = 50
+/** Each reads all its data. */
+const PATIENCE_MS = 3_600_000
+
+export const check = command({
+  summary: 'Whether all nodes hold the same data. Each reads all that it has.',
+  words: 'URL…',
+  options: {},
+  examples: [
+    ['check http://db1:9000 http://db2:9000 http://db3:9000', 'these nodes'],
+    ['check http://db1:9000', 'all of which the monitor knows the others']
+  ],
+  async run (words, options, output) {
+    const [first, ...more] = words.map(monitorAt) as [URL, ...URL[]]
+    const urls = more.length > 0 ? [first, ...more] : await membersAt(first)
+    // One that is dead would not say so, and the others are not made to read for nothing.
+    await Promise.all(urls.map(async url => await askMonitor(url, 'status.json', [])))
+    for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
+      output.progress('reading', (attempt - 1) / ATTEMPTS)
+      const digests = await Promise.all(
+        urls.map(async url => await askMonitor<Digest>(url, 'digest.json', ['id', 'position', 'data'], PATIENCE_MS))
+      )
+      if (new Set(digests.map(({ id }) => id)).size < digests.length) {
+        throw new UsageError('Two of these URLs lead to the same node: name each node once')
+      }
+      if (new Set(digests.map(({ position }) => position)).size > 1) continue
+      const isSame = new Set(digests.map(({ data, table }) => `${data} ${table}`)).size === 1
+      const rows = digests.map(({ name, position, entries, data }, i) => [
+        name || withoutLogin(urls[i] as URL).href,
+        position,
+        entries,
+        data.slice(0, 16)
+      ])
+      const table = formatTable(['node', 'position', 'entries', 'data'], rows, output.columns)
+      await output.tell(
+        { same: isSame, nodes: digests },
+        `${table}\n\n${isSame ? `All ${digests.length} hold the same` : 'They differ'}`
+      )
+      return isSame
+    }
+    throw new Error('So much is written that no two nodes could be compared: try again when it is quieter')
+  }
+})
+
+/** The monitors of all members, as this one knows them. */
+async function membersAt (url: URL): Promise<URL[]> {
+  const { id, nodes } = await askMonitor<Status>(url, 'status.json', ['id', 'nodes'])
+  const members = nodes.filter(({ role }) => role === 'member')
+  // It need not know its own.
+  const others = members.filter(member => member.id !== id)
+  if (members.length === 0) {
+    throw new Error(`The node of ${withoutLogin(url).href} is in no cluster now: 'quorum-level status' says why`)
+  }
+  if (others.length === 0) {
+    throw new Error(`The cluster of ${withoutLogin(url).href} has no two nodes with data that could be compared`)
+  }
+  const silent = others.filter(({ url }) => url === '').map(({ name }) => printableInLine(name))
+  if (silent.length === others.length) {
+    throw new UsageError(
+      `The monitor at ${withoutLogin(url).href} does not know the others: name them all, ` +
+        "or give it the option 'others'"
+    )
+  }
+  if (silent.length > 0) {
+    throw new Error(`No monitor of ${silent.join(', ')} answers: to compare the others, name their monitors`)
+  }
+  return members.map(member => member.id === id ? url : withLoginOf(url, new URL(member.url)))
+}
+
+/** A monitor tells no logins, and most clusters have one for all. What was typed for HTTPS is not sent without it. */
+function withLoginOf ({ protocol, username, password }: URL, url: URL): URL {
+  return protocol === 'https:' && url.protocol !== 'https:' ? url : Object.assign(url, { username, password })
+}

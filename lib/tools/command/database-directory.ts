@@ -1,0 +1,97 @@
+/**
+ * The guard of every command that opens a database. LevelDB opens any directory, and deletes or renames the files in it
+ * that are named like its own, such as `20261224.log`.
+ */
+import { existsSync } from 'node:fs'
+import { open, readdir, readFile, rmdir, unlink } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { pathOf } from '../../add-ons/archive/location.ts'
+import { readName } from '../../add-ons/archive/names.ts'
+import { UsageError } from './command.ts'
+
+/** What systems and tools leave in a directory that counts as empty. LevelDB touches none of it. */
+const HARMLESS = /^(lost\+found|\.DS_Store|\._.*|\.nfs\w+|\.snapshot|Thumbs\.db|desktop\.ini|\.(git)?keep|\.gitignore)$/
+const NUMBER = '(\\d{6}|[1-9]\\d{6,})'
+const OF_A_DATABASE = new RegExp(
+  `^(CURRENT|LOCK|LOG(\\.old)?|MANIFEST-${NUMBER}|${NUMBER}\\.(log|ldb|sst|dbtmp)|lost|quorum-level(-.+)?)$`
+)
+/** What a crash leaves of a database that was being created. */
+const OF_A_BEGINNING = /^(LOCK|LOG(\.old)?|MANIFEST-000001|000001\.dbtmp)$/
+const NAMES_SHOWN = 3
+
+/** The path of a directory, as it was typed. */
+export function directoryOf (text: string): string {
+  try {
+    return pathOf(text)
+  } catch (error) {
+    throw new UsageError((error as Error).message)
+  }
+}
+
+/** Rejects unless the directory is missing, empty, or holds a database and nothing else. Only reads. */
+export async function checkDatabaseDirectory (directory: string): Promise<void> {
+  const names = await namesIn(directory)
+  if (names.some(name => readName(name) !== null)) {
+    throw new UsageError(`${directory} is an archive: that comes first, and the database needs a directory of its own`)
+  }
+  const current = names.includes('CURRENT') ? await readFile(join(directory, 'CURRENT'), 'latin1') : ''
+  const isDatabase = /^MANIFEST-\d+\n$/.test(current)
+  const own = new Set<string>()
+  for (const name of names) {
+    const isOwn = isDatabase
+      ? OF_A_DATABASE.test(name) && (!name.endsWith('.log') || await isWriteAheadLog(join(directory, name)))
+      : OF_A_BEGINNING.test(name) && names.includes('LOCK')
+    if (isOwn) own.add(name)
+  }
+  refuseForeign(directory, names.filter(name => !own.has(name)))
+}
+
+/**
+ * Call it before opening. The function that it returns removes the database again, with the directories that were made
+ * for it. It does nothing if there was a database before.
+ */
+export async function undoerOf (directory: string): Promise<() => Promise<void>> {
+  if ((await namesIn(directory)).includes('CURRENT')) return async () => {}
+  const missing: string[] = []
+  for (let path = resolve(directory); !existsSync(path) && !missing.includes(path); path = dirname(path)) {
+    missing.push(path)
+  }
+  return async () => {
+    for (const name of await namesIn(directory)) if (OF_A_DATABASE.test(name)) await unlink(join(directory, name))
+    for (const path of missing) if ((await namesIn(path)).length === 0) await rmdir(path)
+  }
+}
+
+function refuseForeign (directory: string, names: readonly string[]): void {
+  const foreign = names.filter(name => !HARMLESS.test(name)).sort()
+  if (foreign.length === 0) return
+  const more = foreign.length > NAMES_SHOWN ? ` and ${foreign.length - NAMES_SHOWN} more` : ''
+  throw new UsageError(
+    `${directory} holds other files (${foreign.slice(0, NAMES_SHOWN).join(', ')}${more}), and a database deletes ` +
+      'those that are named like its own. Nothing was changed: choose a new or empty directory, or move them away'
+  )
+}
+
+async function namesIn (directory: string): Promise<string[]> {
+  return await readdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return []
+    const why = error.code === 'ENOTDIR' ? 'it is a file, or a part of its path is' : error.message
+    throw new UsageError(`${directory} cannot hold a database: ${why}`)
+  })
+}
+
+/** LevelDB's log is empty, or its seventh byte is the type of a record, from 0 to 4. No text has such a byte. */
+async function isWriteAheadLog (path: string): Promise<boolean> {
+  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
+    // A process that has the database open has just deleted it. LevelDB's lock refuses that case.
+    if (error.code !== 'ENOENT') throw error
+  })
+  if (file === undefined) return true
+  try {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(7), 0, 7, 0)
+    // A crash may have cut the first record short.
+    return bytesRead === 7 ? buffer.readUint8(6) <= 4 : !/^[\s -~]+$/.test(buffer.toString('latin1', 0, bytesRead))
+  } finally {
+    await file.close()
+  }
+}

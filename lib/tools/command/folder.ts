@@ -1,0 +1,25 @@
+import { folderOf } from '../../add-ons/archive/folder.ts'
+import type { Folder, Key } from '../../add-ons/archive/index.ts'
+import { BucketFolder } from '../../add-ons/archive/s3-bucket.ts'
+import { UsageError } from './command.ts'
+
+/** Secrets are in the environment, since a list of processes shows the command line. */
+export const environmentHelp =
+  'FOLDER is a directory or s3://BUCKET/PREFIX. A bucket uses AWS_REGION, AWS_ENDPOINT_URL, and AWS_ACCESS_KEY_ID ' +
+  'with AWS_SECRET_ACCESS_KEY, or a role. The encryption key of the archive is in QUORUM_LEVEL_KEY.'
+
+/** Rejects if a bucket lacks its credentials or a package, so that a command ends before it has changed anything. */
+export async function checkedFolderOf (text: string): Promise<Folder> {
+  const folder = folderOf(text)
+  if (folder instanceof BucketFolder) await folder.check()
+  return folder
+}
+
+/** An empty one is wrong, too: whoever sets it wants the files to be encrypted. */
+export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefined {
+  const key = text?.trim()
+  if (key !== undefined && !/^[0-9a-f]{64}$/i.test(key)) {
+    throw new UsageError('QUORUM_LEVEL_KEY must have 64 hex digits')
+  }
+  return key
+}

@@ -1,0 +1,24 @@
+import { resolve, sep } from 'node:path'
+import type { ClassicLevel } from 'classic-level'
+import type { Folder } from '../../add-ons/archive/index.ts'
+import { assertNotOutdated } from '../../base/outdated-store.ts'
+import { UsageError } from './command.ts'
+import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
+
+/** Keys and values as they are. Refuses a directory that holds other files, or would hold the archive in `folder`. */
+export async function openDatabase (text: string, folder: Folder): Promise<ClassicLevel<Uint8Array, Uint8Array>> {
+  const directory = directoryOf(text)
+  await checkDatabaseDirectory(directory)
+  if ((folder.toString() + sep).startsWith(resolve(directory) + sep)) {
+    throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
+  }
+  const { ClassicLevel } = await import('classic-level').catch(() => {
+    throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
+  })
+  assertNotOutdated(ClassicLevel.prototype)
+  const db = new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
+  await db.open().catch(({ message, cause }: Error) => {
+    throw new Error(`${directory} could not be opened: ${(cause as Error | undefined)?.message ?? message}`)
+  })
+  return db
+}

@@ -1,0 +1,138 @@
+import type { Catalog } from '../../add-ons/archive/catalog.ts'
+import { choose } from '../../add-ons/archive/choice.ts'
+import { branches, restore as restoreArchive } from '../../add-ons/archive/index.ts'
+import type { Folder, Key } from '../../add-ons/archive/index.ts'
+import { Fault, Reader } from '../../add-ons/archive/reader.ts'
+import { readKey } from '../../add-ons/archive/seal.ts'
+import type { SourceOptions } from '../../add-ons/archive/source.ts'
+import { findCheckpoint, Source } from '../../add-ons/archive/source.ts'
+import { readTime } from '../../add-ons/archive/time.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { command } from './command.ts'
+import { checkDatabaseDirectory, directoryOf, undoerOf } from './database-directory.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { openDatabase } from './open-database.ts'
+import type { Output } from './output.ts'
+
+const CHECKPOINTS_SHOWN = 10
+
+export const restore = command({
+  summary:
+    'What a database had at some moment, from an archive into an empty directory. Interrupted, ' +
+    'it goes on when it is called again.',
+  notes: environmentHelp,
+  words: 'FOLDER DIR',
+  options: {
+    to: {
+      value: 'MOMENT',
+      what: 'a checkpoint, a time (local, if it has no zone), or a position of the log (default: the newest)'
+    },
+    branch: { value: 'NAME', what: 'which history, if there are several' },
+    'allow-unencrypted': { what: 'use files without encryption although there is a key' }
+  },
+  examples: [
+    ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'before somebody has deleted it'],
+    ["restore /mnt/disk/backup/shop ./shop --to '10 minutes ago'", 'it prints how it has read the time'],
+    ['restore s3://shop-backup/ ./shop', 'the newest, from a bucket']
+  ],
+  async run ([text = '', typed = ''], { to, branch, 'allow-unencrypted': isAllowed }, output) {
+    const directory = directoryOf(typed)
+    await checkDatabaseDirectory(directory)
+    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
+    const archive = { folder, key, branch, allowUnencrypted: isAllowed || undefined }
+    try {
+      // Even opening a database changes its files, so all that the listing can tell is checked first.
+      const catalog = await new Reader(folder, readKey(key)).catalog()
+      const options = { ...archive, to: to === undefined ? to : await momentOf(to, archive, catalog, output) }
+      await checkMoment(options, catalog)
+      await restoreInto(directory, options, output)
+    } catch (error) {
+      if (error instanceof ReplicatorError) error.message = withFlags(error.message)
+      throw error
+    }
+    return true
+  }
+})
+
+export interface Archive {
+  readonly folder: Folder
+  readonly key: Key | undefined
+  readonly branch: string | undefined
+}
+
+/** Reads `--to`, and says how. A checkpoint may be called like a position or a time, and is meant then. */
+export async function momentOf (
+  text: string, { folder, key, branch }: Archive, catalog: Catalog, output: Output
+): Promise<Date | number | string> {
+  const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch)
+  if (found !== null && !(found instanceof Fault)) {
+    output.note(`Read '${text}' as the checkpoint at position ${found.number}`)
+    return text
+  }
+  const moment = /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : readTime(text, new Date())
+  // A file that is only unavailable may be back at the next attempt, and name the checkpoint.
+  if (found !== null && (moment === null || found.kind !== 'damaged')) throw found.error
+  if (moment === null) {
+    const all = (await branches(folder, { key })).filter(there => branch === undefined || there.branch === branch)
+    const names = [...new Set(all.flatMap(({ checkpoints }) => checkpoints.map(({ name }) => JSON.stringify(name))))]
+    const shown = names.slice(-CHECKPOINTS_SHOWN).join(', ') + (names.length > CHECKPOINTS_SHOWN ? ', and older' : '')
+    throw new ReplicatorError(
+      codes.archiveGap,
+      `The archive has no checkpoint ${JSON.stringify(text)}, and that is no position, and no time like ` +
+        `'2026-12-25 03:14:52 +0100' or '10 minutes ago'. Its checkpoints: ${shown || 'none'}`
+    )
+  }
+  if (found !== null) output.note(`There may be a checkpoint called ${text}, too: ${found.error.message}`)
+  output.note(`Read '${text}' as ${
+    typeof moment === 'number' ? `position ${moment}` : `${moment.toISOString()} (${moment.toString()})`
+  }`)
+  return moment
+}
+
+/** Rejects if the archive lacks the moment or the branch. */
+async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<void> {
+  const wish = await new Source(options).wish(catalog)
+  try {
+    choose(catalog, wish)
+  } catch (error) {
+    // A restore that was interrupted knows its branch.
+    if ((error as { code?: unknown }).code === codes.archiveForked) return
+    const { time = -Infinity } = wish
+    if (catalog.files.every(file => file.time < time)) {
+      (error as Error).message += '. That time is after its last write: for the newest state, leave out --to'
+    }
+    throw error
+  }
+}
+
+async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
+  const undo = await undoerOf(directory)
+  const db = await openDatabase(directory, options.folder)
+  let isEmpty = false
+  try {
+    const onProgress = ({ files, of }: { files: number, of: number }): void => {
+      output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
+    }
+    const restored = await restoreArchive({ ...options, into: db, onProgress })
+    const { position, time, unencrypted } = restored
+    await output.tell(
+      restored,
+      `${directory} has everything up to position ${position}, written at ${time.toISOString()}` +
+        (unencrypted === undefined ? '' : `\nFiles used that are not encrypted: ${unencrypted.length}`)
+    )
+  } catch (error) {
+    isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
+    throw error
+  } finally {
+    await db.close()
+    // A service would begin with nothing there.
+    if (isEmpty) await undo()
+  }
+}
+
+/** The library's messages name its options. */
+export function withFlags (message: string): string {
+  return message
+    .replace(/(?:the option|(?<=with )) ?'(to|branch)'/g, '--$1')
+    .replace("set the option 'allowUnencrypted'", 'add --allow-unencrypted')
+}

@@ -1,0 +1,163 @@
+import { createRequire } from 'node:module'
+import { parseArgs } from 'node:util'
+import { hintFor } from '../../base/options.ts'
+import type { AdminError, Command, Commands, Given, Option, Options, Outcome } from './command.ts'
+import { UsageError } from './command.ts'
+import type { Streams } from './output.ts'
+import { Output } from './output.ts'
+
+const common: Options = {
+  json: { what: 'JSON, one value a line' },
+  help: { what: 'this text' }
+}
+
+const outcomes: Readonly<Record<Outcome, string>> = {
+  aborted: 'Nothing was changed.',
+  partial: 'Only a part was done. The command can be repeated.',
+  unknown: 'The outcome is unknown: the change may have been made, or may still be. Check before you go on.'
+}
+
+const HELP = ['--help', '-h', 'help']
+
+/** Runs a command line of `quorum-level`. Resolves with the exit code. */
+export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
+  const [name = '--help', ...rest] = inOrder(typed)
+  // As soon as the options are known, they say how the output is wanted.
+  let output = new Output(false, streams)
+  try {
+    if (typed.length === 0) {
+      // A script whose variable is empty must not take this for success.
+      output.note(await overview(commands))
+      return 2
+    }
+    if (HELP.includes(name)) {
+      await output.tell(null, await overview(commands))
+      return 0
+    }
+    if (name === '--version' || name === '-v') {
+      const { version } = createRequire(import.meta.url)('quorum-level/package.json') as { version: string }
+      await output.tell(version, version)
+      return 0
+    }
+    const load = Object.hasOwn(commands, name) ? commands[name] : undefined
+    if (load === undefined) {
+      const names = Object.keys(commands)
+      const hint = hintFor(name, names) || '.'
+      throw new UsageError(`There is no command '${name}'${hint} These are there: ${names.join(', ')}`)
+    }
+    const command = await load()
+    const { words, options: { json, help, ...options } } = read(name, command, rest)
+    if (help === true) {
+      await output.tell(null, describe(name, command))
+      return 0
+    }
+    checkWords(name, command, words)
+    output = new Output(json === true, streams)
+    return await command.run(words, options, output) ? 0 : 1
+  } catch (error) {
+    // The `outcome` of any other error is that of one write, not of the command.
+    const { message, code, outcome } = ((error as Error).name === 'AdminError' ? error : {}) as Partial<AdminError>
+    // A script has to know whether it may have changed something.
+    if (outcome !== undefined && output.isJson) await output.tell({ error: { message, code, outcome } }, '')
+    output.note(`quorum-level: ${messageOf(error as Error)}${outcome === undefined ? '' : `\n${outcomes[outcome]}`}`)
+    return 2
+  } finally {
+    output.end()
+  }
+}
+
+/** The name of the command in a command line. */
+export function nameIn (typed: readonly string[]): string | undefined {
+  return inOrder(typed)[0]
+}
+
+/** Puts the command first: `--json verify DIR` is `verify DIR --json`, and `help verify` is `verify --help`. */
+function inOrder (typed: readonly string[]): readonly string[] {
+  const at = typed.findIndex(word => word !== '--json' && !HELP.includes(word))
+  if (at === -1) return []
+  const [name = '', ...rest] = typed.slice(at)
+  return [name, ...typed.slice(0, at).map(word => HELP.includes(word) ? '--help' : word), ...rest]
+}
+
+function read (
+  name: string,
+  command: Command,
+  args: string[]
+): { words: string[], options: Given<any> } {
+  const all = Object.entries<Option>({ ...command.options, ...common })
+  const typeOf = ({ value }: Option): 'boolean' | 'string' => (value === undefined ? 'boolean' : 'string')
+  const options = Object.fromEntries(all.map(([name, option]) => [name, { type: typeOf(option), multiple: true }]))
+  try {
+    const { values, positionals } = parseArgs({
+      args,
+      options: {
+        ...options,
+        help: { type: 'boolean', short: 'h', multiple: true },
+        ...'yes' in options && { yes: { type: 'boolean', short: 'y', multiple: true } }
+      },
+      allowPositionals: true
+    })
+    const given = all.map(([option, { value, many, once }]) => {
+      const list = (values as Record<string, unknown[] | undefined>)[option] ?? []
+      if (once === true && list.length > 1) throw new Error(`Option '--${option}' can be given only once`)
+      return [option, many === true ? list : value === undefined ? list.length > 0 : list.at(-1)]
+    })
+    return { words: positionals, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }
+  } catch (error) {
+    // What follows its first sentence is about words that begin with a hyphen.
+    const [message = ''] = (error as Error).message.split(/\.\s/)
+    const hint = /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
+    const [, unknown = ''] = /^Unknown option '--(.*)'$/.exec(message) ?? []
+    const meant = hintFor(unknown, Object.keys(options)).replace("'", "'--") || '.'
+    throw new UsageError(`${message}${meant} ${hint}See 'quorum-level ${name} --help'`)
+  }
+}
+
+function checkWords (name: string, { words }: Command, given: readonly string[]): void {
+  const wanted = words.split(' ').filter(word => word !== '')
+  const least = wanted.filter(word => !word.startsWith('[')).length
+  const most = words.includes('…') ? Infinity : wanted.length
+  if (given.length >= least && given.length <= most) return
+  throw new UsageError(
+    `It is 'quorum-level ${name}${words === '' ? '' : ` ${words}`}'. See 'quorum-level ${name} --help'`
+  )
+}
+
+async function overview (commands: Commands): Promise<string> {
+  const all = await Promise.all(Object.entries(commands).map(async ([name, load]) => {
+    const { words, summary } = await load()
+    return [`${name} ${words}`, summary] as const
+  }))
+  return `quorum-level COMMAND
+
+${columns(all)}
+
+Each has --help, with examples, and --json. The exit code is 0 if all is well, 1 if not, and 2 if that
+could not be found out.`
+}
+
+function describe (name: string, { summary, notes, words, options, examples }: Command): string {
+  const listed = Object.entries<Option>({ ...options, ...common }).map(([option, { value, what }]) => {
+    return [`--${option}${value === undefined ? '' : ` ${value}`}`, what] as const
+  })
+  return `quorum-level ${name} ${words === '' ? '' : `${words} `}[OPTIONS]
+
+${summary}${notes === undefined ? '' : `\n\n${notes}`}
+
+${columns(listed)}
+
+Examples:
+
+${examples.map(([example, what]) => `  # ${what}\n  npx quorum-level ${example}`).join('\n\n')}`
+}
+
+function columns (rows: ReadonlyArray<readonly [string, string]>): string {
+  const width = Math.max(...rows.map(([left]) => left.length))
+  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`).join('\n')
+}
+
+function messageOf (error: Error): string {
+  if (error instanceof UsageError) return error.message
+  const { code } = error as { code?: unknown }
+  return typeof code === 'string' && !error.message.includes(code) ? `${error.message} (${code})` : error.message
+}

@@ -1,0 +1,82 @@
+import type { ExchangeReport, NodeReport, Status } from '../../add-ons/monitor/index.ts'
+import { describeAbsence } from '../../add-ons/monitor/absence.ts'
+import { lastContactIn } from '../../add-ons/monitor/exchanges.ts'
+import { counted, decimal, duration, sinceOf, size } from '../../add-ons/monitor/format.ts'
+import { isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
+import { describeLastScrub } from '../../add-ons/monitor/scrub.ts'
+import { askMonitor, monitorAt } from './ask-monitor.ts'
+import { command } from './command.ts'
+import { printableInLine } from './printable.ts'
+import type { Cell } from './table.ts'
+import { fitTable, wrap } from './table.ts'
+
+/** The width of the output in a pipe or a file. In an outage, the state of a node is several sentences long. */
+const PIPE_COLUMNS = 120
+
+export const status = command({
+  summary: 'How a cluster is, as one of its monitors sees it.',
+  words: 'URL',
+  options: {},
+  examples: [
+    ['status http://db1:9000', 'who is live, who lags, and why'],
+    ['status http://db1:9000 --json | jq .health', 'for a script: good, fair or bad']
+  ],
+  async run ([url = ''], options, output) {
+    const status = await askMonitor<Status>(monitorAt(url), 'status.json', ['health', 'summary', 'remarks', 'nodes'])
+    // Monitors of earlier versions tell of no exchanges.
+    const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
+    const columns = Number.isFinite(output.columns) ? output.columns : PIPE_COLUMNS
+    const table = fitTable(
+      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version', 'last scrub'],
+      nodes.map(rowOf),
+      columns
+    )
+    const stopped = nodes.filter(({ state }) => state.startsWith('stopped: '))
+    const told = [
+      summary.text,
+      blockedSince == null ? status.failureTolerance?.text ?? [] : `Since ${sinceOf(blockedSince, at)}`,
+      ...nodes.flatMap(({ name, connected, absence }) => {
+        return absence == null ? [] : `${name}: ${describeAbsence(absence, connected, at)}`
+      }),
+      ...remarks.map(({ text }) => text),
+      ...stopped.map(({ name, state }) => `${name} has ${state}`)
+    ].flat().flatMap(text => wrap(printableInLine(text), columns, '  ')).join('\n')
+    await output.tell(status, [
+      told,
+      table,
+      ...observers.length === 0 ? [] : [counted(observers.length, 'observer')],
+      ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, columns)]
+    ].join('\n\n'))
+    return health === 'good'
+  }
+})
+
+function rowOf (node: NodeReport): Cell[] {
+  const { name, state, behind, self } = node
+  return [
+    name,
+    // Why it has stopped is told above.
+    isKnownToCoordinate(node) ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
+    behind === 0 ? null : decimal(behind),
+    ...(self === null
+      ? [null, null, null, null, null, null]
+      : [
+          decimal(self.waitingWrites),
+          self.p99Ms === 0 ? null : duration(self.p99Ms),
+          self.diskSize === 0 ? null : size(self.diskFree),
+          size(self.logBytes),
+          self.version,
+          describeLastScrub(self.scrub)
+        ])
+  ]
+}
+
+function exchangeTable (exchanges: readonly ExchangeReport[], columns: number): string {
+  const rows = exchanges.map(exchange => {
+    const { name, node, site, state, lagMs, linkCount, connectedCount, conflicts, errors } = exchange
+    const [links, lag] = [`${connectedCount} of ${linkCount}`, linkCount === 0 ? null : duration(lagMs)]
+    return [name, node, site, links, lag, lastContactIn(exchange), conflicts, errors, state]
+  })
+  const head = ['exchange', 'node', 'site', 'links', 'lag', 'last contact', 'conflicts', 'errors', 'state']
+  return fitTable(head, rows, columns)
+}

@@ -1,0 +1,70 @@
+import { gapsOf, isWhole } from '../../add-ons/archive/choice.ts'
+import type { Branch } from '../../add-ons/archive/index.ts'
+import { branches, verify as verifyArchive } from '../../add-ons/archive/index.ts'
+import { survey } from '../../add-ons/archive/verify.ts'
+import { command } from './command.ts'
+import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { printableInLine } from './printable.ts'
+
+const SHARED = 'Nothing is missing, but the folder is shared'
+
+export const verify = command({
+  summary: 'Which moments and checkpoints an archive has, and whether it is whole.',
+  notes: environmentHelp,
+  words: 'FOLDER',
+  options: {
+    quick: { what: 'by the names of the files: finds missing ones, but not damaged or unencrypted ones' },
+    'allow-unencrypted': { what: 'accept files without encryption although there is a key' }
+  },
+  examples: [
+    ['verify /mnt/disk/backup/shop', 'reads all of it'],
+    ['verify s3://shop-backup/ --quick', 'costs next to nothing']
+  ],
+  async run ([text = ''], { quick, 'allow-unencrypted': allowUnencrypted }, output) {
+    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
+    if (quick) {
+      const { branches: found, sharing } = await survey(folder, { key })
+      const shared = sharing.length > 0
+      const [whole, problems] = [isWhole(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
+      const verdict = whole ? 'Nothing is missing' : isWhole(found) ? SHARED : verdictOf(found)
+      const lines = [...linesOf(found), ...problems, 'Only the names of the files were checked', verdict]
+      await output.tell({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
+      return whole
+    }
+    const found = await verifyArchive(folder, { key, allowUnencrypted })
+    const { whole, problems, damaged, unavailable, unencrypted } = found
+    const isUnencrypted = unencrypted.length > 0 && !allowUnencrypted
+    // Files in cold storage, or behind a bad connection, may be sound.
+    const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted && !found.shared &&
+      isWhole(await branches(folder, { key }))
+    const lines = [...linesOf(found.branches), ...problems]
+    if (isUnencrypted) lines.push('If the archive got its key later, add --allow-unencrypted')
+    if (whole) lines.push('Nothing is missing')
+    else if (found.shared && problems.length === 1) lines.push(SHARED)
+    else if (isUnencrypted && problems.length === 1) lines.push('Not all files are encrypted')
+    else if (!isUnknown) lines.push(verdictOf(found.branches))
+    await output.tell(found, lines.join('\n'))
+    if (isUnknown) {
+      throw new Error(`Whether the archive is whole is not known: ${unavailable.length} of its files could not be read`)
+    }
+    return whole
+  }
+})
+
+function linesOf (found: readonly Branch[]): string[] {
+  const lines = found.flatMap(({ branch, moments, checkpoints, replaced }) => [
+    ...moments.map(({ from, to, fromPosition, toPosition }) =>
+      `${from.toISOString()} to ${to.toISOString()}, positions ${fromPosition} to ${toPosition}, branch ${branch}` +
+        (replaced ? ' (replaced after a restore)' : '')),
+    ...checkpoints.map(({ name, time, position }) =>
+      `  checkpoint '${printableInLine(name)}' at ${time.toISOString()}, position ${position}`)
+  ])
+  const isForked = found.filter(({ replaced }) => !replaced).length > 1
+  return isForked ? [...lines, 'Several histories are current: restore needs --branch'] : lines
+}
+
+/** For an archive that is not whole. */
+function verdictOf (found: readonly Branch[]): string {
+  const hasMoments = found.some(({ moments }) => moments.length > 0)
+  return hasMoments ? 'Something is missing, or damaged' : 'Nothing can be restored'
+}

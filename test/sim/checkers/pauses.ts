@@ -1,0 +1,33 @@
+import { LEASE_LEFT_MAX_MS, longer } from '../../../lib/core/members/leases.ts'
+import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
+
+/** The longest write pause that so many failing members may cause. See `spec/protocol.md`, "The failure detector". */
+export function pauseBound (failing: number, failureTimeoutMs: number): number {
+  return failing * (2 * Math.max(1000, failureTimeoutMs) + longer(LEASE_LEFT_MAX_MS))
+}
+
+/**
+ * A client on each of these machines writes, waits for the acknowledgement, and writes again `thinkMs` later. Returns a
+ * function that stops them, and gives the longest time that any of them has waited. A rejected write is retried.
+ */
+export function keepWriting ({ world }: SimCluster, machines: readonly SimMachine[], thinkMs: number): () => number {
+  const waitingSince = new Map<SimMachine, number>()
+  let longest = 0
+  let isOver = false
+  const write = (machine: SimMachine): void => {
+    if (isOver) return
+    const since = waitingSince.get(machine) ?? world.now
+    const again = (): void => { world.schedule(thinkMs, 'the next write', () => { write(machine) }) }
+    waitingSince.set(machine, since)
+    machine.db.put(machine.name, String(world.now)).then(() => {
+      longest = Math.max(longest, world.now - since)
+      waitingSince.delete(machine)
+      again()
+    }, again)
+  }
+  for (const machine of machines) write(machine)
+  return () => {
+    isOver = true
+    return Math.max(longest, ...[...waitingSince.values()].map(since => world.now - since))
+  }
+}

@@ -1,0 +1,61 @@
+import type { Mutant } from './index.ts'
+import type { Focus } from '../harness/settings.ts'
+
+/** Nodes that die while they archive, and a folder that loses what it is given. */
+const archiving: Focus = {
+  archive: true,
+  nodes: 3,
+  minConsensus: [1, 1, 1],
+  durability: 'disk',
+  brief: false,
+  foundingData: false,
+  logBytesMax: 2 ** 20,
+  keys: 20,
+  valueBytesMax: 10,
+  thinkMs: 100,
+  writeTimeoutMs: 2000,
+  failureTimeoutMs: 1000,
+  delayMaxMs: 0.5,
+  bandwidth: 100_000,
+  syncMs: 0.1,
+  faults: { kill: 0.3 }
+}
+
+/** Mistakes in what an archive takes for kept, and in how one goes on behind another. */
+export const archiveMutants: readonly Mutant[] = [
+  {
+    name: 'an archive that takes its own files for granted',
+    file: 'lib/add-ons/archive/inventory.ts',
+    find: 'await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)',
+    replace: '',
+    focus: archiving
+  },
+  {
+    name: 'a node that does not write takes the archive for complete',
+    file: 'lib/add-ons/archive/rounds.ts',
+    find: 'if (!this.#running && !helps) return isStored',
+    replace: 'if (!this.#running) return true',
+    focus: archiving
+  },
+  {
+    name: 'an archive that ends without a last round',
+    file: 'lib/add-ons/archive/rounds.ts',
+    find: 'const wanted = isLast ||',
+    replace: 'if (isLast) return\n        const wanted = isLast ||',
+    focus: archiving
+  },
+  {
+    name: 'an archive that goes on behind the newest file, whatever is missing before it',
+    file: 'lib/add-ons/archive/catalog.ts',
+    find: 'ends.find(({ end }) => end.number + 1 >= logStart) ?? ends.at(-1)',
+    replace: 'ends.at(-1)',
+    focus: archiving
+  },
+  {
+    name: 'a state that was kept in half is a history of its own',
+    file: 'lib/add-ons/archive/inventory.ts',
+    find: 'this.loose = all.heads',
+    replace: 'this.loose = catalog.heads',
+    focus: archiving
+  }
+]

@@ -1,0 +1,80 @@
+import type { Mutant } from './index.ts'
+
+const rules = 'lib/core/views/autopilot-rules.ts'
+const rejoin = 'lib/replicator/autopilot/rejoin-rules.ts'
+const [directed, random] = ['test/sim/autopilot.test.ts', 'test/sim/deployments.test.ts']
+
+const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
+  {
+    name: 'autopilot lets all closing members leave',
+    file: rules,
+    find: 'closing.slice(0, Math.max(0, holders.length - target))',
+    replace: 'closing',
+    test: random
+  },
+  {
+    name: 'autopilot founds beside addresses in the DNS',
+    file: 'lib/net/links/addresses.ts',
+    find: 'autopilot != null && discovery.length > 0',
+    replace: 'false',
+    test: random
+  },
+  {
+    name: 'autopilot joins beside the member with its name',
+    file: 'lib/core/members/own-views.ts',
+    find: "holders(knownView).find(id => nameOf(knownView, id) === name) ?? ''",
+    replace: "''",
+    test: random
+  },
+  {
+    name: 'autopilot never leaves',
+    file: 'lib/node/node.ts',
+    find: "this.input({ type: 'closing' })",
+    replace: '',
+    test: random
+  },
+  {
+    name: 'autopilot removes dead members before others are live',
+    file: rules,
+    find: 'staying(members).length < target)',
+    replace: 'false)',
+    test: directed
+  },
+  {
+    name: 'autopilot counts an outage as death',
+    file: 'lib/core/views/autopilot.ts',
+    find: 'isReady ? awake - this.#lastTick : 0',
+    replace: 'awake - this.#lastTick',
+    test: directed
+  },
+  {
+    name: 'autopilot removes members in a full shutdown',
+    file: 'lib/core/views/autopilot.ts',
+    find: 'const CLOSING_MS = 300',
+    replace: 'const CLOSING_MS = 0',
+    test: directed
+  },
+  {
+    name: 'autopilot sets data aside without a majority',
+    file: rejoin,
+    find: "if (view === null) return 'no-majority'",
+    replace: "if (view === null) return 'set-aside'",
+    test: directed
+  },
+  {
+    name: 'autopilot undoes a removal',
+    file: rejoin,
+    find: '[...facts.state.expulsions, ...reported]',
+    replace: 'facts.state.expulsions',
+    test: directed
+  },
+  {
+    name: 'autopilot founds again after losing its data',
+    file: 'lib/replicator/autopilot/autopilot.ts',
+    find: 'settings.mayFound && state() === null',
+    replace: 'settings.mayFound',
+    test: directed
+  }
+]
+
+export const autopilotMutants: readonly Mutant[] = bugs.map(bug => ({ ...bug, slow: true }))

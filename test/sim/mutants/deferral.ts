@@ -1,0 +1,87 @@
+import type { Mutant } from './index.ts'
+
+const test = 'test/sim/deferred.test.ts'
+
+/** Bugs in deferred applies. */
+export const deferralMutants: readonly Mutant[] = [
+  {
+    name: 'deferral: getSync() reads only the store',
+    slow: true,
+    file: 'lib/database/unapplied.ts',
+    find: 'snapshot == null ? this.#current() :',
+    replace: 'snapshot == null ? null :',
+    test
+  },
+  {
+    name: 'deferral: a snapshot has no overlay',
+    slow: true,
+    file: 'lib/database/intercept.ts',
+    find: 'unapplied.pin(snapshot)',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: a later write overtakes a waiting read',
+    slow: true,
+    file: 'lib/core/client/submissions.ts',
+    find: 'if (submission.afterRead > this.#issuedReads) break',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: a read returns a write that is not committed',
+    slow: true,
+    file: 'lib/node/pending-reads.ts',
+    find: 'if (position <= core.visible) return this.#yield()',
+    replace: 'if (position > 0) return this.#yield()',
+    test
+  },
+  {
+    name: 'deferral: a read returns a write that was cut',
+    slow: true,
+    file: 'lib/node/pending-reads.ts',
+    find: 'return core.cuts === cuts',
+    replace: 'return cuts >= 0',
+    test
+  },
+  {
+    name: 'deferral: a short range keeps a write that was cut',
+    slow: true,
+    file: 'lib/database/range-reads.ts',
+    find: 'merged ?? over([])',
+    replace: 'merged ?? over(lookup.operations)',
+    test
+  },
+  {
+    name: 'deferral: a feed waits for the next tick',
+    slow: true,
+    file: 'lib/replicator/feeds/hub.ts',
+    find: 'if (groups.some(group => this.#isWatched(group))) this.#needed = end',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: a node that fails waits for only one apply',
+    slow: true,
+    file: 'lib/node/disk.ts',
+    find: 'for (let last = null; last !== this.#applying;) await (last = this.#applying)',
+    replace: 'await this.#applying',
+    test
+  },
+  {
+    name: 'deferral: the local log ends at what is applied',
+    slow: true,
+    file: 'lib/replicator/feeds/log-feed.ts',
+    find: 'await hub.reach(hub.visible)',
+    replace: 'await hub.reach(0)',
+    test
+  },
+  {
+    name: 'deferral: an exchange takes deferred writes for new ones',
+    slow: true,
+    file: 'lib/replicator/kernel/kernel.ts',
+    find: 'core?.visible ?? -1',
+    replace: 'core?.applied ?? -1',
+    test
+  }
+]

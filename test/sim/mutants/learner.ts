@@ -1,0 +1,112 @@
+import type { Mutant } from './index.ts'
+import { slowMembers } from './focuses.ts'
+
+const learner = 'lib/core/catch-up/learner.ts'
+const role = 'lib/core/views/role.ts'
+const demotion = 'lib/core/views/demotion.ts'
+const moments = 'test/transcript/learners.test.ts'
+const rules = 'test/unit/core/demotion.test.ts'
+
+/** Of demotions and learners. */
+export const learnerMutants: readonly Mutant[] = [
+  {
+    name: 'learners: a demotion leaves no majority live',
+    file: demotion,
+    find: 'Math.max(majority(view.members), ',
+    replace: 'Math.max(',
+    test: rules
+  },
+  {
+    name: 'learners: a demotion leaves too few live for minConsensus',
+    file: demotion,
+    find: 'minConsensusOf(id) + 1',
+    replace: 'minConsensusOf(id)',
+    test: rules
+  },
+  {
+    name: 'learners: a demotion goes through although its replacement cannot be live',
+    file: 'lib/core/views/succession.ts',
+    find: 'live.length < (candidacy.liveMin ?? 0)',
+    replace: 'false',
+    test: rules
+  },
+  {
+    name: 'learners: the wait for leases ends when one member has promised',
+    file: role,
+    find: 'members.every(hasPromised) && before.every(hasPromised)',
+    replace: 'members.filter(hasPromised).length > coordinator.view.live.length',
+    test: moments
+  },
+  {
+    name: 'learners: the wait for leases ends with promises of an earlier epoch',
+    file: role,
+    find: '?.promised ?? 0) >= epoch',
+    replace: '?.promised ?? 0) >= epoch - 1',
+    test: moments
+  },
+  {
+    name: 'learners: the wait for leases ends early after recover()',
+    file: role,
+    find: 'this.#knowsLeaseHolders = ledLast > 0',
+    replace: 'this.#knowsLeaseHolders = true',
+    test: moments
+  },
+  {
+    name: 'learners: a read does not wait for its index to be applied',
+    file: learner,
+    find: ' && applied >= first.position',
+    replace: '',
+    focus: slowMembers,
+    slow: true
+  },
+  {
+    name: 'learners: an index confirms the reads that were called after it was asked for',
+    file: learner,
+    find: 'this.#answers.push({ number, position })',
+    replace: 'this.#answers.push({ number: this.#called, position })',
+    test: moments
+  },
+  {
+    name: 'learners: a late answer counts for the next question',
+    file: learner,
+    find: 'if (number !== this.#question?.number) return',
+    replace: 'if (this.#question === null) return\n    number = this.#question.number',
+    test: moments
+  },
+  {
+    name: 'learners: all waiting reads are woken by the first index',
+    file: 'lib/node/learner-reads.ts',
+    find: 'number <= confirmed ? 0 : Infinity',
+    replace: '0',
+    focus: slowMembers,
+    slow: true
+  },
+  {
+    name: 'learners: writes are submitted before the log is cut',
+    file: learner,
+    find: ' && log.tail.end.epoch === view.epoch',
+    replace: '',
+    test: moments
+  },
+  {
+    name: 'learners: any fetched commit settles callers',
+    file: 'lib/core/catch-up/catch-up.ts',
+    find: 'this.#log.commit(through, this.#viewThatCommitted(through, from))',
+    replace: 'this.#log.commit(through, this.#ownViews.installedView)',
+    test: moments
+  },
+  {
+    name: 'learners: an entry of an earlier epoch counts as committed in the newest view',
+    file: 'lib/core/catch-up/catch-up.ts',
+    find: ' && entryEpoch === promised',
+    replace: '',
+    test: rules
+  },
+  {
+    name: 'learners: a source that has promised a later epoch vouches for its view',
+    file: 'lib/core/catch-up/catch-up.ts',
+    find: 'view?.epoch === promised && entryEpoch === promised',
+    replace: 'view?.epoch === entryEpoch',
+    test: rules
+  }
+]

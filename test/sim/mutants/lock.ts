@@ -1,0 +1,148 @@
+import type { Mutant } from './index.ts'
+import type { Focus } from '../harness/settings.ts'
+
+/** Three nodes that want the same locks; one of them stands still, or is cut off, for longer than it owns anything. */
+const competing: Focus = {
+  locks: 2,
+  nodes: 3,
+  minConsensus: [1, 1, 1],
+  durability: 'disk',
+  brief: false,
+  foundingData: false,
+  queueMax: 100_000,
+  driftMax: 0.024,
+  writeTimeoutMs: 2000,
+  failureTimeoutMs: 1000,
+  delayMaxMs: 0.5,
+  bandwidth: 100_000,
+  syncMs: 0.1,
+  faults: { pause: 0.03, isolate: 0.03 }
+}
+
+/** What looks like a lock, and is none; and mistakes in who owns what. */
+export const lockMutants: readonly Mutant[] = [
+  {
+    name: 'a lock that whoever coordinates holds',
+    file: 'lib/add-ons/lock/index.ts',
+    find: '  const lines = linesOf.get(replicator) ?? new Map<string, number>()\n',
+    replace: `  const lines = new Map<string, number>()
+  const leads = (): boolean => (replicator.stats() as unknown as { isCoordinator: boolean }).isCoordinator
+  if (!leads()) return null
+  const controller = new AbortController()
+  replicator.on('change', () => { if (!leads()) controller.abort() })
+  if (lines.size === 0) return { token: performance.now(), signal: controller.signal, get held () { return leads() && !controller.signal.aborted }, release: async () => { controller.abort() } } as unknown as Lock
+`,
+    focus: { ...competing, locks: 1 }
+  },
+  {
+    name: 'a hidden place that holds the lock while the old line has others',
+    file: 'lib/add-ons/lock/place.ts',
+    find: "line.isHidden ? await lastOldPlace(this.#replicator, tx, prefix) : 'none'",
+    replace: "'none'",
+    focus: competing
+  },
+  {
+    name: 'a copy that hides from an owner that it has ended',
+    file: 'lib/core/client/submissions.ts',
+    find: 'if (ended) return this.#onEnded()',
+    replace: '',
+    focus: { ...competing, locks: 1, goingBytes: 20_000, faults: { isolate: 0.05 } }
+  },
+  {
+    name: 'an owner that counts for twice as long as the coordinator',
+    file: 'lib/core/client/ownership.ts',
+    find: 'this.#sessionMs - 2 * slack - passed',
+    replace: '2 * this.#sessionMs - passed',
+    focus: { ...competing, faults: { isolate: 0.05 } }
+  },
+  {
+    name: 'an owner that counts by the clock that stands still with it',
+    file: 'lib/core/client/ownership.ts',
+    find: 'Math.max(now - this.#answered.now, wall - this.#answered.wall)',
+    replace: 'now - this.#answered.now',
+    focus: { ...competing, faults: { suspend: 0.05 } }
+  },
+  {
+    name: 'a node that closes, and says so before whoever holds a lock there knows it',
+    file: 'lib/node/node.ts',
+    find: 'this.session.end(this.stopError)\n      this.input(',
+    replace: 'this.input(',
+    with: [{ file: 'lib/core/client/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
+    focus: {
+      ...competing,
+      nodes: 1,
+      minConsensus: [0],
+      observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 0 },
+      delayMaxMs: 300,
+      faults: { close: 0.1 }
+    }
+  },
+  {
+    name: 'a new coordinator that has not heard of the owners yet, and takes them for lost',
+    file: 'lib/core/commit/owners.ts',
+    find: '?? this.#since',
+    replace: '?? this.#since - 20_000',
+    with: [{ file: 'lib/core/client/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
+    focus: { ...competing, faults: { killCoordinator: 0.05 } }
+  },
+  {
+    name: 'a coordinator that answers a silent owner before the members know that it is back',
+    file: 'lib/core/commit/silence-reports.ts',
+    find: 'if (returned === undefined) answer()\n    else returned.answer = answer',
+    replace: 'answer()',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
+    name: 'a member that still counts an owner as silent after it has come back',
+    file: 'lib/core/commit/silence-reports.ts',
+    find: 'this.#last = { report, at: this.#host.awake }',
+    replace: 'if (report.owners.length > 0) this.#last = { report, at: this.#host.awake }',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
+    name: 'a new coordinator that counts anew for an owner that was reported as silent',
+    file: 'lib/core/views/role.ts',
+    find: 'this.silences.of(predecessor)',
+    replace: '[]',
+    test: 'test/sim/owners.test.ts',
+    slow: true
+  },
+  {
+    name: 'a place in the line that nobody takes back',
+    file: 'lib/add-ons/lock/place.ts',
+    find: 'if (isThere) takeBack(',
+    replace: 'if (!isThere) takeBack(',
+    focus: { ...competing, writeTimeoutMs: 300, faults: { hangDisk: 0.2, cutLink: 0.2 } }
+  },
+  {
+    name: 'a place in the line that is taken back only if it can be seen',
+    file: 'lib/add-ons/lock/place.ts',
+    find: 'await entrant.spot?.line.del(entrant.spot.key)',
+    replace: 'const { spot } = entrant; if (spot !== null && await replicator.transaction(tx => spot.line.has(tx, spot.key))) await spot.line.del(spot.key)',
+    focus: { ...competing, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 0 }, writeTimeoutMs: 300, faults: { hangDisk: 0.3, reset: 0.1 } }
+  },
+  {
+    name: 'keys that are written while others are looked for are never found',
+    slow: true,
+    file: 'lib/node/expiry.ts',
+    find: 'const { swept, settled, stored } = this.#going',
+    replace: 'const { swept, stored } = this.#going\n    const settled = core.lineageApplied.stamp.age',
+    focus: { ...competing, delayMaxMs: 20, failureTimeoutMs: 5000, faults: { hangDisk: 0.05 } }
+  },
+  {
+    name: 'a clock of the log that runs ahead',
+    file: 'lib/core/members/log-clock.ts',
+    find: 'age: this.#stamp.age + passed }',
+    replace: 'age: this.#stamp.age + passed * 1.5 }',
+    focus: { ...competing, driftMax: 0, faults: { killCoordinator: 0.05 } }
+  },
+  {
+    name: 'keys lose the time for which the machine of the coordinator was suspended',
+    file: 'lib/core/members/log-clock.ts',
+    find: 'age: age > this.#told ? age : this.#stamp.age + passed',
+    replace: 'age: Math.max(age, this.#stamp.age + passed)',
+    focus: { ...competing, driftMax: 0, faults: { suspend: 0.3, killCoordinator: 0.05 } }
+  }
+]

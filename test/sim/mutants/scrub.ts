@@ -1,0 +1,65 @@
+import type { Mutant } from './index.ts'
+
+const cases = { slow: true, test: 'test/sim/scrub.test.ts' }
+const seeds = { slow: true, test: 'test/sim/scrub-seeds.test.ts' }
+
+/** Bugs in scrubs, and in the check of a snapshot transfer. */
+export const scrubMutants: readonly Mutant[] = [
+  {
+    name: 'scrub: replicas are compared at different positions',
+    file: 'lib/node/scrub/range-history.ts',
+    find: 'const changes = this.changesUpTo(position)',
+    replace: 'const changes: Change[] = []',
+    ...seeds
+  },
+  {
+    name: 'scrub: the history lacks expiry records',
+    file: 'lib/node/scrub/range-history.ts',
+    find: 'this.#changes.push([record, expiry, first + i])',
+    replace: '',
+    ...seeds
+  },
+  {
+    name: 'scrub: a majority of those that answer decides',
+    file: 'lib/node/scrub/comparer.ts',
+    find: 'vote(replicas, majority(members))',
+    replace: 'vote(replicas, majority([...replicas.keys()]))',
+    ...cases
+  },
+  {
+    name: 'scrub: a repair overwrites a newer write',
+    file: 'lib/node/scrub/comparer.ts',
+    find: ' && write === undefined',
+    replace: '',
+    ...cases
+  },
+  {
+    name: 'scrub: a repaired TTL is not in the filter',
+    file: 'lib/node/disk.ts',
+    find: 'this.#going.forget()\n      this.#repairing',
+    replace: 'this.#repairing',
+    with: [{ file: 'lib/node/disk.ts', find: 'if (!this.#ending) this.#learnGoing()', replace: '' }],
+    ...cases
+  },
+  {
+    name: 'scrub: an outvoted node goes on serving',
+    file: 'lib/node/scrub/comparer.ts',
+    find: 'this.#host.setDamaged(true)',
+    replace: '',
+    ...cases
+  },
+  {
+    name: 'scrub: a transaction commits what it read before a repair',
+    file: 'lib/node/requests.ts',
+    find: 'write = { ...write, reads: { ...write.reads, line: NO_LINE } }',
+    replace: '',
+    ...cases
+  },
+  {
+    name: 'scrub: a copy is verified against its own source',
+    file: 'lib/core/catch-up/copy-check.ts',
+    find: 'this.#sources?.has(peer) === false',
+    replace: 'true',
+    ...cases
+  }
+]

@@ -1,0 +1,132 @@
+import { withinALease } from './focuses.ts'
+import type { Mutant } from './index.ts'
+import type { Focus } from '../harness/settings.ts'
+
+/** Three nodes on which little but transactions happens, and one of them dies now and then. */
+const trading: Focus = { ...withinALease, clientsPerNode: 1, operations: 200, keys: 2, writeTimeoutMs: 2000, transactions: 3, repeats: 0.3, faults: { killCoordinator: 0.3 } }
+
+/** Each breaks one of the rules of transactions. */
+export const transactionMutants: readonly Mutant[] = [
+  {
+    name: 'a transaction that does not wait for what others were told',
+    file: 'lib/node/reach-level.ts',
+    find: 'node.requests.waitForAll()',
+    replace: 'null as Promise<void> | null',
+    focus: trading
+  },
+  {
+    name: 'a snapshot under the name of a later state',
+    file: 'lib/replicator/transactions/host.ts',
+    find: 'this.position = core?.applied ?? 0',
+    replace: 'this.position = core?.end ?? 0',
+    focus: trading
+  },
+  {
+    name: 'recent writes that begin with the first transaction',
+    file: 'lib/core/commit/intake.ts',
+    find: 'new RecentWrites(tail.base, tail.after(tail.base)',
+    replace: 'new RecentWrites(0, []',
+    focus: trading
+  },
+  {
+    name: 'two of one group that read the same',
+    file: 'lib/core/commit/intake.ts',
+    find: 'this.#recent?.take(first + entries.length, entry)',
+    replace: 'queueMicrotask(() => this.#recent?.take(first + entries.length, entry))',
+    focus: trading
+  },
+  {
+    name: 'a key that was looked up does not count',
+    file: 'lib/database/transaction-view.ts',
+    find: 'this.reads.onKey(key)',
+    replace: '',
+    focus: trading
+  },
+  {
+    name: 'a range that was read to its end counts to its last key',
+    file: 'lib/database/read-tracker.ts',
+    find: 'else this.#to = this.#range[1]',
+    replace: '',
+    focus: trading
+  },
+  {
+    name: 'a transaction that runs again when its outcome is unknown',
+    file: 'lib/replicator/transactions/commit.ts',
+    find: 'error.code === codes.conflict',
+    replace: "(error.code === codes.conflict || error.outcome === 'unknown')",
+    focus: { ...trading, writeTimeoutMs: 100, faults: { killCoordinator: 3 } }
+  },
+  {
+    name: 'a transaction that is repeated, and told that it is another',
+    file: 'lib/core/commit/intake.ts',
+    find: 'reads !== undefined || first.digest',
+    replace: 'first.digest',
+    focus: { ...trading, repeats: 1, writeTimeoutMs: 100, faults: { cutLink: 1, isolate: 4 } }
+  },
+  {
+    name: 'several transactions with the reads of the first',
+    file: 'lib/replicator/transactions/commit.ts',
+    find: 'readsAt(runs.slice(free.length)',
+    replace: 'readsAt(runs.slice(free.length, free.length + 1)',
+    focus: trading
+  },
+  {
+    name: 'what those have read that threw is not looked at',
+    slow: true,
+    file: 'lib/replicator/transactions/commit.ts',
+    find: 'readsAt(runs.slice(free.length)',
+    replace: "readsAt(runs.slice(free.length).filter(({ result }, i) => i === 0 || 'value' in result)",
+    focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
+  },
+  {
+    name: 'a transaction that reads what was read before it was called',
+    slow: true,
+    file: 'lib/replicator/transactions/lane.ts',
+    find: ' || (next.entered > known && (claimed !== null || !moment.isCurrent))',
+    replace: '',
+    focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
+  },
+  {
+    name: 'an error that is told before it is decided',
+    slow: true,
+    file: 'lib/replicator/transactions/lane.ts',
+    find: 'if (run.writes) writes.take(run.view.writes)',
+    replace: 'if (run.writes) writes.take(run.view.writes)\n      else next.resolve(run.result)',
+    focus: trading
+  },
+  {
+    name: 'a link of a chain that commits without the one before',
+    file: 'lib/core/commit/intake.ts',
+    find: 'this.#link?.origin === origin && this.#link.number === reads.link.number - 1',
+    replace: 'true',
+    focus: { ...trading, transactions: 8, repeats: 1, thinkMs: 1, faults: {} }
+  },
+  {
+    name: 'what is older than all that is known of recent writes counts as unchanged',
+    file: 'lib/core/commit/recent-writes.ts',
+    find: 'if (position < this.#base) return true',
+    replace: '',
+    focus: trading
+  },
+  {
+    name: 'a range counts from the first key that was found',
+    file: 'lib/database/read-tracker.ts',
+    find: 'if (compareBytes(key, this.#to) >= 0) this.#to = after(key)',
+    replace: 'if (!this.#reverse && compareBytes(this.#to, this.#range[0]) === 0) this.#from = key\n    if (compareBytes(key, this.#to) >= 0) this.#to = after(key)',
+    focus: trading
+  },
+  {
+    name: 'whoever holds a part says that nothing is elsewhere',
+    file: 'lib/database/transaction-view.ts',
+    find: 'if (!isInPart(this.#part, key)) throw notHeldError()',
+    replace: '',
+    focus: { ...trading, keys: 5, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 2 } }
+  },
+  {
+    name: 'without snapshots, what was read at several moments is told',
+    file: 'lib/replicator/transactions/commit.ts',
+    find: 'moment.snapshot !== null || (',
+    replace: 'moment.line !== "" || (',
+    focus: { ...trading, plainStores: true }
+  }
+]

@@ -1,0 +1,212 @@
+/** Autopilot on real stores: what the simulator does not have. */
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
+import type { Test } from 'tape'
+import test from 'tape'
+import type { AutopilotEvent, ReplicatorOptions } from '../../../../index.ts'
+import { Replicator } from '../../../../index.ts'
+import { archive, restore } from '../../../../lib/add-ons/archive/index.ts'
+import { codes, ReplicatorError } from '../../../../lib/base/errors.ts'
+import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
+import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
+import { nodeOf } from '../../../support/hidden.ts'
+import type { TestCluster, TestNode } from '../../../support/toolkit.ts'
+import { cluster, defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+
+const timeout = 180_000
+
+function pilot (lines: string[] = []): ReplicatorOptions {
+  const log = (text: string): void => { if (text.includes('autopilot: ')) lines.push(text) }
+  return { autopilot: { members: 3 }, writeTimeoutMs: 60_000, logger: { debug: log, info: log, warn: log, error: log } }
+}
+
+function eventsOf ({ replicator }: TestNode): AutopilotEvent[] {
+  const events: AutopilotEvent[] = []
+  replicator.on('autopilot', event => events.push(event))
+  return events
+}
+
+/** As when a check of the tables finds a bad block. */
+function failAsDamaged ({ replicator }: TestNode): void {
+  nodeOf(replicator).fail(new ReplicatorError(codes.corruption, 'Damaged by a test'))
+}
+
+/** A cluster on disks, with one key, whose node a is closed. */
+async function withClosedNode (t: Test): Promise<TestCluster & { directory: string }> {
+  const nodes = await cluster(t, { store: 'disk', ...pilot() })
+  await nodes.a.db.put('key', 'value')
+  await nodes.a.db.close()
+  return { ...nodes, directory: nodes.a.directory as string }
+}
+
+test('the option is checked', async t => {
+  const refuses = (options: object, message: RegExp): void => {
+    t.throws(() => Replicator(new MemoryLevel(), { name: 'a', autopilot: { members: 3 }, ...options }), message)
+  }
+  refuses({ autopilot: true }, /must be an object, like/)
+  refuses({ autopilot: {} }, /'members' must be an integer from 3 to 63/)
+  refuses({ autopilot: { members: 2 } }, /from 3 to 63/)
+  refuses({ autopilot: { members: 3, deadAfter: 1 } }, /did you mean 'deadAfterMs'/)
+  refuses({ name: undefined }, /needs the option 'name'/)
+  for (const [option, value] of Object.entries({ founders: 3, replaces: 'a', overwrite: true, minConsensus: 1 })) {
+    refuses({ [option]: value }, new RegExp(`Leave the option '${option}' out`))
+  }
+  for (const role of ['witness', 'observer']) refuses({ role }, /is for members/)
+  refuses({ consistency: 'eventual' }, /autopilot/)
+  refuses({ level: 3 }, /at least 4/)
+  const sublevel = new MemoryLevel().sublevel('part')
+  t.equal(await errorCode(() => Replicator(sublevel, { name: 'a', autopilot: { members: 3 } })), 'LEVEL_NOT_SUPPORTED')
+})
+
+test('a store is replaced under open iterators, snapshots, transactions, an archive and a monitor', { timeout }, async t => {
+  const lines: string[] = []
+  const { a, b } = await cluster(t, { store: 'disk', ...pilot(lines) })
+  const [directory, folder, events] = [a.directory as string, await tempDirectory(t), eventsOf(a)]
+  const backup = archive(a.replicator, folder, { delayMs: 20, onError: () => {} })
+  const server = createServer(monitor(a.replicator)).listen(0, '127.0.0.1')
+  defer(t, () => { server.close().closeAllConnections() })
+  await writeFile(join(directory, 'notes.txt'), 'of the user')
+  const sublevel = a.db.sublevel('sub')
+  await sublevel.put('key', 'value')
+  await backup.flush()
+
+  const [snapshot, iterator, keys] = [a.db.snapshot(), a.db.iterator(), sublevel.keys()]
+  await keys.next()
+  let goOn = (): void => {}
+  let hasRead = false
+  const transaction = errorCode(a.replicator.transaction(async tx => {
+    await tx.get('first')
+    hasRead = true
+    await new Promise<void>(resolve => { goOn = resolve })
+    await tx.iterator({ limit: 1 }).all().catch(() => tx.get('second'))
+  }))
+  await eventually(() => hasRead)
+
+  failAsDamaged(a)
+  t.equal(a.replicator.status, 'notready')
+  const write = sublevel.put('during', 'the restart')
+  const compactions = (async () => {
+    const db = a.db as unknown as ClassicLevel
+    while (events.length === 0) await db.compactRange('a', 'b').catch(() => new Promise(resolve => setImmediate(resolve)))
+  })()
+  await Promise.all([a.replicator.ready(), write, compactions])
+  goOn()
+  t.equal(await transaction, 'LEVEL_CONSENSUS_UNREACHABLE', 'a transaction of the old store')
+  t.equal(await errorCode(iterator.next()), 'LEVEL_ITERATOR_NOT_OPEN')
+  t.equal(await errorCode(a.db.get('key', { snapshot })), 'LEVEL_SNAPSHOT_NOT_OPEN')
+  t.deepEqual(await sublevel.iterator().all(), [['during', 'the restart'], ['key', 'value']])
+
+  const path = join(directory, 'autopilot', 'damaged')
+  t.deepEqual(events.map(event => [event.action, event.error?.code, event.path]), [
+    ['set-aside', 'LEVEL_CORRUPTION', path], ['replace', undefined, undefined]
+  ])
+  t.deepEqual(lines, events.map(({ message }) => `quorum-level (a): autopilot: ${message}`))
+  const metrics = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`)
+  t.match(await metrics.text(), /^quorum_level_autopilot_actions_total\{action="set-aside"\} 1$/m)
+  t.ok(existsSync(join(directory, 'notes.txt')), 'other files stay')
+  const kept = new ClassicLevel(path)
+  t.equal(await kept.get('!sub!key'), 'value', 'the old data open as a database')
+  await kept.close()
+
+  await b.db.put('after', 'the restart')
+  await a.db.get('after')
+  await eventually(() => backup.flush().then(() => true, () => false))
+  const restored = new MemoryLevel()
+  await restore({ folder, into: restored })
+  t.deepEqual(await restored.keys().all(), ['!sub!during', '!sub!key', 'after'], 'the archive has gone on')
+})
+
+test('a store that LevelDB cannot open is replaced', { timeout }, async t => {
+  const { directory, start } = await withClosedNode(t)
+  const manifest = (await readdir(directory)).find(name => name.startsWith('MANIFEST')) as string
+  await writeFile(join(directory, manifest), Buffer.alloc(100, 0x55))
+  await writeFile(join(directory, 'autopilot', 'lock', 'CURRENT'), 'damaged, too')
+  const a = start('a')
+  const events = eventsOf(a)
+  t.equal(await a.db.get('key'), 'value')
+  t.deepEqual(events.map(({ action }) => action), ['set-aside', 'replace'])
+  t.equal((await readFile(join(directory, 'autopilot', 'damaged', manifest)))[0], 0x55)
+})
+
+test('a node that waits without a store can be closed', { timeout }, async t => {
+  const { directory, start, b, c } = await withClosedNode(t)
+  await Promise.all([b.db.close(), c.db.close()])
+  await writeFile(join(directory, 'CURRENT'), 'damaged')
+  for (const close of ['db', 'replicator'] as const) {
+    const a = start('a')
+    await eventually(() => a.replicator.stats().waitingFor.includes('until a majority'))
+    const waiting = [a.db.get('key'), a.db.put('k', 'v'), a.replicator.ready(), a.replicator.changes().next()].map(errorCode)
+    await (close === 'db' ? a.db.close() : a.replicator.release())
+    t.notOk((await Promise.all(waiting)).includes('resolved'), `callers are rejected when the ${close} closes`)
+    t.equal(await errorCode(a.db.get('key')), 'LEVEL_DATABASE_NOT_OPEN')
+    await a.db.close()
+  }
+  t.equal(await readFile(join(directory, 'CURRENT'), 'utf8'), 'damaged', 'nothing has changed')
+})
+
+test('a move that a crash has interrupted is finished at the next start', { timeout }, async t => {
+  const { directory, start } = await withClosedNode(t)
+  const partial = join(directory, 'autopilot', 'removed.partial')
+  await mkdir(partial)
+  for (const name of await readdir(directory)) {
+    if (name.startsWith('MANIFEST')) await rename(join(directory, name), join(partial, name))
+  }
+  const a = start('a')
+  t.equal(await a.db.get('key'), 'value')
+  t.deepEqual((await readdir(join(directory, 'autopilot'))).sort(), ['lock', 'removed', 'state.json'])
+  const kept = new ClassicLevel(join(directory, 'autopilot', 'removed'), { createIfMissing: false })
+  t.equal(await kept.get('key'), 'value')
+  await kept.close()
+})
+
+test('a damaged state file is written again, and a purge deletes it', { timeout }, async t => {
+  const { directory, start, b } = await withClosedNode(t)
+  const file = join(directory, 'autopilot', 'state.json')
+  await writeFile(file, '{"cluster":')
+  const a = start('a')
+  await a.replicator.ready()
+  await eventually(async () => (await readFile(file, 'utf8')).includes(b.replicator.stats().cluster))
+  await a.replicator.release({ purge: true, force: true })
+  t.notOk(existsSync(file))
+})
+
+test('a node that cannot move its data fails, and keeps them', { timeout }, async t => {
+  const { a } = await cluster(t, { store: 'disk', ...pilot() })
+  const obstacle = join(a.directory as string, 'autopilot', 'damaged.partial')
+  await writeFile(obstacle, '')
+  defer(t, () => rm(obstacle))
+  failAsDamaged(a)
+  t.equal(await errorCode(a.replicator.ready()), 'LEVEL_STORE_FAILED')
+  t.match(a.replicator.stats().waitingFor, /could not set the data of this node aside/)
+  t.equal(await errorCode(a.db.get('key')), 'LEVEL_STORE_FAILED')
+  t.ok(existsSync(join(a.directory as string, 'CURRENT')))
+})
+
+test('a database in memory is emptied', { timeout }, async t => {
+  const { a, b } = await cluster(t, pilot())
+  const events = eventsOf(a)
+  await a.db.put('old', 'value')
+  failAsDamaged(a)
+  await b.db.batch([{ type: 'del', key: 'old' }, { type: 'put', key: 'new', value: 'value' }])
+  t.deepEqual(await a.db.keys().all(), ['new'])
+  t.match(events[0]?.message ?? '', /its old data are deleted/)
+})
+
+test('an exchange goes on after a restart', { timeout }, async t => {
+  const [{ a }, folder, db] = [await cluster(t, pilot()), await tempDirectory(t), new MemoryLevel()]
+  defer(t, () => db.close())
+  const sites = [a.replicator, Replicator(db)].map((replicator, i) =>
+    exchange(replicator, { name: 'test', site: `site${i}`, folder, intervalMs: 50, onError: () => {} }))
+  defer(t, () => Promise.all(sites.map(site => site.close())))
+  await a.db.put('before', 'value')
+  await eventually(() => db.has('before'))
+  failAsDamaged(a)
+  await Promise.all([a.db.put('out', 'value'), db.put('in', 'value')])
+  await eventually(async () => await db.has('out') && await a.db.has('in'))
+  t.equal(a.replicator.stats().autopilot?.actions['set-aside'], 1)
+})
