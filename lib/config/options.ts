@@ -2,7 +2,12 @@ import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { AutopilotConfig } from '../core/model/autopilot.ts'
 import type { Schema } from '../core/model/level.ts'
-import type { Address, PeerName } from '../net/network.ts'
+import type { Address } from '../wire/identity.ts'
+
+/** A name behind which peers are: each address of a host, at one port; or each target of a service. */
+export type PeerName =
+  | { readonly dns: string, readonly port: number }
+  | { readonly srv: string }
 
 /** Dials a peer: like `net.connect(port, host)`. May return a promise. The stream need not emit `connect`. */
 export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>

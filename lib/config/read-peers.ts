@@ -1,8 +1,9 @@
 import type { ListenOptions } from 'node:net'
 import { quotedAddress } from '../base/quoted.ts'
 import { fixedLimits } from './limits.ts'
-import type { Address, PeerName } from '../net/network.ts'
 import { isSameHost, readHost } from '../net/tcp.ts'
+import type { Address } from '../wire/identity.ts'
+import type { PeerName } from './options.ts'
 import type { Warn } from './option-values.ts'
 import { readPort, warnOfWhitespace } from './option-values.ts'
 

@@ -80,8 +80,3 @@ export interface Network {
   /** Closes all links and dials no more. Resolves when every link is closed. Idempotent. */
   close (): Promise<void>
 }
-
-/** A name behind which peers are: each address of a host, at one port; or each target of a service. */
-export type PeerName =
-  | { readonly dns: string, readonly port: number }
-  | { readonly srv: string }

@@ -5,61 +5,36 @@ import { at, importsOf, listFiles, readSource, walk } from './source.ts'
 
 const timeout = 30_000
 
-/** The layers of the core, from the top. Each imports only those below it. */
-const coreLayers = ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/'].map(name => `lib/core/${name}`)
+const within = (folder: string, names: string[]): string[] => names.map(name => `lib/${folder}${name}`)
 
-/** The folders between the API and the core, from the top. Each imports only those below it, and the core. */
-const middleLayers = ['transactions', 'feeds', 'node', 'scrub', 'links', 'database', 'net', 'store', 'wire'].map(name => `lib/${name}/`)
+/** From the top. A file is in the layer with the longest matching path, and imports only from that and those below. */
+const layers = [
+  'bin/',
+  ...within('', ['tools/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
+  ...within('replicator/', ['autopilot/', 'life/', 'transactions/', 'feeds/']),
+  ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
+  ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/']),
+  'lib/base/'
+]
 
-/** Limits, trace events and settings: any of these folders but `wire` may import them. */
-const shared = ['lib/limits.ts', 'lib/trace.ts', 'lib/options/options.ts']
+/** Imports that may point upwards, or out of the layers. */
+const exceptions: Array<[from: RegExp, to: RegExp]> = [
+  [/^bin\//, /^examples\/cluster\//],
+  [/^lib\/(tools|add-ons)\//, /^index\.ts$/],
+  [/^lib\/replicator\//, /^lib\/replicator\/(events|internals|stats)\.ts$/],
+  // What a host name is depends on the platform.
+  [/^lib\/config\/read-peers\.ts$/, /^lib\/net\/tcp\.ts$/]
+]
 
-const packages: Record<string, string[]> = {
-  'lib/transactions/': ['abstract-level'],
-  'lib/feeds/': ['abstract-level'],
-  'lib/node/': ['debug'],
-  'lib/links/': ['debug'],
-  'lib/database/': ['abstract-level', '@noble/hashes/'],
-  'lib/net/': ['node:', 'events', 'debug', 'rpc-stream', 'reconnect-core', '@noble/hashes/'],
-  'lib/store/': ['node:']
-}
-
-/**
- * What each folder may import beside itself and `lib/base/`, by the beginning of a path or package name. A file belongs
- * to the longest entry that its path starts with.
- */
-const rooms: Record<string, string[]> = {
-  'bin/': ['lib/command/', 'examples/cluster/'],
-  'index.ts': ['lib/'],
-  'lib/command/': ['lib/monitor/', 'lib/archive/', 'lib/log.ts', 'lib/options/', 'index.ts', 'node:', 'classic-level'],
-  'lib/live/': ['index.ts', 'node:'],
-  'lib/live/client/': ['lib/live/format.ts', 'abstract-level'],
-  'lib/command/admin/': ['lib/command/', 'lib/monitor/', 'lib/archive/', 'lib/store/', 'node:', 'classic-level'],
-  'lib/monitor/admin/': ['index.ts', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/archive/', 'lib/feeds/place.ts', 'lib/database/decoder.ts', 'lib/core/model/', 'lib/store/', 'node:'],
-  'lib/monitor/': ['lib/monitor/admin/index.ts', 'index.ts', 'node:'],
-  'lib/adapters/': ['index.ts', 'lib/kernel.ts', 'events'],
-  'lib/archive/': ['lib/lock/', 'lib/kernel.ts', 'lib/hidden.ts', 'lib/store/', 'lib/wire/', 'node:', 'abstract-level', 'aws4fetch', '@aws-sdk/credential-provider-node', '@noble/hashes/'],
-  'lib/lock/': ['lib/kernel.ts', 'lib/hidden.ts', 'lib/store/own-keys.ts', 'abstract-level'],
-  'lib/exchange/': ['lib/exchange/', 'lib/kernel.ts', 'lib/exchange-stats.ts', 'lib/raw-snapshot.ts', 'lib/life/ports.ts', 'lib/replicator.ts', 'lib/options/', ...shared, ...middleLayers, 'lib/core/model/', 'abstract-level', 'node:', 'debug'],
-  'lib/exchange/folder/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/archive/', 'lib/wire/', 'node:', 'debug'],
-  'lib/exchange/stream/': ['lib/exchange/courier.ts', 'lib/exchange/model/', 'lib/internals.ts', 'lib/options/', ...shared, 'lib/links/', 'lib/net/', 'lib/wire/', 'node:', 'debug', '@noble/hashes/'],
-  'lib/exchange/model/': ['lib/wire/', 'lib/core/model/', '@noble/hashes/'],
-  'lib/factory.ts': ['lib/eventual/', 'lib/replicator.ts', 'lib/options/'],
-  'lib/eventual/': ['lib/exchange/exchange.ts', 'lib/exchange/options.ts', 'lib/exchange/data-types.ts', 'lib/replicator.ts', 'lib/kernel.ts', 'lib/internals.ts', 'lib/options/', ...middleLayers, 'lib/core/model/', 'node:'],
-  'lib/sim/': ['lib/autopilot/volume.ts', 'lib/eventual/', 'lib/replicator.ts', 'lib/internals.ts', 'lib/events.ts', 'lib/options/', ...shared, 'lib/net/', 'lib/store/', 'lib/wire/', 'lib/core/', 'abstract-level'],
-  'lib/transport/': ['lib/net/', 'node:'],
-  'lib/transport/test': ['lib/transport/', 'lib/factory.ts', 'lib/replicator.ts', 'lib/events.ts', ...shared, 'lib/net/', 'node:', 'abstract-level'],
-  'lib/browser/': ['lib/scrub/', 'lib/exchange/folder/index.ts', 'lib/links/', 'lib/net/', 'lib/store/', 'lib/wire/', ...shared, 'streamx'],
-  'lib/autopilot/': ['lib/life/', 'lib/internals.ts', 'lib/events.ts', 'lib/stats.ts', ...shared, ...middleLayers, 'lib/core/', 'node:', 'abstract-level'],
-  'lib/life/': [...shared, 'lib/internals.ts', 'lib/stats.ts', 'lib/node/', 'lib/net/', 'lib/store/', 'node:'],
-  'lib/': ['lib/autopilot/', 'lib/life/', 'lib/options/', ...middleLayers, 'lib/core/', 'node:', 'events', 'abstract-level', 'level-transcoder', 'debug'],
-  'lib/options/': ['lib/limits.ts', 'lib/net/', 'lib/core/model/', 'node:'],
-  ...Object.fromEntries(middleLayers.map((room, i) => [
-    room, [...middleLayers.slice(i + 1), 'lib/core/', ...room === 'lib/wire/' ? [] : shared, ...packages[room] ?? []]
-  ])),
-  ...Object.fromEntries(coreLayers.map((layer, i) => [layer, coreLayers.slice(i + 1)])),
-  'lib/base/': ['abstract-level']
-}
+/** Imports that the order of the layers would allow. */
+const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
+  [/^lib\/add-ons\//, /^lib\/(replicator\/(runner|kernel\/kernel-parts|life\/run|feeds\/hub)\.ts|node\/|store\/store\.ts|core\/(?!model\/))/, 'add an operation to the kernel'],
+  [/^lib\/add-ons\/live\/client\//, /^(?!lib\/(add-ons\/live\/(client\/|format\.ts)|base\/)|abstract-level$)/, 'it runs in pages, without a replicator'],
+  [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!courier\.ts|model\/|folder\/|stream\/)/, 'a courier sees only courier.ts of its site'],
+  [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
+  [/^lib\/core\//, /^lib\/base\/(?!errors\.ts)/, 'it is pure'],
+  [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
+]
 
 /** What only an impure program has: time, chance, turns of the event loop, and the outside world. */
 const impure = new Set([
@@ -73,27 +48,17 @@ function targetOf (path: string, name: string): string {
   return name.startsWith('.') ? join(dirname(path), name) : name
 }
 
-test('each folder imports only what it may', { timeout }, async (t) => {
+test('imports follow the layers', { timeout }, async (t) => {
   t.ok(library.length > 0, 'there are sources')
 
-  for (const source of library) {
-    const room = roomOf(source.path)
-    const base = room.startsWith('lib/core/') ? 'lib/base/errors.ts' : 'lib/base/'
+  for (const source of library.filter(({ path }) => path !== 'index.ts')) {
+    if (layerOf(source.path) === -1) t.fail(`${source.path} is in no layer`)
     for (const { name, node } of importsOf(source)) {
       const target = targetOf(source.path, name)
-      if (roomOf(target) === room || [base, ...rooms[room] ?? []].some(allowed => target.startsWith(allowed))) continue
-      t.fail(`${at(source, node)} may not import ${name}`)
-    }
-  }
-})
-
-test('add-ons reach the replicator through its public API and the Kernel alone', { timeout }, async (t) => {
-  const addOns = library.filter(({ path }) => /^lib\/(adapters|archive|eventual|exchange|live|lock|monitor)\//.test(path))
-  const inside = /^lib\/(runner\.ts|kernel-parts\.ts|node\/|life\/run\.ts|feeds\/hub\.ts|store\/store\.ts|core\/(?!model\/))/
-  t.ok(addOns.length > 0, 'there are sources')
-  for (const source of addOns) {
-    for (const { name, node } of importsOf(source)) {
-      if (inside.test(targetOf(source.path, name))) t.fail(`${at(source, node)} imports ${name}: add an operation to lib/kernel.ts`)
+      const matches = ([from, to]: [RegExp, RegExp, string?]): boolean => from.test(source.path) && to.test(target)
+      const isUpwards = name.startsWith('.') && layerOf(target) < layerOf(source.path) && !exceptions.some(matches)
+      const reason = isUpwards ? 'that is a higher layer' : forbidden.find(matches)?.[2]
+      if (reason !== undefined) t.fail(`${at(source, node)} may not import ${name}: ${reason}`)
     }
   }
 })
@@ -112,7 +77,7 @@ test('no file is part of an import cycle, type imports included', { timeout }, a
 })
 
 test('the core, the wire format and the model of the exchange are pure', { timeout }, async (t) => {
-  const sources = ['lib/core', 'lib/wire', 'lib/exchange/model'].flatMap(folder => listFiles(folder)).concat('lib/exchange/folder/plan.ts').filter((path) => path.endsWith('.ts')).map(readSource)
+  const sources = ['lib/core', 'lib/wire', 'lib/add-ons/exchange/model'].flatMap(folder => listFiles(folder)).concat('lib/add-ons/exchange/folder/plan.ts').filter((path) => path.endsWith('.ts')).map(readSource)
   t.ok(sources.length > 0, 'there are sources')
 
   for (const source of sources) {
@@ -123,9 +88,9 @@ test('the core, the wire format and the model of the exchange are pure', { timeo
   }
 })
 
-function roomOf (path: string): string {
-  const fitting = Object.keys(rooms).filter((room) => path.startsWith(room))
-  return fitting.sort((a, b) => b.length - a.length)[0] ?? path
+function layerOf (path: string): number {
+  const [longest = ''] = layers.filter(layer => path.startsWith(layer)).sort((a, b) => b.length - a.length)
+  return layers.indexOf(longest)
 }
 
 function impurity (node: ts.Node): string | null {

@@ -10,7 +10,6 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Address, Identity, Network, NetworkHandler, Session } from '../network.ts'
 import type { Resolver } from '../resolver.ts'
 import type { Settings } from '../../config/options.ts'
-import type { Trace } from '../../node/trace.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { VersionRange } from '../../wire/handshake.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
@@ -24,6 +23,15 @@ import { chunkBytes, CHUNK_BYTES_MAX } from './outbox.ts'
 import type { LinkEvents, LinkMemory, LinkOwner } from './owner.ts'
 import { isMember } from './owner.ts'
 
+/** The part of the node's trace that records sessions. */
+interface LinkTrace {
+  record: {
+    (name: 'up', event: { peer: string, name: string, start: number, address: Address | null, outbound: boolean }): void
+    (name: 'down', event: { peer: string, code: ErrorCode, message: string }): void
+    (name: 'fail', event: { address: Address }): void
+  }
+}
+
 const debug = createDebug('quorum-level:node')
 
 /** Heartbeats come several times as often. */
@@ -33,7 +41,7 @@ const SILENCE_MS = 600
 export class Links implements NetworkHandler {
   readonly #network: Network
   readonly #env: Environment
-  readonly #trace: Trace | null
+  readonly #trace: LinkTrace | null
   readonly #owner: LinkOwner
   readonly #events: LinkEvents
   readonly #links = new Map<MemberId, Link>()
@@ -50,7 +58,7 @@ export class Links implements NetworkHandler {
     resolver: Resolver | undefined,
     owner: LinkOwner,
     events: LinkEvents,
-    trace: Trace | null = null
+    trace: LinkTrace | null = null
   ) {
     this.#network = network
     this.#env = env

@@ -1,7 +1,7 @@
 import type { ViewInfo } from '../../replicator/events.ts'
 import type { EventualOptions } from '../../add-ons/eventual/options.ts'
 import { EventualReplicator } from '../../add-ons/eventual/replicator.ts'
-import type { PeerName } from '../../net/network.ts'
+import type { PeerName } from '../../config/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { assertOptions, withDefaults } from '../../base/options.ts'
 import { isEventual, memberOptions } from '../../config/read-options.ts'
