@@ -25,7 +25,13 @@ import type { Submissions } from './client/submissions.ts'
 import type { View, Vow } from './model/view.ts'
 import { holders } from './model/view.ts'
 
-/** The replication core of one node: a state machine from inputs to effects, without I/O, clock or randomness. */
+/**
+ * The replication protocol of one node, as a state machine without I/O, clock or randomness. `step()` takes one input,
+ * `#dispatch()` routes it to the parts that it concerns, and `#advance()` does what the new state allows. The caller
+ * carries out the effects that `step()` returns.
+ *
+ * Writes go through a two-phase commit: see `commit/coordinator.ts` and `commit/participant.ts`.
+ */
 export class Core implements Host {
   readonly self: MemberId
   readonly start: number
@@ -34,15 +40,15 @@ export class Core implements Host {
   readonly #delivery: Delivery
   readonly #invariants: Invariants
   #effects: Effect[] = []
-  /** Messages to this very node. */
-  #loop: Message[] = []
+  /** Messages that this node has sent to itself. They are delivered within the same step. */
+  #loopback: Message[] = []
   #now: number
   #wall: number
   #wasFit = true
   #isDamaged = false
   #ready: boolean
 
-  /** `now` and `wall`: the clocks, as for `step`. */
+  /** `unresolved` counts the peer addresses whose nodes are not known yet. `now` and `wall` are as in `step()`. */
   constructor (config: CoreConfig, recovered: Recovered, unresolved: number, now: number, wall: number) {
     this.#config = config
     this.self = config.self
@@ -55,27 +61,27 @@ export class Core implements Host {
     this.#ready = this.#isReady()
   }
 
-  /** `now`: this node's monotonic clock; `wall`: its wall clock; both in milliseconds. */
+  /** Handles one input. `now` is this node's monotonic clock and `wall` its wall clock, both in milliseconds. */
   step (input: Input, now: number, wall: number): Effect[] {
     const before = this.#now
     this.#now = Math.max(before, now)
     this.#wall = wall
     this.#parts.pace.onTime(this.#now - before)
     if (this.#parts.standing.stopped) {
-      this.#takeStopped(input)
+      this.#dispatchStopped(input)
     } else {
       try {
-        this.#take(input)
-        this.#refresh()
-        for (let message = this.#loop.shift(); message !== undefined; message = this.#loop.shift()) {
+        this.#dispatch(input)
+        this.#advance()
+        for (let message = this.#loopback.shift(); message !== undefined; message = this.#loopback.shift()) {
           this.#delivery.take(this.self, message)
-          this.#refresh()
+          this.#advance()
         }
         this.#invariants.check()
       } catch (error) {
         // Do not emit the effects of half a step.
         this.#effects = []
-        this.#loop = []
+        this.#loopback = []
         throw error
       }
     }
@@ -84,139 +90,9 @@ export class Core implements Host {
     return effects
   }
 
-  // What code outside the core reads of it.
-
-  get agreement (): Agreement { return this.#parts.agreement }
-  get submissions (): Submissions { return this.#parts.submissions }
-  get ownership (): Ownership { return this.#parts.ownership }
-  /** Keys belong to this start of the node, by what is applied here. */
-  get owns (): boolean {
-    const row = this.table.get(this.submissions.id)
-    return row !== undefined && owns(row)
-  }
-
-  get clock (): LogClock { return this.#parts.clock }
-  /** A peer below this level cannot take part with this node. */
-  get floor (): number { return this.#parts.ownViews.newestAccepted?.level ?? 1 }
-  get autopilot (): CoreAutopilot | null { return this.#parts.agreement.autopilot }
-  get vow (): Vow { return this.#parts.ownViews.vow }
-  get installedView (): View | null { return this.#parts.ownViews.installedView }
-  get knownView (): View | null { return this.#parts.ownViews.knownView }
-  get cluster (): string { return this.#parts.ownViews.cluster }
-  get founding (): Founding | null { return this.#parts.ownViews.founding }
-  get joining (): Joining | null { return this.#parts.ownViews.joining }
-  get mustCopy (): boolean { return this.#parts.ownViews.mustCopy }
-  get minConsensus (): number { return this.#parts.ownViews.minConsensus }
-  get tail (): LogTail { return this.#parts.log.tail }
-  get pending (): PendingKeys { return this.#parts.log.pending }
-  get base (): LogName { return this.#parts.log.base }
-  get committed (): number { return this.#parts.log.committed }
-  get applied (): number { return this.#parts.application.applied }
-  get visible (): number { return this.#parts.application.visible }
-  get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
-  get table (): OriginTable { return this.#parts.application.table }
-  hasKey (key: string): boolean { return this.#parts.application.hasKey(key) }
-  get applying (): number { return this.#parts.application.at }
-  get lineage (): Lineage { return this.#parts.application.lineageAtEnd(this.#parts.log.tail) }
-  get lineageApplied (): Lineage { return this.#parts.application.lineage }
-  get end (): number { return this.#parts.log.end }
-  get logBytes (): number { return this.#parts.log.bytes }
-  get leads (): boolean { return this.#parts.role.leads }
-  get connected (): MemberId[] { return this.#parts.peers.connected }
-  /** The data are a state of the database, not half of a copy. */
-  get complete (): boolean { return this.#parts.copying.complete }
-  /** A clean stop now would leave a log that holds everything it should. */
-  get intact (): boolean { return this.#parts.log.intact }
-  /** How often a part of the log was cut off. */
-  get cuts (): number { return this.#parts.log.cuts }
-  /** The data are the cluster's. */
-  get hasCopy (): boolean { return this.#parts.standing.hasCopy }
-  get isCurrent (): boolean { return this.#parts.standing.isCurrent }
-  /** It is an observer. */
-  get observes (): boolean { return this.#parts.observer !== null }
-
-  /** Of an observer: the highest number of a `sync()` that is reached. */
-  get synced (): number {
-    return this.complete && !this.mustCopy ? (this.#parts.observer?.synced ?? 0) : 0
-  }
-
-  /** It is a demoted member, and serves its callers through the live ones. */
-  get isLearner (): boolean { return this.#parts.learner.isActive }
-  /** Of a learner: the number of the last read that may be answered. */
-  get confirmedRead (): number { return this.#isDamaged ? 0 : this.#parts.learner.confirmed }
-  get slowness (): Pick<Slowness, 'causeOf' | 'isLearner' | 'demotionsOf'> { return this.#parts.health.slowness }
-
-  get progress (): Progress | null {
-    const { catchUp } = this.#parts
-    return this.isLearner && catchUp.caughtUp ? null : catchUp.progress
-  }
-
-  get stable (): boolean { return this.#parts.role.stable }
-  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.standing.testimony }
-  isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
-
-  heldBy (member: MemberId): number {
-    return Math.max(
-      this.#parts.heartbeats.appliedBy([member]),
-      this.#parts.log.holdings.heldBy(member),
-      this.#parts.role.coordinator?.receivedBy(member) ?? 0
-    )
-  }
-
-  lease (now: number, wall: number): LeaseState { return this.#parts.heartbeats.lease(now, wall) }
-
-  /** This node's data are the cluster's at this moment: a prefix of the one order, without gaps. */
-  readable (now: number, wall: number): boolean { return !this.#isDamaged && this.#parts.standing.readable(now, wall) }
-
-  /** What the last input `damaged` said. */
-  get isDamaged (): boolean { return this.#isDamaged }
-
-  /** Readable, in a view with its coordinator, and with enough live members connected. */
-  get ready (): boolean { return this.#ready }
-
-  /** What the last input `demand` said. */
-  get demanded (): number { return this.#parts.deferral.demanded }
-
-  /** The input `flush` would have something to do. */
-  get needsFlush (): boolean { return this.#parts.role.coordinator?.needsFlush === true }
-
-  /** This node is the founder that writes its data into the log, and it can begin. */
-  get mustSeed (): boolean {
-    const { ownViews, application, role, standing } = this.#parts
-    return ownViews.installedView?.seeder === this.self && !application.seeded && role.isInView && !standing.stopped
-  }
-
-  /** The founder whose data are being written into the log; null if none are. */
-  get seeder (): MemberId | null {
-    const { knownView } = this
-    // A witness sees no data.
-    const isSettled = knownView === null || this.#config.witness || this.#parts.standing.settledData
-    return isSettled ? null : knownView.seeder
-  }
-
-  /** The position that a read of all keys for which `inRange` holds has to wait for; 0 if it need not. */
-  positionOfRange (inRange: (key: Uint8Array) => boolean): number { return this.#parts.log.lastTouching(inRange) }
-
-  // The `Host` of the parts of the core.
-
-  get now (): number { return this.#now }
-  get wall (): number { return this.#wall }
-  get awake (): number { return this.#parts.pace.awake }
-
-  send (to: MemberId, message: Message): void {
-    if (to === this.self) this.#loop.push(message)
-    else if (this.#parts.peers.isUp(to)) this.emit({ type: 'send', to, message })
-  }
-
-  emit (effect: Effect): void { this.#effects.push(effect) }
-
-  persist (step: Partial<Persist>, then?: () => void): void {
-    this.#parts.durability.persist(step, this.awake, then)
-  }
-
   // Inputs.
 
-  #take (input: Input): void {
+  #dispatch (input: Input): void {
     const { agreement, role, relay, peers, copying, catchUp, source, submissions, observer, ownViews } = this.#parts
     const { ownership, standing, heartbeats } = this.#parts
     switch (input.type) {
@@ -314,7 +190,7 @@ export class Core implements Host {
         standing.stopped = true
         this.#ready = false
         heartbeats.onStop()
-        // So the others need not wait for a time-out.
+        // Announce the stop, so that the peers need not wait for a timeout.
         agreement.announce()
         this.#applyVisible()
         break
@@ -323,7 +199,8 @@ export class Core implements Host {
     }
   }
 
-  #takeStopped (input: Input): void {
+  /** A stopped node only finishes its applies, and rejects new writes. */
+  #dispatchStopped (input: Input): void {
     const { application, log } = this.#parts
     if (input.type === 'applied' && application.visible > application.applied) {
       log.onApplied(application.done(log.tail))
@@ -334,7 +211,7 @@ export class Core implements Host {
     }
   }
 
-  /** A node that has stopped, or failed, leaves its data with all that it has acknowledged. */
+  /** Applies the deferred entries, so that the store of a stopped node holds every write that it has acknowledged. */
   #applyVisible (): void {
     const { application, log } = this.#parts
     const apply = application.next(log.tail, application.visible, this.#now)
@@ -354,7 +231,7 @@ export class Core implements Host {
 
   #onTick (receiving: readonly MemberId[] = [], lateMs = 0): void {
     const { agreement, observer, heartbeats, submissions, ownership, role, preference, ownViews } = this.#parts
-    const { peers, health, catchUp, copying, log, standing, pace, durability, paceReports } = this.#parts
+    const { health, catchUp, pace, durability, paceReports } = this.#parts
     pace.onTick(lateMs, durability.since)
     for (const peer of receiving) health.onReceiving(peer)
     if (observer === null) heartbeats.onTick()
@@ -371,15 +248,21 @@ export class Core implements Host {
     agreement.evaluate()
     catchUp.onReceiving(receiving)
     if (ownViews.isBehind) catchUp.go()
+    this.#truncateLog()
+  }
+
+  /** Drops the log entries that no member needs any more, as far as `Retention` allows. */
+  #truncateLog (): void {
+    const { ownViews, observer, copying, peers, log, heartbeats, standing } = this.#parts
     const { knownView } = ownViews
-    // A promise states where the log begins: keep it.
+    // A promise has told the proposer where this log begins, so that must not change until the view is decided.
     if (knownView === null || ownViews.isPromised) return
-    // While it gets a copy, which may take hours, nobody gets anything from it.
+    // An observer serves no peer, nor does a node during a snapshot transfer: it keeps the log only for itself.
     const alone = observer === null && copying.complete ? null : [this.self]
-    // This node may be no member yet.
+    // This node is listed explicitly, because it may not be a member yet.
     const all = alone ?? [this.self, ...holders(knownView), ...peers.newHolders(knownView)]
     const live = alone ?? [this.self, ...knownView.live.map(({ id }) => id)]
-    // Until the founders' data are in the log, there is no copy for a member that lacks something.
+    // Until the founders' data are in the log, a lagging member cannot get a snapshot, and needs all of the log.
     log.truncate(heartbeats.appliedBy(all), standing.settledData ? heartbeats.appliedBy(live) : 0)
   }
 
@@ -408,13 +291,13 @@ export class Core implements Host {
     for (const entry of entries) this.#parts.submissions.onVisible(first++, entry)
   }
 
-  // What follows from the state.
+  // State changes that follow from any input.
 
   /**
-   * This node follows the survivors to their new cluster. Its peers remember what it held before: so all sessions
-   * restart.
+   * Moves this node to the cluster that the survivors formed with `recover()`. All sessions restart, because the peers
+   * remember what this node held before.
    */
-  #follow (view: View): void {
+  #followSurvivors (view: View): void {
     const { peers, copying, catchUp } = this.#parts
     for (const peer of peers.connected) {
       this.#onDown(peer, false)
@@ -423,12 +306,12 @@ export class Core implements Host {
     copying.follow(view, () => { catchUp.onRestored() })
   }
 
-  /** After each input: what follows from the new state, whichever part has changed it. */
-  #refresh (): void {
+  /** Runs after each input and loopback message: does whatever the new state allows, whichever part changed it. */
+  #advance (): void {
     const { standing, ownViews, copying, agreement, role, catchUp, source, readIndexes, observer } = this.#parts
     const { submissions, ownership, application, log } = this.#parts
     if (standing.stopped) return
-    if (ownViews.heir !== null && copying.atRest) this.#follow(ownViews.heir)
+    if (ownViews.heir !== null && copying.atRest) this.#followSurvivors(ownViews.heir)
     if (ownViews.forgetDone()) agreement.onWish()
     if (ownViews.removed) ownership.onRemoved(ownViews.knownView as View)
     if (ownership.some) ownership.onInput()
@@ -457,7 +340,7 @@ export class Core implements Host {
     const { standing, role, observer, peers } = this.#parts
     if (standing.stopped) return false
     if (observer !== null) return observer.ready
-    // A witness has no data to read: it is ready while it has its coordinator.
+    // A witness has no data to read: it is ready while it is connected to the coordinator.
     const { knownView } = this
     if (this.#config.witness) {
       return knownView?.members.includes(this.self) === true && peers.isUp(knownView.coordinator)
@@ -465,9 +348,10 @@ export class Core implements Host {
     return (role.isInView && standing.isCurrent) || this.#parts.learner.ready
   }
 
+  /** Makes committed entries visible, and applies them to the store now or later. */
   #applyNext (): void {
     const { copying, log, catchUp, application, deferral, submissions, pace } = this.#parts
-    // Never before the append is durable: an apply that survived its log entries would leave a hole in the log.
+    // Apply only durable entries: if a crash kept an apply and lost its entries, the log would have a hole.
     const through = Math.min(log.committed, log.durableEnd, catchUp.applyLimit ?? Infinity)
     if (through <= application.at) return
     if (this.#mayDefer()) {
@@ -481,10 +365,140 @@ export class Core implements Host {
     this.emit(apply)
   }
 
-  /** Only in the steady state of a cluster. The directory of a single node has all its writes, even after a kill. */
+  /** Applies are deferred only in a cluster's steady state. A single node's store has all writes, even after a kill. */
   #mayDefer (): boolean {
     const { deferral, ownViews, ownership, source } = this.#parts
     const live = this.isLearner ? 0 : ownViews.installedView?.live.length ?? 0
     return deferral.isOpen && this.#ready && live > 1 && !this.observes && !ownership.some && !source.isAsked
   }
+
+  // The `Host` interface, through which the parts read the time and emit effects.
+
+  get now (): number { return this.#now }
+  get wall (): number { return this.#wall }
+  get awake (): number { return this.#parts.pace.awake }
+
+  send (to: MemberId, message: Message): void {
+    if (to === this.self) this.#loopback.push(message)
+    else if (this.#parts.peers.isUp(to)) this.emit({ type: 'send', to, message })
+  }
+
+  emit (effect: Effect): void { this.#effects.push(effect) }
+
+  persist (step: Partial<Persist>, then?: () => void): void {
+    this.#parts.durability.persist(step, this.awake, then)
+  }
+
+  // Queries: the state that code outside the core reads.
+
+  get agreement (): Agreement { return this.#parts.agreement }
+  get submissions (): Submissions { return this.#parts.submissions }
+  get ownership (): Ownership { return this.#parts.ownership }
+  /** Whether this start of the node owns ephemeral keys, according to the applied state. */
+  get owns (): boolean {
+    const row = this.table.get(this.submissions.id)
+    return row !== undefined && owns(row)
+  }
+
+  get clock (): LogClock { return this.#parts.clock }
+  /** The lowest protocol level that a peer must support to work with this node. */
+  get floor (): number { return this.#parts.ownViews.newestAccepted?.level ?? 1 }
+  get autopilot (): CoreAutopilot | null { return this.#parts.agreement.autopilot }
+  get vow (): Vow { return this.#parts.ownViews.vow }
+  get installedView (): View | null { return this.#parts.ownViews.installedView }
+  get knownView (): View | null { return this.#parts.ownViews.knownView }
+  get cluster (): string { return this.#parts.ownViews.cluster }
+  get founding (): Founding | null { return this.#parts.ownViews.founding }
+  get joining (): Joining | null { return this.#parts.ownViews.joining }
+  get mustCopy (): boolean { return this.#parts.ownViews.mustCopy }
+  get minConsensus (): number { return this.#parts.ownViews.minConsensus }
+  get tail (): LogTail { return this.#parts.log.tail }
+  get pending (): PendingKeys { return this.#parts.log.pending }
+  get base (): LogName { return this.#parts.log.base }
+  get committed (): number { return this.#parts.log.committed }
+  get applied (): number { return this.#parts.application.applied }
+  get visible (): number { return this.#parts.application.visible }
+  get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
+  get table (): OriginTable { return this.#parts.application.table }
+  hasKey (key: string): boolean { return this.#parts.application.hasKey(key) }
+  get applying (): number { return this.#parts.application.at }
+  get lineage (): Lineage { return this.#parts.application.lineageAtEnd(this.#parts.log.tail) }
+  get lineageApplied (): Lineage { return this.#parts.application.lineage }
+  get end (): number { return this.#parts.log.end }
+  get logBytes (): number { return this.#parts.log.bytes }
+  get leads (): boolean { return this.#parts.role.leads }
+  get connected (): MemberId[] { return this.#parts.peers.connected }
+  /** Whether the store holds a whole state of the database, and not part of a snapshot transfer. */
+  get complete (): boolean { return this.#parts.copying.complete }
+  /** Whether the log holds every entry that this node has ever acknowledged. */
+  get intact (): boolean { return this.#parts.log.intact }
+  /** How many times an uncommitted suffix of the log was cut off. */
+  get cuts (): number { return this.#parts.log.cuts }
+  /** Whether the store holds a replica of the cluster's data. */
+  get hasCopy (): boolean { return this.#parts.standing.hasCopy }
+  get isCurrent (): boolean { return this.#parts.standing.isCurrent }
+  /** Whether this node is an observer. */
+  get observes (): boolean { return this.#parts.observer !== null }
+
+  /** On an observer, the number of the latest `sync()` call that it has caught up with. */
+  get synced (): number {
+    return this.complete && !this.mustCopy ? (this.#parts.observer?.synced ?? 0) : 0
+  }
+
+  /** Whether this node is a demoted member, which serves its callers through the live members. */
+  get isLearner (): boolean { return this.#parts.learner.isActive }
+  /** On a learner, the number of the latest read that may be answered. */
+  get confirmedRead (): number { return this.#isDamaged ? 0 : this.#parts.learner.confirmed }
+  get slowness (): Pick<Slowness, 'causeOf' | 'isLearner' | 'demotionsOf'> { return this.#parts.health.slowness }
+
+  get progress (): Progress | null {
+    const { catchUp } = this.#parts
+    return this.isLearner && catchUp.caughtUp ? null : catchUp.progress
+  }
+
+  get stable (): boolean { return this.#parts.role.stable }
+  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.standing.testimony }
+  isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
+
+  heldBy (member: MemberId): number {
+    return Math.max(
+      this.#parts.heartbeats.appliedBy([member]),
+      this.#parts.log.holdings.heldBy(member),
+      this.#parts.role.coordinator?.receivedBy(member) ?? 0
+    )
+  }
+
+  lease (now: number, wall: number): LeaseState { return this.#parts.heartbeats.lease(now, wall) }
+
+  /** Whether reads may be answered now: this node's data are a prefix of the cluster's log, without gaps. */
+  readable (now: number, wall: number): boolean { return !this.#isDamaged && this.#parts.standing.readable(now, wall) }
+
+  /** Whether the store is known to be damaged, as set by the input `damaged`. */
+  get isDamaged (): boolean { return this.#isDamaged }
+
+  /** Whether this node is readable, in a view with its coordinator, and connected to enough live members. */
+  get ready (): boolean { return this.#ready }
+
+  /** The position up to which applies must not be deferred, as set by the input `demand`. */
+  get demanded (): number { return this.#parts.deferral.demanded }
+
+  /** Whether the input `flush` would have anything to do. */
+  get needsFlush (): boolean { return this.#parts.role.coordinator?.needsFlush === true }
+
+  /** Whether this node is the founder that must write its data into the log, and can begin now. */
+  get mustSeed (): boolean {
+    const { ownViews, application, role, standing } = this.#parts
+    return ownViews.installedView?.seeder === this.self && !application.seeded && role.isInView && !standing.stopped
+  }
+
+  /** The founder whose data are being written into the log; null if none are. */
+  get seeder (): MemberId | null {
+    const { knownView } = this
+    // A witness sees no data.
+    const isSettled = knownView === null || this.#config.witness || this.#parts.standing.settledData
+    return isSettled ? null : knownView.seeder
+  }
+
+  /** The position that a read of all keys for which `inRange` holds has to wait for; 0 if it need not. */
+  positionOfRange (inRange: (key: Uint8Array) => boolean): number { return this.#parts.log.lastTouching(inRange) }
 }
