@@ -35,7 +35,7 @@ const otherCopy =
   'If this program is bundled, leave abstract-level and quorum-level out of the bundle, like the store. ' +
   'If not, npm ls abstract-level has to show one version, and no second copy'
 
-/** The directory of a longer one would have too long a name: its hash stands for it. */
+/** The longest prefix that names a directory. A longer one is replaced by its hash. */
 const PREFIX_MAX = 121
 
 const kinds = ['_iterator', '_keys', '_values'] as const satisfies readonly Kind[]
@@ -53,22 +53,22 @@ export interface InterceptOptions extends Partial<WriteLimits> {
 export interface Interception {
   /** The storage itself. Works from `gate.onStoreOpen()` until the promise of `gate.onStoreClosing()` settles. */
   readonly store: RawStore
-  /** Where files can be kept that belong to it: in the directory of the database; null if it is in none. */
+  /** The path for this database's own files, inside its directory; null if it has no directory. */
   readonly directory: string | null
-  /** Whether it works now. */
+  /** Whether `store` can be used now. */
   readonly isOpen: boolean
   /**
-   * Looks whether the database is open. Where it was opening when it was wrapped, nobody tells before its hooks have
-   * run, and these may use it.
+   * Checks whether the database has opened. If it was wrapped while opening, no event says so until its hooks have run,
+   * and those may already use it.
    */
   look (): void
-  /** The database is open to its user, and its storage is closed. */
+  /** Whether the database is open to its user while its storage is closed. */
   readonly isDetached: boolean
   /** Closes the storage alone, after `closeResources`, which has to close its iterators and snapshots. */
   detach (closeResources: () => Promise<void>): Promise<void>
   /** Opens a detached storage again. */
   attach (): Promise<void>
-  /** Gives the database back as it was. Reads that wait still end by the gate. Idempotent. */
+  /** Restores the database's own methods. Waiting reads still end through the gate. Idempotent. */
   uninstall (): void
 }
 
@@ -132,7 +132,7 @@ export function intercept (
   // A root that begins to close while a sublevel opens does not close that one, and nothing would end the node.
   const isOrphan = (): boolean => !isRoot && root.status !== 'open'
   const onOpen = async (): Promise<void> => {
-    // While a hook of its opening runs, that is refused: the event `open` comes here again.
+    // `close()` is refused while an opening hook runs. The event `open` then calls this function again.
     if (isOrphan()) void Promise.allSettled([level.close()])
     else if (!isDetached && store.begin()) await gate.onStoreOpen()
   }
@@ -169,7 +169,7 @@ export function intercept (
         if (!isDetached) await original._close.call(level)
         isDetached = false
       } catch (error) {
-        // abstract-level takes it that the database is still open.
+        // abstract-level assumes that the database is still open.
         void onOpen()
         throw error
       }
@@ -205,7 +205,7 @@ export function intercept (
     const isUsable = !isOrphan() && store.begin()
     queueMicrotask(() => { void (isUsable ? gate.onStoreOpen() : onOpen()) })
   } else if (level.status === 'opening') {
-    // Its `_open` may be running already, and then it is not ours.
+    // The original `_open()` may be running already, in which case only this event reports the opening.
     level.once('open', onOpen)
     level.open({ passive: true }).catch((error: unknown) => {
       if (level.status === 'closed') void gate.onStoreUnopened(error)
@@ -245,7 +245,7 @@ export function intercept (
   }
 }
 
-/** What can be flushed is on a disk; a database in a browser has a location that is no path. */
+/** The directory for the files of a database on disk; null for any other, as in a browser. */
 function directoryOf (root: PrivateLevel, prefix: Uint8Array): string | null {
   const { location, supports } = root as unknown as AbstractLevel<unknown> & { readonly location?: unknown }
   if (typeof location !== 'string' || location === '' || supports.additionalMethods['compactRange'] !== true) {

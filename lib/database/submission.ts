@@ -68,7 +68,7 @@ export class Submission {
   write (operations: readonly PrivateOperation[], options: CallOptions): Promise<void> {
     const { length } = operations
     assertSize(length, 0, this.limits)
-    // There is at least one. Those of a batch are often of one size; where they are not, the writer makes more room.
+    // There is at least one operation. The last serves as a size estimate; the writer grows if that is too low.
     const { key, value } = operations[length - 1] as PrivateOperation
     const bytes = (key?.length ?? 0) + (value?.length ?? 0)
     const writer = new Draft(length, Math.min(bytes, this.limits.writeBytesMax / length))
@@ -76,7 +76,7 @@ export class Submission {
     return this.submit(writer, options)
   }
 
-  /** One put or del. */
+  /** Submits a single put or del. */
   writeOne (type: 'put' | 'del', key: Data, value: Data | undefined, options: CallOptions): Promise<void> {
     const { ttlMs, ephemeral, keepTtl } = options
     // A literal is faster than a copy of the options. It does not compile if it lacks one.
@@ -87,8 +87,8 @@ export class Submission {
   }
 
   /**
-   * Adds an operation to a write. Throws as soon as one breaks a limit: what can only fail is not kept in memory.
-   * `call`: the options that it may have inherited. `isOnly`: these are for no other operation.
+   * Adds an operation to a write. Throws as soon as one breaks a limit, so that a doomed write is not kept in memory.
+   * `call` holds the options that the operation may inherit. `isOnly`: they apply to no other operation.
    */
   add (writer: Draft, operation: PrivateOperation, call: CallOptions = noOptions, isOnly = false): void {
     const { type, key: given, value, sublevel, ttlMs, ephemeral, keepTtl, idempotencyKey, db } = operation
@@ -106,7 +106,7 @@ export class Submission {
     }
     const { keyBytesMax, valueBytesMax, writeBytesMax } = this.limits
     const key = measured('key', stripPrefix(given, this.#prefixLength), keyBytesMax)
-    // Text has no such bytes.
+    // A string cannot encode to a reserved key.
     if (typeof key !== 'string' && isReserved(key)) {
       throw new ReplicatorError(
         codes.reservedKey,
@@ -153,7 +153,7 @@ export class Submission {
     return this.#gate.transact(fn, options.idempotencyKey).then(() => {})
   }
 
-  /** Null if the write does not depend on what is stored after all. */
+  /** The function that evaluates the write's conditions; null if the write does not depend on stored data. */
   #resolver ({ conditional, keeping }: Draft, body: Uint8Array, options: CallOptions): Resolve | null {
     const operations = [...operationsOf(body)]
     const checks = (conditional ?? []).flatMap(({ index, isAbsent, ifValue, name }): Array<[Uint8Array, Condition]> => {
@@ -179,7 +179,7 @@ const noOptions: CallOptions = Object.freeze({})
 /** Checks the conditions of a write in this view, and gives its operations with the TTLs that they keep. */
 type Resolve = (view: TransactionView) => Promise<Operation[]>
 
-/** Adds a write to its transaction. Settles with that. */
+/** Adds a write to its transaction. The promise settles with the transaction. */
 function enter (step: TransactionStep, body: Uint8Array, resolve: Resolve | null): Promise<void> {
   const write = (operations: Iterable<Operation>): Promise<void> => {
     step.write(operations)
@@ -194,7 +194,7 @@ function notOfHooks (option: string, advice: string): ReplicatorError {
   return new ReplicatorError(codes.notSupported, `A hook cannot set '${option}': ${advice}`, { outcome: 'aborted' })
 }
 
-/** Throws if it is too long: `option` raises that limit. Text stays text, unless it has to be encoded to tell. */
+/** Throws if `data` is too long, naming the `option` that raises the limit. Encodes text only to measure it. */
 function measured (what: 'key' | 'value', data: Data, bytesMax: number, option = 'keyBytesMax'): Data {
   assertEncoded(data, what)
   const isShort = typeof data === 'string' && 3 * data.length <= bytesMax
@@ -217,12 +217,12 @@ function assertSize (count: number, bytes: number, { writeBytesMax }: WriteLimit
   }
 }
 
-/** Empty if there is none. */
+/** The validated idempotency key of these options; empty if there is none. */
 export function idempotencyKeyOf ({ idempotencyKey }: WriteOptions): string {
   if (idempotencyKey === undefined) return ''
   const isText = typeof idempotencyKey === 'string' && idempotencyKey !== ''
   const bytes = isText ? toBytes(idempotencyKey) : new Uint8Array(0)
-  // Half of a character would be taken for any other half.
+  // Refuse lone surrogates: they all encode to the same bytes.
   if (!isText || new TextDecoder().decode(bytes) !== idempotencyKey) {
     throw new TypeError("The option 'idempotencyKey' must be a non-empty string of whole characters")
   }

@@ -31,20 +31,23 @@ export type Conditions = Map<number, { readonly condition: Condition | null, rea
 const CONDITIONS = Symbol('conditions')
 const COPIED = Symbol('copied')
 
-/** What was read of the operations that these options belong to. */
+/** The conditions that were read from the operations of the call with these options. */
 export function conditionsIn (options: object): Conditions | undefined {
   return (options as Given)[CONDITIONS]
 }
 
 const [base, baseSublevel] = [AbstractLevel.prototype, AbstractSublevel.prototype] as unknown as [Given, Given]
-/** The methods of abstract-level, and ours: they pass options on as they are. */
+/** The write methods known to pass options on unchanged: abstract-level's, and this package's. */
 const standard = new WeakSet<Method>([
   base['put'], base['del'], base['batch'], baseSublevel['_put'], baseSublevel['_del'], baseSublevel['_batch']
 ])
-/** What each of our wrappers calls. */
+/** Maps each wrapper to a getter of the method that it wraps. */
 const wrapped = new WeakMap<Method, () => Method>()
 
-/** Replaces the public write methods of `level`, which is `whole` or a sublevel of it. No gate: it is released. */
+/**
+ * Wraps the public write methods of `level`, which is `whole` or a sublevel of it. Once the database is released,
+ * `gateOf` returns undefined and the wrappers only pass calls on.
+ */
 export function interceptWriteCalls (
   level: PrivateLevel,
   whole: PrivateLevel,
@@ -60,7 +63,7 @@ export function interceptWriteCalls (
   if (level === whole) for (const own of [level._put, level._del, level._batch]) standard.add(own)
   const isOn = (): boolean => gateOf() !== undefined
   const warn = (option: string): void => { gateOf()?.onUnknownOption(option) }
-  /** A sublevel passes on options that are read already. */
+  /** Whether options still need reading: a sublevel passes on options that it has read already. */
   const isNew = (options: Given): boolean => options[CONDITIONS] === undefined && isOn()
   const writeOne = async (operation: Given, options: Given): Promise<void> => {
     if (isRouted(options) || 'ifValue' in options) assertDirect({ ...options, ...operation }, isRouted(options))
@@ -89,7 +92,7 @@ export function interceptWriteCalls (
     batch: (...args) => {
       if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, warn) : batch().call(level)
       const [operations] = args
-      // Before abstract-level copies each operation.
+      // Check the limit before abstract-level copies each operation.
       if (operations?.length > OPERATIONS_MAX && Array.isArray(operations) && isOn()) {
         return Promise.reject(tooManyOperations(operations.length))
       }
@@ -111,7 +114,7 @@ export function interceptWriteCalls (
   })
 }
 
-/** Calls `put()` or `del()` of `level`, by these methods. `step`: if it is a call of a transaction. */
+/** Calls `put()` or `del()` of `level` through `methods`. `step` is set if the call belongs to a transaction. */
 export function sendOne (
   level: PrivateLevel,
   whole: PrivateLevel,
@@ -128,7 +131,7 @@ export function sendOne (
   return type === 'put' ? methods.put.call(level, key, value, carrier) : methods.del.call(level, key, carrier)
 }
 
-/** The same for `batch()`. */
+/** Like `sendOne()`, for `batch()`. */
 export function sendAll (
   level: PrivateLevel,
   whole: PrivateLevel,
@@ -138,7 +141,7 @@ export function sendAll (
   step: TransactionStep | null
 ): Promise<void> {
   const conditions: Conditions = new Map()
-  // These go into the operations: a parent would give those of the call to what the hooks of a sublevel add, too.
+  // Defaults go into each operation: as options of the call, they would also reach what a sublevel's hooks add.
   const defaults = { ...routed(options, whole) }
   const conditional = take(defaults, conditionOptions)
   const kept = defaults['keepTtl'] === undefined ? {} : take(defaults, ['keepTtl', 'ttlMs'])
@@ -149,7 +152,7 @@ export function sendAll (
     return operation
   }
   const isOnly = operations?.length === 1
-  // abstract-level has the error for what is no array.
+  // abstract-level itself rejects anything but an array.
   const all = Array.isArray(operations) ? operations.map(read) : operations
   return methods.batch.call(level, all, carrying(defaults, conditions, step, !isStandard(level, whole)))
 }
@@ -167,14 +170,14 @@ function take (from: Given, names: readonly string[]): Given {
 
 type ChainedMethod = 'put' | 'del' | 'clear' | 'write'
 
-/** What is known of a chained batch. */
+/** The state of one chained batch. */
 interface Chain {
   readonly level: PrivateLevel
   readonly whole: PrivateLevel
   readonly warn: (option: string) => void
   readonly original: Record<ChainedMethod, Method>
   conditions: Conditions | null
-  /** Of the caller's operations. `length` also counts those of hooks, which come last. */
+  /** The number of the caller's operations. `length` also counts those of hooks, which come last. */
   count: number
 }
 
@@ -232,7 +235,7 @@ const chainedMethods: Record<ChainedMethod, (this: Chained, ...args: any[]) => u
 }
 
 function readChained (chain: Chain, key: unknown, given: Given | undefined): Given | undefined {
-  // Left by a call that threw.
+  // A call that threw may have left a condition at this index.
   chain.conditions?.delete(chain.count)
   if (!isObject(given)) return given
   // In a sublevel, `undefined` would win over the default that write() is given.
@@ -271,13 +274,13 @@ function cheapToCopy (options: unknown): unknown {
   return Object.defineProperty(Object.fromEntries(Object.entries(options)), COPIED, { value: true })
 }
 
-/** `enumerable`: where the options may be copied. Without its step, a write would leave its transaction. */
+/** Attaches conditions and step to options. Set `enumerable` if they may be copied, or the copy loses its step. */
 function carrying (options: Given, conditions: Conditions, step: TransactionStep | null, enumerable: boolean): Given {
   const carrier = Object.defineProperty({ ...options }, CONDITIONS, { value: conditions, enumerable })
   return step === null ? carrier : Object.defineProperty(carrier, 'snapshot', { value: step, enumerable })
 }
 
-/** No subclass or patch lies between `level` and the private API of `whole`. */
+/** Whether no subclass or patch lies between `level` and the private API of `whole`. */
 function isStandard (level: PrivateLevel, whole: PrivateLevel): boolean {
   const { put, del, batch, _put, _del, _batch } = level as unknown as Given
   if (![put, del, batch, _put, _del, _batch].every(passesOn)) return false
@@ -342,7 +345,7 @@ function isSpecial (options: Given): boolean {
   return isRouted(options) || hasCondition(options) || options['keepTtl'] === true
 }
 
-/** A batch knows `sublevel` by itself. */
+/** Whether these options have to be read here. `sublevel` does not count: a batch handles it by itself. */
 function needsReading (options: unknown): boolean {
   return isObject(options) && (options['db'] != null || hasCondition(options))
 }

@@ -24,7 +24,7 @@ export class Callers {
   readonly #committed = new LatencyCounter()
   #unknown = 0
   readonly #rejected = new Map<ErrorCode, number>()
-  /** A transaction rejects with the error of its write. */
+  /** The errors that are counted already: a transaction rejects with the error of its write. */
   readonly #counted = new WeakSet<ReplicatorError>()
 
   constructor (now: () => number, onRejected: (error: ReplicatorError) => void) {
@@ -36,28 +36,28 @@ export class Callers {
     return this.#callers.size
   }
 
-  /** Of their writes. */
+  /** The total size of the unsettled writes. */
   get bytes (): number {
     return this.#bytes
   }
 
   /**
-   * How the writes that are settled have ended: how many committed, and how soon; how many were rejected, by code;
-   * `unknown`: of those, with this outcome.
+   * Statistics of the settled writes: how many committed and how fast, how many were rejected with each code, and how
+   * many of those have an unknown outcome.
    */
   get settled (): { committed: Latency, unknown: number, rejected: Partial<Record<ErrorCode, number>> } {
     return { committed: this.#committed.latency, unknown: this.#unknown, rejected: Object.fromEntries(this.#rejected) }
   }
 
-  /** A write that is not even added. */
+  /** Counts and rejects a write that was never submitted. */
   refuse (error: ReplicatorError): Promise<never> {
     this.count(error)
     return Promise.reject(error)
   }
 
   /**
-   * `submit` gets the ticket under which the promise is settled; with true, if the write had happened before, under the
-   * same key.
+   * Registers a caller, and passes its ticket to `submit`. The promise resolves with true if a write with the same
+   * idempotency key had committed before.
    */
   add (bytes: number, isCounted: boolean, submit: (ticket: number) => void): Promise<boolean> {
     return new Promise((resolve, reject) => {
@@ -68,7 +68,7 @@ export class Callers {
     })
   }
 
-  /** `waitingFor` tells what the write has waited for. */
+  /** Settles the promise of a ticket. `waitingFor` describes what the write waited for, for an error message. */
   settle (ticket: number, settlement: Settlement, ending: Ending, waitingFor: () => string): void {
     const caller = this.#callers.get(ticket)
     if (caller === undefined) return
@@ -84,14 +84,14 @@ export class Callers {
     }
   }
 
-  /** Where there is no core that could settle them. */
+  /** Rejects every caller, for when no core is left to settle them. */
   rejectAll (outcome: 'aborted' | 'unknown', why: 'closed' | 'failed', ending: Ending): void {
     for (const ticket of [...this.#callers.keys()]) {
       this.settle(ticket, { outcome, why, transaction: null }, ending, () => '')
     }
   }
 
-  /** Counts a write that is rejected for good: one that conflicts runs again. */
+  /** Counts a final rejection. A conflict is not final while its transaction runs again. */
   count (error: ReplicatorError): void {
     if (this.#counted.has(error)) return
     this.#counted.add(error)

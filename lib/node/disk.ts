@@ -30,20 +30,20 @@ import { Expiry } from './expiry.ts'
 const UNSYNCED_BYTES = fixedLimits.unsyncedBytes.value
 
 export interface DiskHost {
-  /** Tells the core what has become of an effect. */
+  /** Reports the result of an effect to the core. */
   input (input: Input): void
-  /** The store, or the files, cannot be used as they should. */
+  /** Stops the node because the store or the log files have failed. */
   fail (error: ReplicatorError): void
-  /** Something was left undone that the next start does. */
+  /** Reports a harmless failure: the next start does what was left undone. */
   neglect (error: Error): void
 }
 
 /** An effect that is carried out here. */
 export type DiskEffect = Effect & { type: 'persist' | 'apply' | 'restore' | 'load' | 'chunk' | 'digest' }
 
-/** What one run of a node has on its disk: all that the core asks to write and to read there. */
+/** Carries out the core's disk effects for one run of a node: log appends, applies, and reads for peers. */
 export class Disk {
-  /** As it was found. */
+  /** The state that was recovered at the start. */
   readonly found: RecoveredDisk
   /** This node's id, and the number and the nonces of this start. */
   readonly identity: { readonly id: string, readonly start: number, readonly history: readonly string[] }
@@ -59,15 +59,15 @@ export class Disk {
   readonly #sync: boolean
   #ending = false
   #applying: Promise<void> = Promise.resolve()
-  /** The write of a repair, which later changes of the data wait for. */
+  /** The running write of a repair. Later changes of the data wait for it. */
   #repairing: Promise<unknown> | null = null
   readonly #reading = new Set<Promise<void>>()
-  /** The next start can rely on the log, whatever happens. */
+  /** Whether the store records that the log is intact, so that the next start can rely on it even after a crash. */
   #markedIntact: boolean
 
   /**
-   * Recovers what is there, and notes that this node has started. If the disk is not as it should be, changes nothing
-   * and rejects. Null if `isStopping` before it is done.
+   * Recovers the stored state, and records this start. Rejects without changing anything if that state is invalid.
+   * Resolves with null if `isStopping` becomes true first.
    */
   static async open (
     store: Store,
@@ -102,10 +102,10 @@ export class Disk {
       if (applied.durable < applied.position) await reapply(store, again, applied, recovered.lineage, part, going)
       if (isStopping()) return null
       doing = 'The start of this node could not be noted in the store'
-      // As long as everything is synced, a crash takes nothing.
+      // With synced writes, a crash loses nothing, so an intact log stays intact.
       await store.batch(startBatch({ id, start, history }, sync && recovered.intact, part), { sync: true })
       guard?.onStarted({ id, start }, found.recovered)
-      // A founder's data are in no log of ours, so they must not depend on the store's.
+      // A founder's data are not in the replicator's log, so they must not depend on the store's own log.
       if (guard !== undefined && identity === null && recovered.data !== '') await store.flush()
       doing = 'The log could not be prepared, or moved to where it is to be'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
@@ -163,7 +163,7 @@ export class Disk {
 
   get logPlace (): 'files' | 'store' { return this.#log.atomic ? 'store' : 'files' }
 
-  /** Keys of an owner that has ended are to be deleted. */
+  /** Whether the ephemeral keys of an ended owner are waiting to be deleted. */
   get sweeps (): boolean { return this.#going.ownersEnd }
 
   /** Called when the core can take inputs. */
@@ -221,8 +221,8 @@ export class Disk {
   }
 
   /**
-   * Writes entries that are in no log entry. `operations` is called in the turn from which on applies wait, and must
-   * leave out the keys of an apply that is under way. If the store refuses, the node fails.
+   * Writes repaired data, bypassing the log. Applies wait from the turn in which `operations` is called; it must leave
+   * out the keys of an apply that is under way. If the store refuses, the node fails.
    */
   async repair (operations: () => readonly Operation[]): Promise<void> {
     try {
@@ -230,7 +230,7 @@ export class Disk {
       if (this.#sync && this.#store.flushes) await this.#store.flush()
       if (this.#ending) return
       const writing = this.#store.batch(operations(), { sync: true })
-      // The filter of expiring keys lacks those that get their records back.
+      // The filter of expiring keys lacks the keys whose records are being restored.
       this.#going.forget()
       this.#repairing = Promise.allSettled([writing])
       await writing.finally(() => { this.#repairing = null })
@@ -247,23 +247,23 @@ export class Disk {
     if (looking !== null) this.#read('The keys whose time has come could not be read', looking, () => {})
   }
 
-  /** Groups of the log, beginning with the one that starts at or after a position, that take about so many bytes. */
+  /** Reads about `bytesMax` bytes of groups, beginning with the first that starts at or after `from`. */
   readLog (from: number, bytesMax: number): Promise<Group[]> {
     return this.#log.read(from, bytesMax)
   }
 
-  /** See `lastingIn`. Costs nothing where no key goes by itself. */
+  /** See `lastingIn()`. Costs nothing if no key expires or is ephemeral. */
   async lastingIn (range: KeyRange, age: number): Promise<ReadonlyMap<string, Lasting>> {
     return this.#going.some ? await lastingIn(this.#store, range, age) : new Map()
   }
 
-  /** At which age of the log this key goes by itself; null if it does not. */
+  /** The age of the log at which this key expires; null if it has no TTL. */
   async goesAt (key: Uint8Array): Promise<number | null> {
     const going = await goingOf(this.#store, key)
     return going?.by === 'time' ? going.at : null
   }
 
-  /** The log has again what an earlier run without syncs may have lost. */
+  /** Records that the log has regained whatever an earlier run without syncs may have lost. */
   onIntact (): void {
     if (this.#markedIntact || !this.#sync) return
     this.#markedIntact = true
@@ -271,8 +271,8 @@ export class Disk {
   }
 
   /**
-   * This disk is a copy, or an old state, of one that went on; unless it is this one that went on, as a database of a
-   * browser does when another page opens it.
+   * Marks this disk as a clone or an old state of a node that has moved on. Does nothing if a later start has used this
+   * very store, as when another page opens a browser's database.
    */
   markStale (): void {
     const marking = this.#store.get(identityKey).then(async record => {
@@ -283,7 +283,7 @@ export class Disk {
     this.#read('A record of the state could not be written', marking, () => {})
   }
 
-  /** Resolves when nothing is under way any more. `isSound`: it can be relied on. */
+  /** Resolves when all disk work has ended. `isSound`: the disk has not failed, so the last applies are synced. */
   async end (isSound: boolean): Promise<void> {
     this.#ending = true
     await this.#writer.stop()
@@ -303,8 +303,8 @@ export class Disk {
   }
 
   /**
-   * After the end: the next start may rely on the log, however it was written, for all of it is durable, and nothing
-   * follows.
+   * Records after `end()` that the next start may rely on the log, even one written without syncs: all of it is durable
+   * by now.
    */
   async markIntact (): Promise<void> {
     if (this.#markedIntact) return

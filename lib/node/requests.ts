@@ -24,31 +24,31 @@ import type { Refusing } from './refusal.ts'
 import { fullError, refusalOf, refuse, unreachableError } from './refusal.ts'
 import type { Standing } from './standing.ts'
 
-/** A node that owns keys is missed for at least so long before they go. */
+/** The shortest time for which an owner must be silent before its ephemeral keys are deleted. */
 const SESSION_MS_MIN = 10_000
-/** How often the outcome of a write is asked for: the coordinator may have changed. */
+/** The interval at which the outcome of a write is asked for again: the coordinator may have changed. */
 const ASK_MS = 50
-/** A waiting read of more keys holds back every later write, which is cheaper than to compare them. */
+/** A waiting read of more keys than this holds back every later write, which is cheaper than comparing keys. */
 const COMPARED_KEYS_MAX = 16
 
 interface RequestHost extends Refusing {
   readonly standing: Standing
   readonly core: Core | null
   readonly waitingFor: string
-  /** For callers that come when the node stops. */
+  /** The error for calls that arrive while the node stops. */
   readonly stopError: ReplicatorError
   readonly stopped: boolean
   /** The peers without which nothing commits, if these have failed for good. */
   readonly hopeless: readonly string[] | null
   input (input: Input): void
   write (call: WriteCall): void
-  /** A caller waits from now on. */
+  /** Called when a caller begins to wait. */
   onWaiting (): void
 }
 
 /**
- * Takes what callers ask for, and wait for: writes, reads, outcomes, `sync()`. Refuses at once what is impossible, or
- * too much.
+ * The node's entry point for callers: writes, reads, outcomes and `sync()`. Holds their promises while they wait, and
+ * refuses at once what cannot succeed or exceeds a limit.
  */
 export class Requests {
   readonly callers: Callers
@@ -80,7 +80,7 @@ export class Requests {
 
   get size (): number { return this.callers.size + this.#pendingReads.queue.size + this.#waitingForStore }
 
-  /** Callers here need the writes in the store, or did not long ago. */
+  /** Whether callers need writes applied to the store, or recently did. */
   get wantData (): boolean { return this.reads.areRecent || this.#waitingForStore > 0 }
 
   get #waitingForStore (): number {
@@ -89,7 +89,7 @@ export class Requests {
 
   get #waitingReads (): number { return this.reads.queue.size + this.#pendingReads.queue.size }
 
-  /** Something may have been applied, or have become readable. */
+  /** Wakes the callers that the core's new state satisfies. */
   onChange (core: Core): void {
     this.reads.onChange()
     this.#pendingReads.onChange()
@@ -98,21 +98,21 @@ export class Requests {
     this.#conditions.check()
   }
 
-  /** Rejects all that wait for something other than a write. */
+  /** Rejects every caller that waits for something other than a write. */
   end (error: Error): void {
     const queues = [this.reads.queue, this.#pendingReads.queue, this.#asking, this.#syncs, this.#conditions]
     for (const queue of queues) queue.end(error)
   }
 
-  /** Resolves with true once the core is in some state, or with false after as long as a write may take. */
+  /** Resolves with true once `holds` is true of the core, or with false after the write timeout. */
   until (holds: (core: Core) => boolean): Promise<boolean> {
     const isDue = (): boolean => this.#host.core !== null && holds(this.#host.core)
     return this.#conditions.until(isDue, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 
-  /** `owns`: some of its keys go with this node. */
+  /** Submits a write. `key` is its idempotency key. `owns`: it has ephemeral keys, which this node will own. */
   write (body: Uint8Array, key: string, owns = false): Promise<void> {
-    // No caller asks whether it had happened before.
+    // Callers of `write()` ignore whether it was a repeat.
     return this.submit(
       owns ? { body, kind: 'write', key, ...this.#session(owns) } : { body, kind: 'write', key },
       this.#env.now() + this.#settings.writeTimeoutMs
@@ -120,19 +120,19 @@ export class Requests {
   }
 
   /**
-   * A write on the condition that what was read still holds. Resolves with true if it had happened before, under the
-   * same key.
+   * Submits a write that commits only if `reads` are unchanged. Resolves with true if a write with the same idempotency
+   * key had committed before.
    */
   transact (body: Uint8Array, key: string, owns: boolean, reads: ReadSet, deadline: number): Promise<boolean> {
     return this.submit({ body, kind: 'write', key, reads, ...this.#session(owns) }, deadline)
   }
 
-  /** Asks for a turn among transactions: no caller's write, and not counted as one. */
+  /** Claims a turn among conflicting transactions with an empty write, which the statistics do not count. */
   probe (reads: ReadSet, deadline: number): Promise<boolean> {
     return this.submit({ body: encodeOperations([]), kind: 'write', key: '', reads }, deadline, false)
   }
 
-  /** `deadline`: null for a founder's own data. */
+  /** Hands a write to the core, unless it is refused. `deadline` is null for a founder's own data. */
   submit (write: SubmittedWrite, deadline: number | null, isCounted = true): Promise<boolean> {
     // A transaction that may have read damaged data conflicts, and so runs again.
     if (write.reads !== undefined && write.reads.position <= this.#host.standing.repairedAt) {
@@ -151,9 +151,9 @@ export class Requests {
     return settled
   }
 
-  /** What became of a write: after all that was acknowledged anywhere before is applied here. */
+  /** The outcome of a write, looked up once everything acknowledged before this call is applied here. */
   async outcome (origin: number, number: number): Promise<WriteOutcome> {
-    // Skips, too, which touch no key.
+    // Wait for the whole log, because a skip touches no key.
     await (this.#host.standing.isObserver ? this.sync() : this.waitForAll())
     const deadline = this.#env.now() + this.#settings.readTimeoutMs
     for (let askAt = 0; ;) {
@@ -163,7 +163,7 @@ export class Requests {
       if (outcome !== null || now >= deadline) return outcome ?? 'pending'
       const changed = this.#asking.reach(core.applied + 1, undefined, { timeoutMs: ASK_MS })
       if (now >= askAt) {
-        // The coordinator settles it with a skip in its place.
+        // If the write has no position yet, the coordinator logs a skip in its place.
         this.#host.input({ type: 'question', origin, number })
         askAt = now + ASK_MS
       }
@@ -202,14 +202,14 @@ export class Requests {
     return core === null ? null : this.#pendingReads.lookUpRange(core, rangeFilter(range))
   }
 
-  /** Null unless its log may answer a read now. An observer's may have keys that are not in its part of the data. */
+  /** The core, if its log may answer a read now. An observer's never does: it may have keys outside its part. */
   get #answeringCore (): Core | null {
     const { core, failure, standing } = this.#host
     if (failure !== null || standing.isObserver || !standing.readable) return null
     return this.#waitingReads < this.#settings.queueMax ? core : null
   }
 
-  /** Null if they may be read now; else resolves in the turn in which they may. */
+  /** Null if the keys may be read now; otherwise a promise that resolves in the turn in which they may. */
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null {
     const wait = this.#waitFor(core => core.pending.positionOf(keys))
     const covers = (key: Uint8Array): boolean =>
@@ -231,7 +231,7 @@ export class Requests {
     return visible > applied ? Promise.allSettled([this.until(core => core.applied >= visible)]) : null
   }
 
-  /** The same for the whole log, also what touches no key; and until the log has a name, if it is to get one. */
+  /** Waits until the whole log is applied, entries without keys included, and has a line if its level has lines. */
   waitForAll (): Promise<void> | null {
     this.reads.onRead()
     return this.#waitFor(core => {
@@ -254,7 +254,7 @@ export class Requests {
     return refuse(this.#env, new ReplicatorError(codes.queueFull, message))
   }
 
-  /** For how long the cluster waits for a node that owns keys. */
+  /** The session timeout for a write with ephemeral keys: how long the cluster waits for a silent owner. */
   #session (owns: boolean): { sessionMs?: number } {
     return owns ? { sessionMs: Math.max(SESSION_MS_MIN, 3 * this.#settings.failureTimeoutMs) } : {}
   }

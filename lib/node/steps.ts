@@ -11,17 +11,17 @@ import type { Tracer } from './tracer.ts'
 
 interface StepsHost extends Ending {
   readonly requests: Requests
-  /** This node cannot go on. */
+  /** Stops the node with this error. */
   fail (error: ReplicatorError): void
-  /** Nothing is decided here any more. */
+  /** Whether the node has stopped. */
   readonly stopped: boolean
-  /** The core may be in another state. */
+  /** Called after inputs, when the core's state may have changed. */
   observe (): void
 }
 
 /**
- * Runs a core: gives it one input after the other, and begins what it asks for before the next. Its messages to others
- * are sent at the end of the turn.
+ * The core's event loop: feeds it one input at a time, and starts each input's effects before the next. Messages to
+ * peers are batched until the end of the turn.
  */
 export class Steps {
   readonly #host: StepsHost
@@ -55,13 +55,13 @@ export class Steps {
 
   get gathered (): number { return this.#calls.length }
 
-  /** All writes of a turn are one input. */
+  /** Queues a write. All writes of one turn become one input. */
   write (call: WriteCall): void {
     this.#calls.push(call)
     this.scheduleTurn()
   }
 
-  /** Gives an input to the core. Inputs that come before there is one wait for it. */
+  /** Gives an input to the core. Inputs are queued until the core exists. */
   take (input: Input): void {
     if (this.#calls.length > 0) {
       this.#inputs.push({ type: 'writes', calls: this.#calls })
@@ -72,25 +72,25 @@ export class Steps {
     // Executing an effect may lead to the next input.
     if (this.#running || core === null) return
     this.#running = true
-    // Not with shift(): at a start, there may be as many as can wait, and each would move all others.
+    // Avoid shift(), which moves the whole array: the queue can be long at start-up.
     for (let i = 0; i < this.#inputs.length; i++) this.#step(core, this.#inputs[i] as Input)
     this.#inputs.length = 0
     this.#running = false
     this.#host.observe()
     if (this.#turnScheduled) return
     if (core.needsFlush) this.scheduleTurn()
-    // These come alone: no other message would join their frames in this turn.
+    // Send at once after these inputs: no other message would share their frames in this turn.
     else if (this.#hasSent && (input.type === 'persisted' || input.type === 'tick')) this.#send()
     else if (this.#hasSent) this.scheduleTurn()
   }
 
-  /** Sends what there is to tell. `last`: nothing more will follow. */
+  /** Flushes the core, and sends its messages now. `last`: the node is stopping. */
   flush (last: boolean): void {
     this.take({ type: 'flush', last })
     this.#send()
   }
 
-  /** One flush for all that happened in this turn of the event loop. */
+  /** Schedules one flush for all that happens in this turn of the event loop. */
   scheduleTurn (): void {
     if (this.#turnScheduled) return
     this.#turnScheduled = true
@@ -102,7 +102,7 @@ export class Steps {
     if (isNeeded) this.take({ type: 'flush', last: false })
     this.#turnScheduled = false
     this.#send()
-    // A listener has written.
+    // An event listener has written during the flush.
     if (this.#calls.length > 0) this.scheduleTurn()
   }
 
@@ -119,10 +119,10 @@ export class Steps {
         this.#hasSent ||= effect.type === 'send'
         this.#effects.execute(effect)
       }
-      // Nobody is left, unless something went wrong before.
+      // The core has settled all callers by now, unless it failed earlier.
       if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', input.why, this.#host)
     } catch (error) {
-      // Whatever it is, the core may be in any state.
+      // After any exception, the core's state cannot be trusted.
       if (input.type === 'stop') this.#host.requests.callers.rejectAll('unknown', 'failed', this.#host)
       this.#host.fail(
         new ReplicatorError(

@@ -32,16 +32,15 @@ import type { Store } from './store.ts'
 
 /** The size of a batch when entries are applied again, and of a read of the log for it. */
 const REAPPLIED_BYTES = 1024 * 1024
-/** At the end, so much is applied again rather than flushed into a table of its own. */
+/** At shutdown, up to this many bytes are applied again with a sync, rather than flushed into a tiny table. */
 const FLUSHED_BYTES = 64 * 1024
 
 /**
- * Puts committed entries into the data, and knows up to where that is durable.
+ * Applies committed entries to the store, and tracks the position up to which that is durable.
  *
- * Callers wait for an apply, and the log, which is synced, has the entries: so an apply is not synced. A power cut may
- * then take any of the batches since the store was flushed, and leave later ones; what they changed is applied again
- * from the log at the next start. Each batch tells up to where there is nothing to apply again, and has all rows of
- * origins that changed since. See `spec/storage.md`, "Replay".
+ * An apply is not synced, because the synced log has its entries. A power cut may therefore lose any of the batches
+ * since the last flush, and keep later ones; the next start replays them from the log. Each batch records where that
+ * replay must begin, and holds all rows of origins that changed since. See `spec/storage.md`, "Replay".
  */
 export class Applier {
   readonly #store: Store
@@ -54,24 +53,24 @@ export class Applier {
   #covered: number
   /** Rows that changed after `durable`, each with the position at which it did. */
   #rows = new Map<number, { readonly row: OriginRow | null, readonly position: number }>()
-  /** The `durable` that the store has. */
-  #noted: number
-  /** That of the last apply. */
+  /** The value of `durable` that was last written to the store. */
+  #storedDurable: number
+  /** The lineage of the last apply. */
   #lineage = noLineage
-  /** Of what was applied since the last flush began. */
+  /** The bytes applied since the last flush began. */
   #bytes = 0
   #flushing: Promise<void> | null = null
-  /** Counts the copies: a flush that began before the last one does not count. */
+  /** Counts snapshot transfers, so that a flush that began before the latest one is ignored. */
   #copies = 0
   /**
-   * A copy of the data is under way. Its chunks may be ahead of what is applied, so nothing that is applied now may be
-   * lost and the end of the copy kept.
+   * Whether a snapshot transfer is under way. Its chunks may be ahead of the applied position, so applies are synced
+   * meanwhile: a crash must not lose one and keep the record that the transfer is complete.
    */
   copying = false
 
   /**
-   * `sync`: what is applied has to become durable. The store is flushed whenever `flushBytes` were applied. `part`: of
-   * the data; null: all.
+   * `sync`: whether applies must become durable. The store is flushed after every `flushBytes`. `part` is the part of
+   * the data that this node holds, or null for all.
    */
   constructor (
     store: Store,
@@ -90,7 +89,7 @@ export class Applier {
     this.#onError = onError
     this.#state = state
     this.#covered = state.position
-    this.#noted = state.durable
+    this.#storedDurable = state.durable
   }
 
   async apply ({
@@ -113,7 +112,7 @@ export class Applier {
 
     const operations: Operation[] = []
     for (const [id, { row }] of this.#rows) operations.push(rowOperation(id, row))
-    // One that stays because of a power cut leaves again after the next start.
+    // If a power cut undoes the deletion of an idempotency key, the next start deletes it again.
     for (const position of gone) operations.push({ type: 'del', key: keyedKey(position) })
     if (groups.some(({ entries }) => entries[0]?.kind === 'line')) {
       operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
@@ -122,13 +121,13 @@ export class Applier {
     await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced), { sync })
     this.#going.onStored(lineage.stamp.age)
 
-    this.#noted = durable
+    this.#storedDurable = durable
     this.#lineage = lineage
     // The flush that went on meanwhile may have ended.
     this.#state = stateWith(Math.max(durable, this.#state.durable))
     if (durable === position) this.#rows.clear()
     for (const group of groups) {
-      // Others change no data, but the log has to keep them as long as they are not durable.
+      // Entries other than writes count too: the log must keep them until they are durably applied.
       for (const entry of group.entries) this.#bytes += entry.kind === 'write' ? entry.body.length : entryBytes(entry)
     }
     if (durable < position && this.#bytes >= this.#flushBytes) this.#flushing ??= this.#flush()
@@ -138,20 +137,20 @@ export class Applier {
     return this.#state.position
   }
 
-  /** Up to where nothing that is applied needs the log any more. */
+  /** The position up to which applied entries no longer need the log. */
   get durable (): number {
     return this.#sync ? this.#state.durable : this.#covered
   }
 
   /**
-   * A synced batch covers all that is applied up to here. Without syncs of its own, the log can be truncated up to
-   * there.
+   * Notes that a synced batch covers all applies up to `position`. Without `sync`, this is what lets the log be
+   * truncated.
    */
   onSynced (position: number): void {
     this.#covered = Math.max(this.#covered, position)
   }
 
-  /** A copy begins here, durably: nothing was applied. */
+  /** Starts over at the durable beginning of a snapshot transfer. */
   reset ({ position, epoch }: LogName, seeded: boolean, stamp: Stamp): void {
     this.#copies++
     this.copying = true
@@ -159,21 +158,21 @@ export class Applier {
     this.#rows.clear()
     this.#state = { position, epoch, seeded, durable: position, ...stamp === noStamp ? {} : { stamp } }
     this.#covered = position
-    this.#noted = position
+    this.#storedDurable = position
   }
 
-  /** Nothing is under way any more. After this, nothing has to be applied again. */
+  /** Makes all applies durable, so that the next start has nothing to replay. No apply may be under way. */
   async stop (log: LogMedium): Promise<void> {
     await this.#flushing
     // To flush is faster than to apply much again. A store that is closing cannot be flushed any more.
     if (this.#sync && this.#store.flushes && this.#bytes > FLUSHED_BYTES) await this.#flush()
-    if (this.#noted === this.#state.position) return
+    if (this.#storedDurable === this.#state.position) return
     const groups: Group[] = []
     for (let at = this.#state.durable; at < this.#state.position;) {
       groups.push(...(await log.read(at + 1, REAPPLIED_BYTES)))
       at = lastPosition(groups[groups.length - 1] as Group)
     }
-    // A record that one of these has deleted may not be durably gone, and the filter has forgotten it.
+    // The filter has forgotten the records that these groups deleted, but those deletions may not be durable.
     if (this.#going.some) this.#going.forget()
     await reapply(
       this.#store,
@@ -223,7 +222,7 @@ export async function reapply (
       for (const op of changesOf([group], part, going)) {
         const key = toHex(op.key)
         const before = isGoing(op.key) ? last.get(key) : undefined
-        // Nothing is to find a key at an end that it had in between.
+        // Remove the record of an intermediate expiry, so that the key does not expire by it.
         if (before?.type === 'put') {
           const end = soonKey(decodeGoing(before.value), userKeyOf(op.key))
           last.set(toHex(end), { type: 'del', key: end })

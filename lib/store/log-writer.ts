@@ -56,15 +56,15 @@ export class LogWriter {
   #failed = false
   #idle: Array<() => void> = []
   /**
-   * How many bytes of groups were written since the last sync, and how many may be: without one now and then, the log
-   * could never be truncated.
+   * The bytes of groups written since the last sync, and their limit. Without an occasional sync, the log could never
+   * be truncated.
    */
   #unsynced = 0
   readonly #unsyncedMax: number
 
   /**
-   * `sync`: whether groups are synced. Votes, views, cuts and resets always are. `onPersisted` is also told up to where
-   * the log is applied durably.
+   * `sync`: whether groups are synced. Promises, views, cuts and resets always are. `onPersisted` also gets the
+   * position up to which the log is applied durably.
    */
   constructor (
     store: Store,
@@ -92,7 +92,7 @@ export class LogWriter {
     if (!this.#writing) void this.#run()
   }
 
-  /** Resolves when nothing is under way any more. What is not under way yet is dropped. */
+  /** Resolves when the write under way has ended. Steps that are still queued are dropped. */
   async stop (): Promise<void> {
     this.#stopped = true
     this.#steps = []
@@ -122,8 +122,8 @@ export class LogWriter {
   }
 
   /**
-   * Steps that can be written at once: a cut and a reset look at the disk, so they come first; and where groups and
-   * records of the store are not written together, groups are first, so none may follow on a record.
+   * Takes the steps that can share one write. A cut or a reset reads the disk, so it must begin a write. Unless the
+   * medium is atomic, groups are written before the store's records, so a group after a record begins one too.
    */
   #take (): Step[] {
     let records = false
@@ -146,7 +146,7 @@ export class LogWriter {
     for (const { persist } of steps) {
       const { reset, vow, accepted, view, truncate, groups, copied } = persist
       if (reset !== null) {
-        // What was applied without a sync may have deleted keys, which the copy does not find here, nor deletes again.
+        // Flush first: a power cut could undo an unsynced deletion, which the snapshot transfer would not repeat.
         if (this.#sync && this.#store.flushes) await this.#store.flush()
         await this.#reset(reset, operations)
       }
@@ -154,7 +154,7 @@ export class LogWriter {
       if (accepted !== null) operations.push({ type: 'put', key: acceptedKey, value: encodeView(accepted) })
       if (view !== null) operations.push({ type: 'put', key: viewKey, value: encodeView(view) })
       if (copied) {
-        // No log of ours has the copy, and LevelDB skips a damaged part of its own log without an error.
+        // The snapshot is not in the replicator's log, and LevelDB silently skips damaged parts of its own log.
         if (this.#guard !== undefined) await this.#store.flush()
         operations.push({ type: 'del', key: copyKey })
       }
@@ -162,7 +162,7 @@ export class LogWriter {
       appended.push(...groups)
       for (const group of groups) this.#unsynced += groupBytes(group)
 
-      // Deletions that are lost do no harm, if the new base is not.
+      // A truncation is synced for the sake of its new base. Losing its deletions would do no harm.
       sync ||=
         this.#unsynced > this.#unsyncedMax ||
         operations.length > 0 ||
@@ -183,7 +183,7 @@ export class LogWriter {
     this.#onPersisted((steps[steps.length - 1] as Step).id, this.#applier.durable)
   }
 
-  /** The state that is copied, as far as it is not the log's. */
+  /** Adds the operations that store a snapshot's replication state, except for the part that the log keeps. */
   async #reset ({ base, seeded, rows, keys, lineage }: Reset, operations: Operation[]): Promise<void> {
     await this.#deleteAllBut(rows, { gt: originsStart, lt: originsEnd }, operations)
     await this.#deleteAllBut(keys, { gt: keyedStart, lt: keyedEnd }, operations)

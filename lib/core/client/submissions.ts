@@ -10,8 +10,9 @@ import { nameOf, nothing, sizeOf, whySkipped } from './submission.ts'
 import type { View } from '../model/view.ts'
 
 /**
- * The origin's side of a write: numbers the writes of this process, submits them in order within a window, submits
- * again what is unresolved after each change of session or view, and settles each caller by what the log says.
+ * The client side of the two-phase commit, called the *origin*. It numbers this process's writes, and submits them to
+ * the coordinator in order, within a window. After each change of session or view it submits the undecided ones again.
+ * Each caller is settled by what the log says.
  */
 export class Submissions {
   readonly #host: Host
@@ -21,23 +22,23 @@ export class Submissions {
   readonly #isObserver: boolean
   #id = 0
   #lastNumber = 0
-  /** The id before, and its last number. A node that begins anew may get it again, and give no number twice. */
+  /** The previous origin id and its last number. A reset node may get that id again, and must not reuse a number. */
   #former = { id: 0, last: 0 }
-  /** Not submitted yet: rejecting these is always definite. */
+  /** The writes that are not submitted yet. Rejecting one of these is always definite. */
   #queue: Submission[] = []
-  /** Those of a founder's own data, which go before all others and do not wait for readiness. */
+  /** The writes of a founder's own data. They go before all others, and do not wait for readiness. */
   #seeds: Submission[] = []
-  /** Submitted, by number, in order. */
+  /** The submitted writes without an outcome, by number, in order. */
   readonly #undecided = new Map<number, Submission>()
   #undecidedBytes = 0
-  /** Visible here, and not yet known to be held by enough members; by position, in order. */
+  /** The writes that are visible here, but not yet known to be held by enough members, in log order. */
   #unassured: Array<{ readonly position: number, readonly submission: Submission, readonly repeated: boolean }> = []
-  /** Up to here, enough members hold everything. */
+  /** The position up to which enough members hold the log to satisfy `minConsensus`. */
   #assured = 0
   #coordinator: MemberId | null = null
   #epoch = 0
   #ready = false
-  /** The reads up to this number hold back no write any more. */
+  /** The number of the last waiting read that has been issued. A write waits for earlier reads of its keys. */
   #issuedReads = 0
 
   constructor (
@@ -87,12 +88,12 @@ export class Submissions {
     this.pump()
   }
 
-  /** A coordinator takes submissions in this epoch, and has seen none of ours in this session. */
+  /** Starts a session with the coordinator of an epoch, and submits again every undecided write that is not logged. */
   connect (coordinator: MemberId, epoch: number): void {
     this.#coordinator = coordinator
     this.#epoch = epoch
     this.#ownership.connect(coordinator, epoch)
-    if (this.#id === 0) this.#openIfWanted()
+    if (this.#id === 0) this.#registerIfNeeded()
     for (const submission of this.#undecided.values()) {
       if (!submission.logged) this.#submit(submission)
     }
@@ -104,7 +105,7 @@ export class Submissions {
     this.#ownership.connect(null, 0)
   }
 
-  /** Whether writes other than seeds may be submitted. */
+  /** Sets whether writes other than seeds may be submitted. */
   onReady (ready: boolean): void {
     if (ready === this.#ready) return
     this.#ready = ready
@@ -116,7 +117,7 @@ export class Submissions {
     this.pump()
   }
 
-  /** An entry of ours is in our log. It may yet be cut: see `onCut`. */
+  /** Notes that an entry is in the local log. It may yet be cut: see `onCut()`. */
   onLogged (entry: Entry): void {
     if (!('number' in entry) || entry.origin !== this.#id) return
     const submission = this.#undecided.get(entry.number)
@@ -129,20 +130,20 @@ export class Submissions {
     if (submission !== undefined) this.#onUnlogged(submission)
   }
 
-  /** The entry that held it is gone. If nobody waits for it any more, it had better not happen. */
+  /** Notes that a write's entry has left the log. If its caller no longer waits, the write is withdrawn. */
   #onUnlogged (submission: Submission): void {
     submission.logged = false
     submission.withdrawn ||= submission.ticket === null
   }
 
   /**
-   * An entry has become visible here: the log is the only source of outcomes. After the last one, `pump()` submits what
-   * has had to wait.
+   * Settles the writes that a newly visible entry decides: the log is the only source of outcomes. Call `pump()` after
+   * the last entry, to submit what has waited for the window.
    */
   onVisible (position: number, entry: Entry): void {
     if (entry.kind === 'register') {
       if (entry.node === this.#host.self && entry.start === this.#host.start) {
-        // The id before has left the table, and nobody has said so yet.
+        // The previous id has left the table, although `onForgotten()` has not been called yet.
         if (this.#id !== 0) this.onForgotten()
         this.#open(position)
       }
@@ -154,7 +155,7 @@ export class Submissions {
       return
     }
 
-    // A caller may have asked about a number that was not given yet.
+    // `outcome()` may have put a skip into the log for a number that was not assigned yet.
     this.#lastNumber = Math.max(this.#lastNumber, entry.number)
     for (const submission of this.#undecided.values()) {
       const { number } = submission
@@ -169,21 +170,21 @@ export class Submissions {
           transaction: nameOf(submission)
         })
       } else {
-        // Of one that is repeated, the log has the first before it.
+        // A 'repeated' skip counts as committed: the first write with its idempotency key is earlier in the log.
         this.#unassured.push({ position, submission: this.#decided(submission), repeated: entry.kind === 'skip' })
       }
     }
   }
 
-  /** `view`: in which all live members have everything up to here; null if not known. */
+  /** Advances the assured position. `view` is the one whose live members all hold `position`; null if unknown. */
   onCommitted (position: number, view: View | null): void {
-    // All live members of some view had what an observer is given, as their callers ask for.
+    // An observer receives only committed entries, and has no `minConsensus` of its own to wait for.
     if (this.#isObserver || (view !== null && view.live.length > this.#ownViews.minConsensus)) {
       this.#assured = Math.max(this.#assured, position)
     }
   }
 
-  /** Tells the callers whose writes are visible here, up to this position, and assured. */
+  /** Resolves the writes that are both visible and assured. */
   tellAssured (visible: number): void {
     const position = Math.min(this.#assured, visible)
     let told = 0
@@ -195,7 +196,7 @@ export class Submissions {
     if (told > 0) this.#unassured = this.#unassured.slice(told)
   }
 
-  /** The data are replaced by those of another cluster, which may lack what is applied here. */
+  /** Reports unassured writes as unknown: another cluster's data replace this node's, and may lack them. */
   forsake (): void {
     for (const { submission } of this.#unassured.splice(0)) {
       this.#tell(submission, { outcome: 'unknown', why: 'copied', transaction: nameOf(submission) })
@@ -203,20 +204,20 @@ export class Submissions {
   }
 
   /**
-   * This node's log was replaced by a copy. Of our numbers, `highest` is the last at its beginning; null if our id is
-   * not in the table. `ended`: the entry that ended it is among those that are not seen.
+   * Called when a snapshot transfer has replaced the log. `highest` is this origin's last number in the snapshot, or
+   * null if its id is not in the table. `ended`: the snapshot covers the entry that ended this origin.
    */
   onCopied (id: number, highest: number | null, ended = false): void {
     // The positions may be those of another log.
     this.#assured = 0
-    // Writes under an id that has left the table may be in the part of the log that is not seen.
+    // Writes under an id that has left the table may be hidden in the snapshot.
     if (this.#id !== 0 && this.#id !== id) {
       for (const submission of this.#undecided.values()) {
         this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: nameOf(submission) })
       }
       this.#close()
     }
-    // The entry that gave us the id may be among those that are not seen.
+    // The snapshot may cover the entry that assigned the id.
     this.#open(id)
     this.#lastNumber = Math.max(this.#lastNumber, highest ?? 0)
     for (const submission of this.#undecided.values()) {
@@ -229,13 +230,11 @@ export class Submissions {
     }
     if (ended) return this.#onEnded()
     if (highest === null && this.#id !== 0) this.onForgotten()
-    // The id that was asked for may have come and gone.
-    if (this.#id === 0) this.#openIfWanted()
+    // The requested id may have been assigned and evicted within the snapshot.
+    if (this.#id === 0) this.#registerIfNeeded()
   }
 
-  /**
-   * Nothing under our id enters the log any more, and its keys are gone: a caller that wanted to own more has to know.
-   */
+  /** The log has ended this origin and its ephemeral keys. Writes of further such keys abort; the others start over. */
   #onEnded (): void {
     for (const submission of this.#undecided.values()) {
       if (submission.write.sessionMs !== undefined) {
@@ -245,7 +244,7 @@ export class Submissions {
     this.onForgotten()
   }
 
-  /** Our id has left the table: nothing under it enters the log any more, so all that is not there starts anew. */
+  /** This origin's id has left the table, so nothing under it enters the log. Undecided writes start over. */
   onForgotten (): void {
     const again: Submission[] = []
     for (const submission of this.#undecided.values()) {
@@ -262,7 +261,7 @@ export class Submissions {
     this.#ownership.onOrigin(0)
     this.#seeds.unshift(...again.filter(submission => submission.seed))
     this.#queue.unshift(...again.filter(submission => !submission.seed))
-    this.#openIfWanted()
+    this.#registerIfNeeded()
   }
 
   onTick (now: number): void {
@@ -302,7 +301,7 @@ export class Submissions {
     for (const submission of this.#undecided.values()) {
       if (submission.seed && !ends) continue
       this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })
-      // Nobody waits for it any more, so it had better not happen.
+      // No caller waits for the write any more, so withdraw it.
       if (!submission.withdrawn && !submission.logged) {
         submission.withdrawn = true
         this.#submit(submission)
@@ -310,7 +309,7 @@ export class Submissions {
     }
   }
 
-  /** What became of a write of another process, or of an earlier one: see `Intake.onWithdraw`. */
+  /** Asks for the outcome of a write of another process, or of an earlier start: see `Intake.onWithdraw()`. */
   ask (origin: number, number: number): void {
     if (this.#coordinator !== null) {
       this.#host.send(this.#coordinator, { type: 'withdraw', epoch: this.#epoch, origin, number })
@@ -329,7 +328,7 @@ export class Submissions {
     this.#lastNumber = 0
   }
 
-  #openIfWanted (): void {
+  #registerIfNeeded (): void {
     if (!this.#limits.registersLate || this.queued > 0) this.#register()
   }
 
@@ -339,10 +338,10 @@ export class Submissions {
   }
 
   /**
-   * Withdraws the numbers that were given under this id before it was closed, and that the log does not have. Whoever
-   * passes messages on takes no number after a missing one.
+   * Withdraws the numbers that were assigned under this id before it was closed, and that the log lacks. The
+   * coordinator accepts no relayed number after a gap.
    */
-  #passOver (): void {
+  #withdrawGaps (): void {
     const { id, last } = this.#former
     if (this.#id !== id) return
     while (this.#lastNumber < last && this.#undecided.size < this.#limits.windowWrites) {
@@ -356,7 +355,7 @@ export class Submissions {
   /** Submits as much as the window allows. */
   pump (): void {
     if (this.queued === 0 || this.#id === 0 || this.#coordinator === null) return
-    if (this.#ready) this.#passOver()
+    if (this.#ready) this.#withdrawGaps()
     if (this.#seeds.length > 0) this.#submitFrom(this.#seeds)
     if (this.#ready && this.#seeds.length === 0) this.#submitFrom(this.#queue)
   }
@@ -387,7 +386,7 @@ export class Submissions {
       if (submission.afterRead > this.#issuedReads) break
       const size = sizeOf(submission)
       if (bytes + size > submitBytesMax) send()
-      // Not when it is called: the session may end while it waits.
+      // Begin ownership now, not at the call: the session may have ended while the write was queued.
       if (submission.write.sessionMs !== undefined) this.#ownership.begin(submission.write.sessionMs)
       submission.origin = this.#id
       submission.number = ++this.#lastNumber

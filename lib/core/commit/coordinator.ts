@@ -13,32 +13,42 @@ import { Portions } from '../catch-up/portions.ts'
 import type { View } from '../model/view.ts'
 import { commitPoint } from '../model/view.ts'
 
-/** How far one other member is. */
+/** The coordinator's record of one participant's progress. */
 interface Follower {
   /**
-   * 'away': no session. 'asked': the view is sent. 'loading': groups are being read from the log for it. 'waiting':
-   * for its receipt of those. 'streaming': every group is sent as it is made.
+   * 'away': no session. 'asked': VIEW is sent, and FOLLOW awaited. 'loading': groups that it lacks are being read from
+   * disk. 'waiting': those are sent, and not yet acknowledged. 'streaming': it gets each group as it is formed.
    */
   state: 'away' | 'asked' | 'loading' | 'waiting' | 'streaming'
   /** The position to send next. */
   next: number
-  /** It has installed the view. */
+  /** Whether it has installed the view. Only then do its ACKs count as votes. */
   installed: boolean
-  /** The end that it acknowledged in this epoch after that: its vote. */
+  /**
+   * Its vote: the position up to which it has fsynced the log, as acknowledged in this epoch with the view installed.
+   */
   vote: number
-  /** The committed point that it was told last. */
-  told: number
-  /** The last position of a write of its own. */
-  own: number
-  /** The end that it acknowledged last, as a vote or a receipt. */
+  /** The commit point that was last sent to it. */
+  sentCommit: number
+  /** The position of the last entry that it submitted. A caller there waits until that commits. */
+  lastSubmitted: number
+  /** The highest position that it has acknowledged, with or without the view installed. */
   received: number
-  /** This log does not reach back to what it needs. */
+  /** Whether it cannot follow in this epoch: it needs entries that are truncated here, or its disk is stale. */
   lost: boolean
 }
 
 /**
- * **Has to be right.** Leads one epoch: brings the others into line, sends phase one, counts votes, tells phase two.
- * Made when the view has been opened durably, by the one process that may lead it. See `spec/protocol.md`, "A write".
+ * The coordinator of the two-phase commit, for one epoch. Every other live member runs a `Participant`.
+ *
+ * - Phase 1, prepare: `#append()` writes a group to the local log and sends PREPARE. `onAck()` collects the votes.
+ * - Phase 2, commit: `#countVotes()` commits what every live member has fsynced, and `flush()` sends COMMIT, unless the
+ *   next PREPARE has carried the commit point.
+ *
+ * Before phase 1, `onFollow()` aligns each participant's log with this one. The decision needs no record of its own,
+ * because every later view has the committed entries: so a coordinator that fails blocks nobody for good.
+ *
+ * Created once the view is durably opened, by the one process that may lead it. See `spec/protocol.md`, "A write".
  */
 export class Coordinator {
   readonly view: View
@@ -53,18 +63,19 @@ export class Coordinator {
   readonly #application: Application
   readonly #followers = new Map<MemberId, Follower>()
   readonly #portions = new Portions()
-  #ownEnd: number
-  /** Reached in this epoch. */
+  /** The coordinator's own vote: the position up to which its log is fsynced. */
+  #ownVote: number
+  /** The commit point reached in this epoch; 0 at first. */
   #committed = 0
-  /** Nothing commits before that: an excluded member may still answer reads. */
+  /** Nothing commits before this time, because an excluded member may still hold a read lease. */
   #waitUntil: number
   #deposed = false
-  /** The next flush tells all followers what is committed. */
-  #tells = false
+  /** Whether the next flush sends the commit point to every participant that lacks it. */
+  #announcesCommit = false
 
   /**
-   * `atEnd`: of this node's log. `line`: the random name of the log from here on. `owners`: what is known of them
-   * from the view before.
+   * `atEnd` is the state at the end of this node's log, and `line` the random name of the log from here on. `owners` is
+   * what the previous view knew of the owners of ephemeral keys.
    */
   constructor (
     host: Host,
@@ -84,7 +95,7 @@ export class Coordinator {
     this.intake = new Intake(host, parts, view, atEnd, limits, line, owners)
     this.#waitUntil = waitUntil
     this.openEnd = parts.log.end
-    this.#ownEnd = this.openEnd
+    this.#ownVote = this.openEnd
     for (const { id } of view.live) {
       if (id === host.self) continue
       const follower: Follower = {
@@ -92,32 +103,32 @@ export class Coordinator {
         next: 0,
         installed: false,
         vote: 0,
-        told: 0,
-        own: 0,
+        sentCommit: 0,
+        lastSubmitted: 0,
         received: 0,
         lost: false
       }
       this.#followers.set(id, follower)
     }
-    this.#count()
+    this.#countVotes()
   }
 
-  /** How many others follow and have installed the view. */
+  /** How many participants are streaming and have installed the view. */
   get following (): number {
     let following = 0
     for (const { state, installed } of this.#followers.values()) if (state === 'streaming' && installed) following++
     return following
   }
 
-  /** No member that was excluded can have a lease any more. */
+  /** Whether the leases of all excluded members have expired. */
   get waited (): boolean {
     return this.#host.now >= this.#waitUntil
   }
 
-  /** Every member that could have a lease of an earlier view is known to read there no more. */
+  /** Ends the wait for leases early: no member can still answer reads under an earlier view. */
   endWait (): void {
     this.#waitUntil = -Infinity
-    this.#count()
+    this.#countVotes()
   }
 
   /** The end that this member acknowledged last; 0 if it has not in this epoch. */
@@ -125,7 +136,7 @@ export class Coordinator {
     return this.#followers.get(member)?.received ?? 0
   }
 
-  /** True while every live member follows: only then are new entries made. */
+  /** Whether every participant is streaming and has installed the view. New groups are formed only then. */
   get allFollow (): boolean {
     return this.following === this.#followers.size
   }
@@ -135,14 +146,14 @@ export class Coordinator {
     return [...this.#followers].filter(([, { lost }]) => lost).map(([id]) => id)
   }
 
-  /** Members that do not follow, or have not acknowledged what is durable here. */
+  /** The participants that do not follow yet, or have not voted for all that is durable here. */
   get awaited (): MemberId[] {
     return [...this.#followers]
-      .filter(([, { state, installed, vote }]) => state !== 'streaming' || !installed || vote < this.#ownEnd)
+      .filter(([, { state, installed, vote }]) => state !== 'streaming' || !installed || vote < this.#ownVote)
       .map(([id]) => id)
   }
 
-  /** This node has promised a later epoch: nothing commits from votes any more. */
+  /** Stops counting votes, because this node has promised a later epoch. */
   depose (): void {
     this.#deposed = true
     this.intake.owners.leave(this.#host.awake)
@@ -155,7 +166,7 @@ export class Coordinator {
     const follower = this.#followers.get(peer)
     if (follower === undefined) return
     follower.state = 'asked'
-    follower.told = 0
+    follower.sentCommit = 0
   }
 
   onDown (peer: MemberId): void {
@@ -163,16 +174,17 @@ export class Coordinator {
     if (follower !== undefined) follower.state = 'away'
   }
 
-  /** The wait for leases may be over. */
+  /** Commits what has waited for leases to expire, and schedules a COMMIT for participants that lack one. */
   onTick (): void {
     this.intake.onTick()
-    this.#count()
-    for (const follower of this.#followers.values()) this.#tells ||= this.#isToBeTold(follower, true)
+    this.#countVotes()
+    for (const follower of this.#followers.values()) this.#announcesCommit ||= this.#needsCommit(follower, true)
   }
 
   /**
-   * `intact`: the peer says that its log holds all that it has ever acknowledged. `applied`: up to where it once had
-   * that applied, durably.
+   * Answers FOLLOW with ALIGN, the last position that both logs share, and sends the participant what it lacks.
+   * `intact`: it claims to hold every entry that it has ever acknowledged. `applied`: the position that it is known to
+   * have applied durably. An intact log that ends before that is an old copy, and is refused.
    */
   onFollow (peer: MemberId, outline: LogOutline, intact: boolean, applied: number): void {
     const follower = this.#followers.get(peer)
@@ -185,7 +197,7 @@ export class Coordinator {
     }
 
     const common = this.#log.tail.common(outline)
-    // How much more is common is unknown, and the rest could not be sent.
+    // The logs part before this one's base, so the missing entries cannot be sent.
     follower.lost = common < this.#log.base.position
     if (follower.lost) return
     const { epoch: commonEpoch } = this.#log.tail.nameAt(common)
@@ -198,24 +210,26 @@ export class Coordinator {
       end: this.#log.end
     })
     follower.next = common + 1
-    this.#feed(peer, follower)
+    this.#sendMissing(peer, follower)
   }
 
+  /** Sends a participant the groups that `#sendMissing()` had read from disk. */
   onLoaded (peer: MemberId, from: number, groups: readonly Group[]): void {
     const follower = this.#followers.get(peer)
     if (follower?.state !== 'loading' || follower.next !== from) return
-    // The log may have been truncated beyond it.
+    // The requested position may have been truncated meanwhile.
     follower.lost = groups[0]?.first !== from
     if (follower.lost) return
     for (const group of groups) {
       // The groups that were read may have been cut since, and replaced.
-      if (this.#log.tail.holds(group)) this.#prepare(peer, follower, group)
+      if (this.#log.tail.holds(group)) this.#sendPrepare(peer, follower, group)
       else break
     }
     // The next chunk goes out when this one has arrived.
     follower.state = 'waiting'
   }
 
+  /** Phase 1: takes an ACK. Once the participant has installed the view, that is its vote for all up to `end`. */
   onAck (peer: MemberId, end: number, installed: boolean): void {
     const follower = this.#followers.get(peer)
     if (follower === undefined || follower.state === 'away' || follower.state === 'asked') return
@@ -226,20 +240,20 @@ export class Coordinator {
 
     if (end > follower.received || installed !== follower.installed) this.#health.onProgress(peer)
     follower.received = Math.max(follower.received, end)
-    if (follower.state === 'waiting' && end >= follower.next - 1) this.#feed(peer, follower)
+    if (follower.state === 'waiting' && end >= follower.next - 1) this.#sendMissing(peer, follower)
     if (!installed) return
 
     follower.installed = true
     if (end > follower.vote) {
       follower.vote = end
       this.#health.slowness.meter.onVote(peer, end)
-      this.#count()
+      this.#countVotes()
     }
   }
 
   /**
-   * Takes writes that were sent before the view changed. Sending a large one may take so long that its origin is
-   * excluded meanwhile, each time. The origin's return changes the view again: so the write enters the log at once.
+   * Takes writes that were sent before the view changed, and appends them at once. A large write can take so long to
+   * send that its origin is excluded each time, and the origin's return changes the view again.
    */
   onLateSubmit (node: MemberId, message: Message & { type: 'submit' }): void {
     this.intake.onLateSubmit(node, message)
@@ -247,9 +261,8 @@ export class Coordinator {
   }
 
   /**
-   * The end of a turn: forms groups of what came in, and sends the committed point to followers that no group has told.
-   * A follower without a waiting caller is told when no apply is under way here: by then, callers here may have
-   * written again, and a group has told it.
+   * Runs at the end of an event loop turn. Starts phase 1 for the queued writes, then sends COMMIT (phase 2) to the
+   * participants that no PREPARE has told the commit point. `last`: the node is stopping, so only COMMITs are sent.
    */
   flush (last: boolean): void {
     if (!last && !this.intake.empty && this.allFollow) {
@@ -259,53 +272,58 @@ export class Coordinator {
         },
         (node, position) => {
           const follower = this.#followers.get(node)
-          if (follower !== undefined) follower.own = position
+          if (follower !== undefined) follower.lastSubmitted = position
         }
       )
     }
 
     for (const [peer, follower] of this.#followers) {
-      if (!this.#isToBeTold(follower, last)) continue
-      follower.told = this.#committed
+      if (!this.#needsCommit(follower, last)) continue
+      follower.sentCommit = this.#committed
       this.#host.send(peer, { type: 'commit', epoch: this.view.epoch, committed: this.#committed })
     }
-    this.#tells = false
+    this.#announcesCommit = false
   }
 
-  /** `flush()` would do something. */
+  /** Whether `flush()` has anything to do. */
   get needsFlush (): boolean {
-    if (this.#tells || !this.intake.empty) return true
-    for (const follower of this.#followers.values()) if (this.#isToBeTold(follower, false)) return true
+    if (this.#announcesCommit || !this.intake.empty) return true
+    for (const follower of this.#followers.values()) if (this.#needsCommit(follower, false)) return true
     return false
   }
 
-  #isToBeTold ({ state, told, own }: Follower, last: boolean): boolean {
-    if (state !== 'streaming' || told >= this.#committed) return false
-    return last || this.#tells || own > told || this.#application.atRest
+  /**
+   * Whether to send this participant a COMMIT now. One without a waiting caller gets it only when no apply is under way
+   * here, or at the next tick: by then, a PREPARE may have carried the commit point.
+   */
+  #needsCommit ({ state, sentCommit, lastSubmitted }: Follower, last: boolean): boolean {
+    if (state !== 'streaming' || sentCommit >= this.#committed) return false
+    return last || this.#announcesCommit || lastSubmitted > sentCommit || this.#application.atRest
   }
 
+  /** Phase 1: appends a group to the local log, and sends PREPARE while that is being fsynced. */
   #append (group: Group): void {
     const end = lastPosition(group)
     const { meter } = this.#health.slowness
     meter.onAppend(end)
     this.#log.append(group, () => {
-      this.#ownEnd = end
+      this.#ownVote = end
       if (!this.#deposed) meter.onVote(this.#host.self, end)
-      this.#count()
+      this.#countVotes()
     })
     for (const [peer, follower] of this.#followers) {
-      if (follower.state === 'streaming') this.#prepare(peer, follower, group)
+      if (follower.state === 'streaming') this.#sendPrepare(peer, follower, group)
     }
   }
 
-  #prepare (peer: MemberId, follower: Follower, group: Group): void {
+  #sendPrepare (peer: MemberId, follower: Follower, group: Group): void {
     follower.next = lastPosition(group) + 1
-    follower.told = this.#committed
+    follower.sentCommit = this.#committed
     this.#host.send(peer, { type: 'prepare', epoch: this.view.epoch, committed: this.#committed, group })
   }
 
   /** Sends a follower what it lacks: from memory, or else from the log on disk. */
-  #feed (peer: MemberId, follower: Follower): void {
+  #sendMissing (peer: MemberId, follower: Follower): void {
     const { tail } = this.#log
     if (follower.next <= tail.base) {
       follower.state = 'loading'
@@ -315,15 +333,16 @@ export class Coordinator {
     }
     this.#portions.end(peer)
     tail.visit(follower.next - 1, group => {
-      this.#prepare(peer, follower, group)
+      this.#sendPrepare(peer, follower, group)
       return true
     })
     follower.state = 'streaming'
   }
 
-  #count (): void {
+  /** Phase 2, the decision: commits up to the lowest vote of all live members. */
+  #countVotes (): void {
     if (this.#deposed || this.#host.now < this.#waitUntil) return
-    const votes = [this.#ownEnd]
+    const votes = [this.#ownVote]
     for (const follower of this.#followers.values()) votes.push(follower.vote)
     const committed = commitPoint(votes)
     if (committed <= this.#committed) return

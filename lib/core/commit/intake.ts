@@ -28,7 +28,7 @@ import { Turns } from './turns.ts'
 import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
-/** Transactions may come again. */
+/** How long recent writes are tracked after the last transaction, in case another follows. */
 const RECENT_MS = 60_000
 
 export type IntakeParts = Readonly<{
@@ -41,22 +41,22 @@ export type IntakeParts = Readonly<{
 }>
 
 /**
- * An input that waits for a position. `due`: these keys were due at that position, and are deleted unless they were
- * written since.
+ * An input that waits for a position. `due` names keys that had expired at `position`; they are deleted unless they
+ * were written since.
  */
 type Incoming =
   | (Entry & { readonly reads?: ReadSet })
   | { readonly kind: 'due', readonly position: number, readonly keys: readonly Uint8Array[] }
 
-/** In one entry, which is no larger than a group: small enough not to hold up the writes of others. */
+/** The most expired keys in one entry, so that their deletion does not hold up other writes. */
 const DUE_MAX = 1000
-/** In one turn, recent writes are gone through for transactions until these are so many bytes. */
-const LOOKED_BYTES_MAX = 2 ** 25
+/** The most bytes of recent writes that conflict checks scan in one turn. */
+const SCANNED_BYTES_MAX = 2 ** 25
 
 /**
- * **Has to be right.** Decides what enters the log of one epoch: takes what origins submit, and turns it into an entry
- * when it gets its position. So a write enters once, and a transaction only if what it has read still holds. See
- * `spec/protocol.md`, "A write" and "Transactions".
+ * The coordinator's queue before phase 1: decides what enters the log in one epoch, and in which order. A write enters
+ * at most once, and a transaction only if what it has read is unchanged. See `spec/protocol.md`, "A write" and
+ * "Transactions".
  */
 export class Intake {
   readonly #host: Host
@@ -65,21 +65,21 @@ export class Intake {
   readonly #limits: IntakeLimits
   readonly #table: OriginTable
   readonly #keys: KeyTable
-  /** In this order, and without a position yet. Bounded by the windows of the origins. */
+  /** The inputs that wait for a position, in order. Bounded by the windows of the origins. */
   #incoming: Incoming[] = []
   #incomingBytes = 0
-  /** The highest number taken of each origin, where it is above the table's. */
+  /** The highest write number accepted from each origin, where it is above the one in the table. */
   readonly #taken = new Map<number, number>()
-  /** The names of writes that wait, and that nobody wants any more. */
+  /** The queued writes that have been withdrawn, as `origin:number`. */
   readonly #withdrawn = new Set<string>()
-  /** The mark that ends a founder's data is in the log, or on its way there. */
+  /** Whether the entry that ends a founder's data is in the log, or queued for it. */
   #seeded: boolean
   readonly #lineage: Lineage
-  /** Null while there are no transactions. */
+  /** The recent writes, for conflict checks; null while there are no transactions. */
   #recent: RecentWrites | null = null
   #recentUntil = 0
   readonly #claims = new Claims()
-  /** The last entry, if it is a write that is a link of a chain; with the place of that chain among the claims. */
+  /** The last entry, if it belongs to a chain of transactions. `rank` is that chain's place among the claims. */
   #link: { readonly origin: number, readonly number: number, readonly rank: number } | null = null
   readonly owners: Owners
   readonly reports: SilenceReports
@@ -107,11 +107,11 @@ export class Intake {
     this.reports = new SilenceReports(host, parts.peers, view, () => owners.silent(table, host.awake))
     const first = parts.log.end + 1
     this.#lineage = view.level > 1 ? { ...lineage, lines: [...lineage.lines, [first, line]] } : noLineage
-    // At once, so that each position has a name.
+    // The line's entry comes first, so that every position of this epoch has a name.
     if (view.level > 1) this.#incoming.push({ kind: 'line', name: line })
   }
 
-  /** Nothing waits for a position. */
+  /** Whether nothing waits for a position. */
   get empty (): boolean {
     return this.#incoming.length === 0 && this.#turns.empty
   }
@@ -123,12 +123,12 @@ export class Intake {
     this.reports.update()
   }
 
-  /** `start` is that of the session. */
+  /** Queues the entry that gives this start of a node its origin id. */
   onRegister (node: MemberId, start: number, observer: boolean, isRelayed = false): void {
     if (this.#table.find(node, start) !== undefined) return
-    // It would end a later start of that node: it was on its way for long, through another.
+    // A REGISTER that was delayed in a relay must not end a later start of its node.
     if (this.#table.hasLater(node, start)) return
-    // One for each node: an earlier start of it has ended.
+    // Queue one REGISTER for each node: a later start replaces an earlier one.
     const other = this.#incoming.findIndex(entry => entry.kind === 'register' && entry.node === node)
     const { start: newest = 0 } = (this.#incoming[other] ?? {}) as Partial<Entry & { kind: 'register' }>
     if (start < newest) return
@@ -144,11 +144,11 @@ export class Intake {
   }
 
   /**
-   * Takes what a member passes on for an observer. Either session may lose its last messages, and be followed by
-   * another. To take a number after a missing one would rule that one out: so it is refused, and comes again.
+   * Takes a message that a member relays for an observer. Either session may drop its last messages. Accepting a number
+   * after a gap would rule out the missing write, so such a number is refused, and the observer sends both again.
    */
   onRelay (via: MemberId, { node, start, message }: Message & { type: 'relay' }): void {
-    // A member has a session of its own, or is not there.
+    // Members are never relayed: they have sessions of their own.
     if (this.#view.members.includes(node)) return
     if (message.type === 'register') return this.onRegister(node, start, true, true)
     const row = this.#table.get(message.origin)
@@ -158,7 +158,7 @@ export class Intake {
       const number = message.type === 'submit' ? message.first : message.number
       if (number > this.#highest(message.origin) + 1) return this.#refuse(node, via, 'leaves out a number')
     } else if (message.type === 'submit') {
-      // From an earlier start, only a question counts.
+      // Of an earlier start's messages, only WITHDRAW counts: it asks for an outcome.
       return
     }
     if (message.type === 'renew') this.onRenew(node, message, via)
@@ -166,7 +166,7 @@ export class Intake {
     else this.onWithdraw(node, message.origin, message.number, via)
   }
 
-  /** `via`: the member that passes it on, or the node itself. */
+  /** Queues the new writes of a SUBMIT. `via` is the member that relayed it, or the sending node itself. */
   onSubmit (node: MemberId, message: Message & { type: 'submit' }, via = node): void {
     const row = this.#table.get(message.origin)
     if (row === undefined || row.node !== node || row.ended === true || this.owners.isEnding(message.origin)) return
@@ -182,14 +182,14 @@ export class Intake {
     let number = message.first - 1
     for (const { body, kind, key = '', reads, sessionMs } of message.writes) {
       number++
-      // Before a founder's data are in the log, nothing else enters it; afterwards they are data of the past.
+      // Until a founder's data are in the log, nothing else enters it. Afterwards, further seeds are skipped.
       if (!this.#seeded && (kind === 'write' || node !== this.#view.seeder)) return
       // At most once: a number at or below the highest is in the log already, or never will be.
       if (number <= this.#highest(message.origin)) continue
       this.#taken.set(message.origin, number)
       const origin = message.origin
       this.#incomingBytes += body.length + readBytes(reads)
-      if (reads !== undefined) this.#watch()
+      if (reads !== undefined) this.#trackWrites()
       if (kind !== 'write' && this.#seeded) {
         this.#incoming.push({ kind: 'skip', origin, number, reason: 'seeded' })
       } else if (kind === 'seeded') {
@@ -198,7 +198,7 @@ export class Intake {
       } else if (reads === undefined && sessionMs === undefined) {
         this.#incoming.push({ kind: 'write', origin, number, body, key })
       } else {
-        // It may have been heard of in the epoch before only.
+        // The owner may last have been heard from in the previous epoch.
         if (sessionMs !== undefined) this.owners.onHeard(origin, this.#host.awake)
         const more = { ...reads === undefined ? {} : { reads }, ...sessionMs === undefined ? {} : { sessionMs } }
         this.#incoming.push({ kind: 'write', origin, number, body, key, ...more })
@@ -207,8 +207,8 @@ export class Intake {
   }
 
   /**
-   * The same for writes that were sent in an earlier epoch. Those before them may have been lost, and come again: these
-   * must not overtake them.
+   * Like `onSubmit()`, for writes sent in an earlier epoch. They are taken only if they are next in order, because the
+   * writes before them may have been lost, and will be sent again.
    */
   onLateSubmit (node: MemberId, message: Message & { type: 'submit' }): void {
     if (message.first <= this.#highest(message.origin) + 1) this.onSubmit(node, message)
@@ -220,7 +220,7 @@ export class Intake {
     const isAbsurd = number > this.#highest(origin) + NUMBERS_AHEAD_MAX
     // A caller that asks about another origin's write may have misspelt its id.
     if (row.node !== node && (isAbsurd || !this.#isOver(row))) return
-    // Or that of an earlier start of its own node.
+    // The same goes for the id of an earlier start of the caller's own node.
     if (isAbsurd && this.#isOver(row)) return
     if (this.#isFull(via !== node) || isAbsurd) return this.#refuse(node, via, 'withdraws what no origin would')
 
@@ -228,14 +228,13 @@ export class Intake {
       this.#taken.set(origin, number)
       this.#incoming.push({ kind: 'skip', origin, number, reason: 'withdrawn' })
     } else if (number > row.highest) {
-      // Do not look for it: all nodes may withdraw all that they have sent at once.
+      // Mark the write instead of searching the queue: all nodes may withdraw all their writes at once.
       this.#withdrawn.add(`${origin}:${number}`)
     }
   }
 
   /**
-   * Relayed messages may fill only half of the room: this node cannot end the session of a greedy observer behind a
-   * relay.
+   * Relayed messages may fill only half of the queue, because this node cannot disconnect an observer behind a relay.
    */
   #isFull (isRelayed: boolean): boolean {
     const share = isRelayed ? 0.5 : 1
@@ -250,7 +249,7 @@ export class Intake {
     else this.#host.send(via, { type: 'unrelayed', node })
   }
 
-  /** This start of that node is neither live nor a learner, and whatever it submits again goes by the log. */
+  /** Whether this start of a node has stopped taking part, so that other nodes may withdraw its writes. */
   #isOver ({ node, start }: OriginRow): boolean {
     const { peers, health } = this.#parts
     if (node === this.#host.self) return start !== this.#host.start
@@ -258,7 +257,9 @@ export class Intake {
     return !isLive(this.#view, node) || (peers.isUp(node) && !peers.isUp(node, start))
   }
 
-  /** An origin that owns keys is there, or stops. Answers only if this node can tell that the log has no end of it. */
+  /**
+   * Renews or ends the session of an owner of ephemeral keys. Answers only if that session is sure not to have ended.
+   */
   onRenew (node: MemberId, { origin, sent, ends }: Message & { type: 'renew' }, via = node): void {
     const row = this.#table.get(origin)
     if (row === undefined || row.node !== node || row.ended === true || this.owners.isEnding(origin)) return
@@ -276,11 +277,11 @@ export class Intake {
     this.#incoming.push({ kind: 'end', origin })
   }
 
-  /** The keys are those of an earlier moment: see `#decide`. */
+  /** Queues the deletion of keys that had expired at `position`. `#decide()` leaves out those written since. */
   onDue (position: number, keys: readonly Uint8Array[]): void {
-    // They are found again and again as long as they are there, also while nothing gets a position.
+    // Expired keys are reported repeatedly until they are deleted, so one queued report is enough.
     if (this.#incoming.some(({ kind }) => kind === 'due')) return
-    this.#watch()
+    this.#trackWrites()
     let first = 0
     let bytes = 0
     for (const [i, { length }] of keys.entries()) {
@@ -295,8 +296,8 @@ export class Intake {
   }
 
   /**
-   * The entry that this becomes: a skip if the log has its key already, or if what a transaction has read was written
-   * since.
+   * The entry that an input becomes, or null for none. A write becomes a skip if the log has its idempotency key
+   * already, or if what its transaction has read was written since.
    */
   #decide (incoming: Incoming): Entry | null {
     if (incoming.kind === 'due') {
@@ -320,10 +321,10 @@ export class Intake {
       return { kind: 'skip', origin, number, reason: 'withdrawn' }
     }
     const row = this.#table.get(origin)
-    // Since it came in, another start of its node has got an id: whoever asks is told that this never happens.
+    // A later start of its node has registered meanwhile, and `outcome()` already reports the write as aborted.
     if (row?.ended === true) return null
     const first = key === '' ? undefined : this.#keys.get(key)
-    // A transaction that runs again may well write something else.
+    // A transaction that runs again may write something else, so its body is not compared.
     if (first !== undefined) {
       return {
         kind: 'skip',
@@ -332,7 +333,7 @@ export class Intake {
         reason: reads !== undefined || first.digest === digestOf(body) ? 'repeated' : 'differs'
       }
     }
-    if (reads !== undefined && !this.#holds({ origin, body, reads })) {
+    if (reads !== undefined && !this.#readsAreCurrent({ origin, body, reads })) {
       return { kind: 'skip', origin, number, reason: 'conflict' }
     }
     if (row !== undefined && entry.sessionMs !== undefined && !owns(row) && !this.#table.hasRoom(row)) {
@@ -344,8 +345,8 @@ export class Intake {
     return { ...entry, body: withTtls(body, new Map(reads.deadlines.map(({ index, age }) => [index, age - now]))) }
   }
 
-  /** The name says whether the reader and this log mean the same by a position. */
-  #holds (claimant: Claimant): boolean {
+  /** Whether a transaction's reads are still current. Equal lines prove that its position refers to this log. */
+  #readsAreCurrent (claimant: Claimant): boolean {
     const { origin, reads } = claimant
     const isFresh = reads.link?.follows === true
       ? this.#link?.origin === origin && this.#link.number === reads.link.number - 1
@@ -358,7 +359,7 @@ export class Intake {
     return follows ? this.#link?.rank ?? Infinity : this.#claims.rankOf(claimant, this.#host.awake)
   }
 
-  /** `entry` has got its position, in place of `incoming`. */
+  /** Updates the chain and the claims after `incoming` has entered the log as `entry`. */
   #onPlaced (incoming: Incoming, entry: Entry): void {
     if (incoming.kind !== 'write' || incoming.reads === undefined) {
       this.#link = null
@@ -371,8 +372,8 @@ export class Intake {
     this.#claims.onDecided(claimant, entry.kind === 'skip' && entry.reason === 'conflict', this.#host.awake)
   }
 
-  /** From here on, recent writes are known. */
-  #watch (): void {
+  /** Starts to track recent writes, or extends the time for which they are tracked. */
+  #trackWrites (): void {
     const { awake } = this.#host
     const { tail } = this.#parts.log
     this.#recentUntil = awake + RECENT_MS
@@ -385,30 +386,30 @@ export class Intake {
   }
 
   /**
-   * Gives positions to what has come in, as long as there is room for it. `append`: each group, before the next is
-   * made. `onPlaced`: where the newest entry of a node is.
+   * Assigns positions to the queued inputs and forms groups, while the log has room. `append` gets each group before
+   * the next is formed. `onPlaced` gets the position of each entry, with the node that submitted it.
    */
   form (append: (group: Group) => void, onPlaced: (node: MemberId, position: number) => void): void {
     const { log: { tail }, application: { applied }, peers, clock } = this.#parts
     const { epoch, level } = this.#view
     let used = 0
     const looked = this.#recent?.looked ?? 0
-    /** The others have their turn after the next message, or tick. */
-    const isEnough = (): boolean => (this.#recent?.looked ?? 0) - looked > LOOKED_BYTES_MAX
+    /** Whether this turn's budget for conflict checks is spent. The rest waits for the next message or tick. */
+    const isBudgetSpent = (): boolean => (this.#recent?.looked ?? 0) - looked > SCANNED_BYTES_MAX
     this.#keys.drop(applied)
-    // Those that had their turn before have their places first.
+    // Admit more observers only after those that are queued already have their positions.
     if (!this.#turns.empty && !this.#incoming.some(entry => entry.kind === 'register' && entry.observer === true)) {
       this.#incoming.push(
         ...this.#turns.next(this.#table, this.#host.awake, (node, start) => peers.isUp(node, start))
       )
     }
 
-    while (used < this.#incoming.length && tail.bytes < this.#limits.tailBytesMax && !isEnough()) {
+    while (used < this.#incoming.length && tail.bytes < this.#limits.tailBytesMax && !isBudgetSpent()) {
       const first = tail.end.position + 1
       const entries: Entry[] = []
       let bytes = 0
 
-      for (; used < this.#incoming.length && !isEnough(); used++) {
+      for (; used < this.#incoming.length && !isBudgetSpent(); used++) {
         const incoming = this.#incoming[used] as Incoming
         const entry = this.#decide(incoming)
         if (entry === null) continue

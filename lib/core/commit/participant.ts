@@ -6,8 +6,14 @@ import type { Message } from '../model/messages.ts'
 import type { View } from '../model/view.ts'
 
 /**
- * Follows the coordinator of one epoch: brings the log into line, installs the view, appends, votes. Made when the
- * coordinator of the promised epoch says that it has opened it. See `spec/protocol.md`, "Views".
+ * A participant in the two-phase commit, for one epoch. Its counterpart is the `Coordinator`.
+ *
+ * - Phase 1, prepare: `onPrepare()` appends a group to the log. Once that is fsynced, `acknowledge()` votes with an
+ *   ACK. There is no vote against: a member that does not answer is left out of the next view.
+ * - Phase 2, commit: `onCommit()`, or the next PREPARE, advances the commit point, and the entries become visible.
+ *
+ * Before it may vote, it sends FOLLOW, aligns its log in `onAlign()`, and installs the view. Created when the
+ * coordinator of the promised epoch announces its view. See `spec/protocol.md`, "A write" and "Views".
  */
 export class Participant {
   readonly view: View
@@ -16,19 +22,21 @@ export class Participant {
   readonly #application: Application
   readonly #tailBytesMax: number
   readonly #onInstalled: (participant: Participant) => void
-  #phase: 'asked' | 'syncing' | 'installed' = 'asked'
-  /** True once the view is durable here, whatever the session does. */
-  #durable: boolean
+  #state: 'asked' | 'syncing' | 'installed' = 'asked'
+  /** Whether the view is on this node's disk, or queued for it. That outlasts a session. */
+  #hasView: boolean
+  /** The end of the log with which the view was opened. The view is installed once this log reaches it. */
   #openEnd = 0
-  /** The end of the coordinator's log when it let us follow. */
-  #syncEnd = 0
-  /** The durable end, and the one acknowledged. */
-  #end = 0
+  /** The end of the coordinator's log when it sent ALIGN. */
+  #alignEnd = 0
+  /** The position up to which this log is aligned and fsynced. */
+  #durableEnd = 0
+  /** The position of the last ACK. */
   #acknowledged = 0
-  /** The highest committed point that the coordinator has told. */
-  #told = 0
+  /** The highest commit point that the coordinator has sent. */
+  #commitPoint = 0
 
-  /** `tailBytesMax`: while more than this waits to be applied, it acknowledges nothing. */
+  /** `tailBytesMax`: votes are withheld while this many bytes wait to be applied. */
   constructor (
     host: Host,
     { log, application }: { log: Log, application: Application },
@@ -43,8 +51,8 @@ export class Participant {
     this.#tailBytesMax = tailBytesMax
     this.#onInstalled = onInstalled
     this.view = view
-    this.#durable = installed
-    this.#end = 0
+    this.#hasView = installed
+    this.#durableEnd = 0
     host.send(view.coordinator, {
       type: 'follow',
       epoch: view.epoch,
@@ -53,18 +61,19 @@ export class Participant {
     })
   }
 
-  /** This log holds everything that was acknowledged before this session. */
+  /** Whether this log holds everything that was acknowledged before this session. */
   get caughtUp (): boolean {
-    return this.installed && this.#end >= this.#syncEnd
+    return this.installed && this.#durableEnd >= this.#alignEnd
   }
 
-  /** In line with the coordinator and allowed to vote. */
+  /** Whether the log is aligned and the view is durable, so that ACKs count as votes. */
   get installed (): boolean {
-    return this.#phase === 'installed'
+    return this.#state === 'installed'
   }
 
+  /** Cuts off the entries that the coordinator's log does not share. Refuses to cut a committed one. */
   onAlign (message: Message & { type: 'align' }): void {
-    if (this.#phase !== 'asked') return
+    if (this.#state !== 'asked') return
     const { tail, base, committed } = this.#log
     const end = tail.end.position
     const { coordinator } = this.view
@@ -79,37 +88,38 @@ export class Participant {
       differs ||
       message.common > end ||
       message.common < committed ||
-      (this.#durable && message.common < end) ||
+      (this.#hasView && message.common < end) ||
       !tail.isBoundary(message.common)
     ) {
       this.#host.emit({ type: 'disconnect', peer: coordinator, reason: 'asks to cut what is committed' })
       return
     }
 
-    this.#phase = 'syncing'
+    this.#state = 'syncing'
     this.#openEnd = message.openEnd
-    this.#syncEnd = message.end
+    this.#alignEnd = message.end
     // Keep all that both logs hold: this member must still have everything that it ever voted for.
     if (message.common < end) this.#log.cut(message.common)
 
-    // All that this log holds was durable before: it is acknowledged as soon as the view is.
+    // The common prefix is durable already, so it is acknowledged as soon as the view is.
     const settled = (): void => {
-      this.#end = Math.max(this.#end, message.common)
-      if (this.#durable) this.#install()
-      this.#acknowledge()
+      this.#durableEnd = Math.max(this.#durableEnd, message.common)
+      if (this.#hasView) this.#install()
+      this.#sendAck()
     }
 
-    if (this.#durable) {
-      // Appends of this very process may still be on their way to the disk: wait for them, too.
+    if (this.#hasView) {
+      // Earlier appends of this process may still be on their way to the disk: wait for them, too.
       this.#host.persist({}, settled)
     } else if (message.common >= this.#openEnd) {
-      this.#durable = true
+      this.#hasView = true
       this.#host.persist({ view: this.view }, settled)
     }
   }
 
+  /** Phase 1: appends the next group. A PREPARE also carries phase 2 of earlier groups, as its commit point. */
   onPrepare (message: Message & { type: 'prepare' }): void {
-    if (this.#phase === 'asked') return
+    if (this.#state === 'asked') return
     const { group } = message
     const { end } = this.#log.tail
 
@@ -120,43 +130,44 @@ export class Participant {
     }
 
     const last = lastPosition(group)
-    const installs = !this.#durable && last >= this.#openEnd
-    if (installs) this.#durable = true
+    const installs = !this.#hasView && last >= this.#openEnd
+    if (installs) this.#hasView = true
     this.#log.append(group, () => {
-      this.#end = last
+      this.#durableEnd = last
       if (installs) this.#install()
     }, installs ? this.view : null)
     // A COMMIT may have overtaken the groups that it commits.
-    this.#told = Math.max(this.#told, message.committed)
-    this.#log.commit(Math.min(this.#told, last), this.view)
+    this.#commitPoint = Math.max(this.#commitPoint, message.committed)
+    this.#log.commit(Math.min(this.#commitPoint, last), this.view)
   }
 
+  /** Phase 2: commits up to the coordinator's commit point, as far as this log reaches. */
   onCommit (committed: number): void {
-    if (this.#phase === 'asked') return
-    this.#told = Math.max(this.#told, committed)
-    this.#log.commit(Math.min(this.#told, this.#log.end), this.view)
+    if (this.#state === 'asked') return
+    this.#commitPoint = Math.max(this.#commitPoint, committed)
+    this.#log.commit(Math.min(this.#commitPoint, this.#log.end), this.view)
   }
 
   /**
-   * Several persists may have become durable at once: one vote covers them. It waits while there is a backlog, so that
-   * no more comes than this node can apply.
+   * Phase 1: votes for all that has become durable, with one ACK. The vote is withheld while applies lag behind, so
+   * that the coordinator sends no more than this node can apply.
    */
   acknowledge (): void {
     const isBacklogged =
       this.#log.tail.bytes >= this.#tailBytesMax && this.#log.committed > this.#application.applied
-    if (this.#end > this.#acknowledged && !isBacklogged) this.#acknowledge()
+    if (this.#durableEnd > this.#acknowledged && !isBacklogged) this.#sendAck()
   }
 
-  #acknowledge (): void {
-    this.#acknowledged = this.#end
+  #sendAck (): void {
+    this.#acknowledged = this.#durableEnd
     this.#host.send(this.view.coordinator, {
-      type: 'ack', epoch: this.view.epoch, end: this.#end, installed: this.installed
+      type: 'ack', epoch: this.view.epoch, end: this.#durableEnd, installed: this.installed
     })
   }
 
   #install (): void {
-    if (this.#phase === 'installed') return
-    this.#phase = 'installed'
+    if (this.#state === 'installed') return
+    this.#state = 'installed'
     this.#onInstalled(this)
   }
 }

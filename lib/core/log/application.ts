@@ -15,7 +15,7 @@ export interface EndOfLog {
   readonly table: OriginTable
   readonly keys: KeyTable
   readonly lineage: Lineage
-  /** The mark that ends a founder's data is in it, or there are none. */
+  /** Whether the log has the entry that ends a founder's data, or there are no such data. */
   readonly seeded: boolean
 }
 
@@ -28,13 +28,13 @@ export interface ApplicationState {
 }
 
 /**
- * Tracks up to where the log is applied to the data, and what follows from that: the tables of origins and keys, and
- * whether the founders' data are there. One apply runs at a time.
+ * Applies committed entries to the store, one batch at a time. Tracks the applied position and the state at it: the
+ * tables of origins and idempotency keys, and whether the founders' data are complete.
  */
 export class Application {
   readonly #limits: ApplicationLimits
   #applied: number
-  /** *applied*, or where it will be after the apply under way: the point of `table` and `seeded`. */
+  /** The applied position, counting the apply under way. `table` and `seeded` are the state at this position. */
   #at: number
   #visible = 0
   #size = 0
@@ -55,22 +55,22 @@ export class Application {
 
   get applied (): number { return this.#applied }
   get at (): number { return this.#at }
-  /** Up to here, reads on this node see the log: *applied*, or beyond it while applies are deferred. */
+  /** The position up to which reads here see the log: `applied`, or beyond it while applies are deferred. */
   get visible (): number { return Math.max(this.#visible, this.#applied) }
   get atRest (): boolean { return this.#at === this.#applied }
-  /** The size of the last apply, in ordinary ones: above 1 if it has a large write. */
+  /** The size of the last apply as a multiple of an ordinary one: above 1 if it has a large write. */
   get size (): number { return this.#size }
   get table (): OriginTable { return this.#table }
   get lineage (): Lineage { return this.#lineage }
-  /** The mark that ends a founder's data is applied. */
+  /** Whether the entry that ends a founder's data is applied. */
   get seeded (): boolean { return this.#seededApplied }
 
-  /** A write with this idempotency key is applied, or about to be. */
+  /** Whether a write with this idempotency key is applied, or being applied. */
   hasKey (key: string): boolean { return this.#keys.get(key) !== undefined }
 
   reveal (position: number): void { this.#visible = position }
 
-  /** A copy begins here. */
+  /** Starts over from the state at which a snapshot transfer begins. */
   reset (state: ApplicationState): void {
     this.#visible = 0
     this.#applied = this.#at = state.position
@@ -82,7 +82,7 @@ export class Application {
 
   lineageAtEnd (tail: LogTail): Lineage { return extend(this.#lineage, tail.after(this.#at)) }
 
-  /** This state at the end of the log. Its table of keys extends the one here. */
+  /** The state as it will be once all of `tail` is applied. Its table of keys extends the current one. */
   atEnd (tail: LogTail): EndOfLog {
     const table = this.#table.clone()
     const keys = new KeyTable(Infinity, [], undefined, this.#keys)
@@ -98,7 +98,7 @@ export class Application {
     return { table, keys, lineage: this.lineageAtEnd(tail), seeded }
   }
 
-  /** The state that a copy begins with; called only at rest. */
+  /** The state with which a snapshot transfer begins. Call it only while no apply is under way. */
   snapshot (tail: LogTail): NonNullable<Persist['reset']> {
     return {
       base: tail.nameAt(this.#applied),
@@ -147,7 +147,7 @@ export class Application {
     }
   }
 
-  /** The apply under way is done: returns what it applied. */
+  /** Ends the apply under way, and returns the groups that it applied. */
   done (tail: LogTail): Group[] {
     const groups: Group[] = []
     tail.visit(this.#applied, (group) => {

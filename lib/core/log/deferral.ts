@@ -3,14 +3,14 @@ import type { Group } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Log } from './log.ts'
 
-/** Entries become visible until the log in memory takes this many times what may wait: an apply may be under way. */
+/** Entries may become visible until the log in memory is this many times `bytesMax`: an apply may be under way. */
 const VISIBLE_FACTOR = 4
 
 const noGroups: readonly Group[] = []
 
 /**
- * **Has to be right.** Committed writes become *visible* at once, and are applied later, many in one batch, unless
- * something on this node needs them in the store. See `spec/protocol.md`, "Deferred applies".
+ * Defers applies. Committed writes become *visible* at once, and are applied later, many in one batch, unless something
+ * on this node needs them in the store. See `spec/protocol.md`, "Deferred applies".
  */
 export class Deferral {
   /** Entries up to this position are needed in the store, and are not deferred. */
@@ -18,7 +18,7 @@ export class Deferral {
   readonly #log: Log
   readonly #application: Application
   readonly #bytesMax: number
-  /** Up to here, nothing is deferred any more. */
+  /** The position that was visible at the last tick. Entries up to it are not deferred any longer. */
   #due = 0
 
   constructor ({ log, application }: { log: Log, application: Application }, bytesMax: number) {
@@ -27,12 +27,12 @@ export class Deferral {
     this.#bytesMax = bytesMax
   }
 
-  /** More may become visible before it is applied. */
+  /** Whether more entries may become visible before they are applied. */
   get isOpen (): boolean {
     return this.demanded <= this.#application.applied && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax
   }
 
-  /** The store and these groups on top are the visible state, whether an apply under way has landed or not. */
+  /** The groups that, on top of the store, make up the visible state, whether or not a running apply has landed. */
   get unapplied (): readonly Group[] {
     const { visible, applied, at } = this.#application
     if (visible === applied) return noGroups

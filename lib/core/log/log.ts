@@ -12,13 +12,16 @@ import { Retention } from './retention.ts'
 import type { Submissions } from '../client/submissions.ts'
 import type { View } from '../model/view.ts'
 
-/** This node's copy of the log, with its points: where it begins, what is durable, and what is committed. */
+/**
+ * This node's copy of the log. `append()` is phase 1 of the two-phase commit on this node, and `commit()` phase 2.
+ * Between them, and until it is applied, a write's keys are *pending*.
+ */
 export class Log {
   readonly tail: LogTail
   readonly pending = new PendingKeys()
   readonly #ranges = new PendingRanges()
   readonly holdings = new Holdings()
-  /** Everything that it ever held is in it. */
+  /** Whether the log holds every entry that this node has ever acknowledged. */
   intact: boolean
   readonly #host: Host
   readonly #clock: LogClock
@@ -30,7 +33,7 @@ export class Log {
   #committed: number
   #cuts = 0
 
-  /** `isDecided`: all that it holds is committed. */
+  /** `isDecided`: every recovered entry is known to be committed. */
   constructor (
     host: Host,
     { clock, submissions, pace }: { clock: LogClock, submissions: Submissions, pace: Pace },
@@ -54,19 +57,19 @@ export class Log {
     this.#retention = new Retention(bytesMax, recovered.base.position, recovered.logMarks)
   }
 
-  /** Where it was truncated. */
+  /** The position and epoch up to which the log is truncated. */
   get base (): LogName { return this.#base }
   get end (): number { return this.tail.end.position }
-  /** Everything up to here is durable. */
+  /** The position up to which the log is durable. */
   get durableEnd (): number { return this.#durableEnd }
-  /** Everything up to here is known to be committed. */
+  /** The position up to which the log is known to be committed. */
   get committed (): number { return this.#committed }
-  /** About how many bytes it takes. */
+  /** The approximate size of the log. */
   get bytes (): number { return this.#retention.bytes }
-  /** How often a part of it was cut off: positions of before mean nothing after. */
+  /** How many times a suffix was cut off. A position from before a cut may name another entry after it. */
   get cuts (): number { return this.#cuts }
 
-  /** With `view`, that view is installed in the same atomic step. */
+  /** Appends a group, and calls `then` once it is durable. A `view` is installed in the same atomic step. */
   append (group: Group, then: () => void, view: View | null = null): void {
     if (group.stamp !== undefined) this.#clock.take(group.stamp)
     this.tail.append(group)
@@ -76,13 +79,13 @@ export class Log {
 
     const cuts = this.#cuts
     this.#host.persist({ groups: [group], view }, () => {
-      // Unless it was cut on its way to the disk.
+      // A cut may have removed the group on its way to the disk.
       if (cuts === this.#cuts) this.#durableEnd = lastPosition(group)
       then()
     })
   }
 
-  /** Deletes all after this position, durably before anything that is appended later. */
+  /** Deletes the entries after `position`. The cut is durable before any later append is. */
   cut (position: number): void {
     assert(position >= this.#committed, 'nothing that is committed is cut')
     for (const group of this.tail.cut(position)) for (const entry of group.entries) this.#submissions.onCut(entry)
@@ -91,11 +94,11 @@ export class Log {
     this.#retention.onCut(position)
     this.pending.clear()
     this.tail.visit(this.tail.base, (group) => { this.pending.mark(group); return true })
-    // At once: whatever is lost next, the log on disk is the one in memory.
+    // Persist the cut now, so that the log on disk matches this one even if no append follows.
     this.#host.persist({ cut: this.tail.end })
   }
 
-  /** `view`: in which all live members have everything up to here; null if not known. */
+  /** Advances the commit point. `view` is the one whose live members all hold `position`; null if unknown. */
   commit (position: number, view: View | null): void {
     assert(position <= this.end, 'what is committed is in the log')
     if (view !== null) this.holdings.onCommit(position, view)
@@ -103,21 +106,21 @@ export class Log {
     this.#submissions.onCommitted(position, view)
   }
 
-  /** These groups are in the data. */
+  /** Called when these groups have been applied to the store. */
   onApplied (groups: readonly Group[]): void {
     for (const group of groups) this.pending.release(group)
     const last = groups[groups.length - 1]
     if (last !== undefined) this.tail.drop(lastPosition(last))
   }
 
-  /** What a read of the keys for which `inRange` holds has to wait for; 0 if nothing. */
+  /** The position that a read of the keys for which `inRange` holds must wait for; 0 if none. */
   lastTouching (inRange: (key: Uint8Array) => boolean): number {
     return this.pending.empty
       ? 0
       : this.#ranges.lastTouching(this.tail.after(this.tail.base), inRange, this.#pace.awake)
   }
 
-  /** It begins anew, empty, after this name. */
+  /** Empties the log, which then continues after `base`. */
   reset (base: LogName): void {
     this.tail.reset(base)
     this.pending.clear()
@@ -127,7 +130,7 @@ export class Log {
     this.#retention.reset(base.position)
   }
 
-  /** Drops what is not needed any more: see `Retention`. */
+  /** Drops the prefix that is no longer needed: see `Retention`. */
   truncate (byAll: number, byLive: number): void {
     const position = this.#retention.truncation(byAll, byLive)
     if (position === null || position <= this.#base.position || position > this.tail.base) return

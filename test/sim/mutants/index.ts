@@ -97,7 +97,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'vote before the view is installed',
     file: 'lib/core/commit/participant.ts',
-    find: 'end: this.#end, installed: this.installed',
+    find: 'end: this.#durableEnd, installed: this.installed',
     replace: 'end: this.#log.end, installed: true',
     from: 4
   },
@@ -118,8 +118,9 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'commit without waiting for any vote',
     file: 'lib/core/commit/coordinator.ts',
-    find: 'const votes = [this.#ownEnd]',
-    replace: 'const votes = [this.#ownEnd]\n    if (this.#ownEnd > 0) return this.#log.commit(this.#ownEnd, this.view)'
+    find: 'const votes = [this.#ownVote]',
+    replace: 'const votes = [this.#ownVote]\n    ' +
+      'if (this.#ownVote > 0) return this.#log.commit(this.#ownVote, this.view)'
   },
   {
     name: 'lead again in the same epoch after a restart',
@@ -300,7 +301,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'the last committed point is lost with its session',
     file: 'lib/core/commit/coordinator.ts',
-    find: "follower.state = 'asked'\n    follower.told = 0",
+    find: "follower.state = 'asked'\n    follower.sentCommit = 0",
     replace: "follower.state = 'asked'",
     from: 309
   },
