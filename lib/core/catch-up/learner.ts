@@ -29,7 +29,7 @@ const PATIENCE_MS = 500
 const ANSWERS_MAX = 2
 
 /**
- * **Has to be right.** Serves the callers of a demoted member: it submits their writes, and asks a live member how far
+ * Serves the callers of a demoted member: it submits their writes, and asks a live member how far
  * the log has to be applied before each of their reads. See `spec/protocol.md`, "Learners".
  *
  * Reads are numbered in the order of their calls, and one READ INDEX covers all that were called before it.

@@ -23,7 +23,7 @@ type StandingParts = Readonly<{
 }>
 
 /**
- * **Has to be right.** Judges the state of this node at this moment: whether it can take part, whether its data may be
+ * Judges the state of this node at this moment: whether it can take part, whether its data may be
  * read, and what others may count on.
  */
 export class Standing {

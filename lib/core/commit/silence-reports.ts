@@ -7,7 +7,7 @@ import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
 /**
- * **Has to be right.** Tells the live members which owners are silent, so that the next coordinator goes on counting.
+ * Tells the live members which owners are silent, so that the next coordinator goes on counting.
  * A report is a promise not to answer these owners. So one that comes back is answered only when every member that may
  * have heard of its silence has noted a report without it. See `spec/protocol.md`, "Keys that go by themselves".
  */

@@ -48,7 +48,7 @@ interface Proposal extends Plan {
 }
 
 /**
- * **Has to be right.** Has a view accepted: single-decree Paxos with the epoch as its ballot, among the members. It
+ * Has a view accepted: single-decree Paxos with the epoch as its ballot, among the members. It
  * needs the promises of a majority, goes on from the newest view that any of them has accepted, and has its own
  * accepted by a majority. Each epoch has one proposer, for a promise is given once per epoch. See `spec/protocol.md`,
  * "Views".

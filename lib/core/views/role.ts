@@ -34,7 +34,7 @@ interface Speaker {
 }
 
 /**
- * **Has to be right.** How this node goes from view to view, and what it does in each: it coordinates, or follows the
+ * How this node goes from view to view, and what it does in each: it coordinates, or follows the
  * coordinator, or neither. It opens a view once, after that is durable, and does nothing in it any more once it has
  * promised a later one. See `spec/protocol.md`, "Views".
  */

@@ -288,8 +288,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'abort what was submitted when the node stops',
     file: 'lib/core/client/submissions.ts',
-    find: "this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })\n      // Nobody",
-    replace: "this.#tell(submission, { outcome: 'aborted', why, transaction: nameOf(submission) })\n      // Nobody",
+    find: "this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })\n      // No caller",
+    replace: "this.#tell(submission, { outcome: 'aborted', why, transaction: nameOf(submission) })\n      // No caller",
     from: 48
   },
   {
