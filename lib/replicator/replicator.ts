@@ -9,6 +9,7 @@ import type { Internals } from './internals.ts'
 import { realInternals } from './internals.ts'
 import type { KernelParts } from './kernel/kernel-parts.ts'
 import { kernelParts } from './kernel/kernel-parts.ts'
+import type { Lifecycle } from './life/lifecycle.ts'
 import type { TaskOptions } from './life/tasks.ts'
 import { closedError, codes, notWritten, ReplicatorError } from '../base/errors.ts'
 import type { ReplicatorEvents } from './events.ts'
@@ -48,8 +49,11 @@ const readReleaseOptions = optionsOf<{ purge?: boolean, force?: boolean }>()({ p
 type Released = 'no' | 'released' | 'purged'
 
 /**
- * Replicates one database of type T. Made by `Replicator(db, opts)`, which takes abstract-level databases only. T
- * itself is not bound to them, so programs need not prove to TypeScript that their class is one.
+ * Replicates one database of type T. Made by `Replicator(db, opts)`. Plain reads and writes stay on `db`; this class
+ * adds membership, transactions, change feeds, monitoring and shutdown.
+ *
+ * `Replicator()` takes only abstract-level databases. T has no such constraint, so that programs need not prove to
+ * TypeScript that their class is one.
  */
 export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEvents> {
   /** The database that is wrapped: read and write it as before. */
@@ -58,11 +62,12 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   readonly #settings: Settings
   readonly #internals: Internals
   readonly #runner: Runner
-  /** What the calls of `release()` have come to, one after the other. */
+  readonly #lifecycle: Lifecycle
+  /** The result of the latest `release()`. The next call waits for it. */
   #released: Promise<Released> = Promise.resolve('no')
   readonly #exchanges: KernelParts['exchanges'] = new Map()
-  #transacting: Transactions | null = null
-  #feeds: Changes | null = null
+  #transactionsCache: Transactions | null = null
+  #changeFeedsCache: Changes | null = null
 
   constructor (db: AnyLevel, options?: ReplicatorOptions, internals: Internals = realInternals) {
     super()
@@ -80,22 +85,23 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       emit: (event, ...args) => {
         ;(this as EventEmitter).emit(event, ...args)
       },
-      hears: event => this.listenerCount(event) > 0,
+      hasListener: event => this.listenerCount(event) > 0,
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
+    this.#lifecycle = this.#runner.lifecycle
     const parts: KernelParts = {
       runner: this.#runner,
       settings: this.#settings,
       internals,
       exchanges: this.#exchanges,
-      feeds: () => this.#feedsOf(),
+      feeds: () => this.#changeFeeds(),
       transaction: fn => this.transaction(fn)
     }
     kernelParts.set(this, parts).set(db, parts)
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
 
-  get status (): ReplicatorStatus { return this.#runner.status }
+  get status (): ReplicatorStatus { return this.#lifecycle.status }
 
   /**
    * Resolves when the replicator is ready. Rejects when it fails or is closed before, or if the database cannot be
@@ -123,7 +129,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     const address = readAddress(peer, '', this.#settings.transport === null, warning => {
       this.#runner.notices.warn(warning)
     })
-    if (this.#runner.closed) throw closedError('replicator')
+    if (this.#lifecycle.phase === 'closed') throw closedError('replicator')
     if (
       this.#settings.role !== 'observer' &&
       this.#settings.minConsensus === 0 &&
@@ -147,11 +153,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   async leave (options: { force?: boolean } = {}): Promise<void> {
     const { force } = readForce(options)
     if (this.#runner.node.standing.isObserver) {
-      // An observer has nothing to leave. On the database of a member, it fails when it starts: wait for that.
-      await this.#runner.opened()
+      // An observer has nothing to leave. Wait for its start all the same, which fails on the database of a member.
+      await this.#lifecycle.until('node')
       await this.#runner.node.starting
-      this.#runner.assertNotFailed()
-    } else await this.#live.leave(force)
+      this.#lifecycle.assertNotFailed()
+    } else await this.#workingRunner.leave(force)
     await this.close()
   }
 
@@ -165,12 +171,12 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (typeof member !== 'string' || member === '') {
       throw new TypeError("The first argument 'member' must be the name or id of a member")
     }
-    await this.#live.node.changes.remove(member, force)
+    await this.#workingRunner.node.changes.remove(member, force)
   }
 
   /**
-   * The last resort, when a majority of the members is gone for good: the survivors, given by names or ids, go on as a
-   * new cluster, with the log of the best of them. Call it on each survivor, with the same list. **Writes that only the
+   * The last resort, when a majority of the members is gone for good: the survivors, given by names or ids, form a
+   * new cluster from the most recent of their logs. Call it on each survivor, with the same list. **Writes that only the
    * others had are lost**, and if one of them lives on, there are two clusters. Rejects with LEVEL_CHANGE_REFUSED if
    * the cluster works, or a survivor was left out.
    */
@@ -182,7 +188,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     ) {
       throw new TypeError("The first argument 'members' must be the names or ids of the survivors")
     }
-    await this.#live.node.changes.recover(members)
+    await this.#workingRunner.node.changes.recover(members)
     const { cluster, epoch } = this.#runner.node.core?.knownView ?? { cluster: '', epoch: 0 }
     return { cluster, epoch }
   }
@@ -193,7 +199,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   stats (): ReplicatorStats {
-    const { node, status, statusSince, lastError } = this.#runner
+    const { node } = this.#runner
+    const { status, statusSince } = this.#lifecycle
+    const { lastError } = this.#runner.reporter
     const waitingFor = status === 'ready' ? '' : this.#runner.waitingFor
     const autopilot = this.#runner.autopilot?.stats ?? null
     const exchanges = [...this.#exchanges.values()].map(exchange => exchange.stats())
@@ -217,7 +225,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   changes<K = KeyOf<T>, V = ValueOf<T>>(
     options: ChangesOptions<K, V> = {}
   ): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
-    return this.#feedsOf().follow(options)
+    return this.#changeFeeds().follow(options)
   }
 
   /**
@@ -226,21 +234,21 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * back any more. With `local`, it begins without the cluster, with what is applied here.
    */
   log (since: string, { local = false }: { local?: boolean | undefined } = {}): AsyncIterable<LogNews> {
-    return this.#feedsOf().log(since, local)
+    return this.#changeFeeds().log(since, local)
   }
 
-  #feedsOf (): Changes {
-    if (this.#runner.closed) throw closedError('replicator')
-    this.#feeds ??= new Changes(
+  #changeFeeds (): Changes {
+    if (this.#lifecycle.phase === 'closed') throw closedError('replicator')
+    this.#changeFeedsCache ??= new Changes(
       this.#level,
       this.#runner.interception.store,
       this.#internals.env,
       this.#settings,
       () => this.#runner.node,
-      () => this.#runner.notOpening(),
+      () => this.#lifecycle.until('feed'),
       this.#internals.feedBytes
     )
-    return this.#feeds
+    return this.#changeFeedsCache
   }
 
   /**
@@ -252,11 +260,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * For how many milliseconds this node surely owns the keys that it put with `ephemeral`; 0: it may have lost them.
-   * While it reaches the cluster, that is about three times its `failureTimeoutMs`, and is renewed all the time.
+   * The milliseconds left of this node's lease on the keys that it put with `ephemeral`; 0: it may have lost them.
+   * While the node reaches the cluster, the lease is renewed continually, to about three times `failureTimeoutMs`.
    */
   get ownedMs (): number {
-    return this.#runner.closed ? 0 : this.#runner.node.standing.ownedMs
+    return this.#lifecycle.phase === 'closed' ? 0 : this.#runner.node.standing.ownedMs
   }
 
   /**
@@ -264,18 +272,18 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * before any other node can see that its keys are gone, as long as this process runs on time.
    */
   async owning (): Promise<AbortSignal> {
-    await this.#runner.opened()
+    await this.#lifecycle.until('node')
     return await this.#runner.node.session.begin()
   }
 
   /**
-   * After how many milliseconds this key expires; null if it never does, or is absent. See the option `ttlMs` of a put.
+   * The milliseconds until this key expires; null if it never does, or is absent. See the option `ttlMs` of a put.
    */
   async timeLeft<K = KeyOf<T>>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
     readTimeLeftOptions(options)
     const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
-    await this.#runner.opened()
-    await this.#consistent()
+    await this.#lifecycle.until('node')
+    await this.#syncForRead()
     return await this.#runner.node.standing.timeLeft(bytes)
   }
 
@@ -294,9 +302,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
         "The first argument 'transaction' must be the transaction of an error of a write, like '12:3'"
       )
     }
-    // Never submitted.
+    // Origin 0 marks a write that was never submitted.
     if (name.origin === 0) return 'aborted'
-    await this.#runner.opened()
+    await this.#lifecycle.until('node')
     return await this.#runner.node.requests.outcome(name.origin, name.number)
   }
 
@@ -306,7 +314,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * all consistent reads do, so there it is not needed. Rejects like a consistent read.
    */
   async sync (): Promise<void> {
-    await this.#runner.opened()
+    await this.#lifecycle.until('node')
     await this.#runner.node.requests.sync()
   }
 
@@ -314,9 +322,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * A digest of this replica, which sees every write that was acknowledged anywhere before the call. Reads all of it.
    */
   async digest (): Promise<ReplicaDigest> {
-    await this.#runner.databaseOpen()
-    await this.#consistent()
-    this.#runner.assertState()
+    await this.#lifecycle.until('database')
+    await this.#syncForRead()
+    this.#runner.gate.assertComplete()
     return await digestReplica(this.#runner.interception.store)
   }
 
@@ -330,7 +338,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   async scrub (options: ScrubOptions = {}): Promise<ScrubReport> {
     const { signal } = readScrubOptions(options)
-    await abortable(this.#runner.opened(), signal)
+    await abortable(this.#lifecycle.until('node'), signal)
     const { node } = this.#runner
     // A node that has just started has to find its cluster first.
     await abortable(node.requests.until(() => node.ready), signal)
@@ -354,12 +362,14 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   async transaction (fn: (tx: any) => unknown, options: TransactionOptions = {}): Promise<unknown> {
     if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
     try {
-      if (!this.#runner.isOpen) await this.#runner.opened().catch(error => { throw notWritten(error) })
-      if (this.#runner.node.isRestarting) await this.#runner.restarted(true)
+      if (this.#lifecycle.phase !== 'open') {
+        await this.#lifecycle.until('node').catch(error => { throw notWritten(error) })
+      }
+      if (this.#runner.node.isRestarting) await this.#lifecycle.until('write')
       return await this.#transactions.run(fn, options)
     } catch (error) {
       const code = (error as { code?: unknown } | null | undefined)?.code
-      // It may have come to no write at all.
+      // Count the rejection here, since the transaction may have failed before it submitted a write.
       const isRejected = error instanceof ReplicatorError && error.outcome !== undefined && code !== codes.condition
       if (isRejected) this.#runner.node.requests.callers.count(error)
       // The database was closed while the function read it, or before.
@@ -393,8 +403,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Several such writes as one: if all conditions hold, all are written, else none. The error has the `key` of a
-   * condition that fails. The options of the call are the defaults of its operations.
+   * Conditional writes as one atomic batch: if all conditions hold, all are written, else none. The error has the
+   * `key` of a condition that fails. The options of the call are the defaults of its operations.
    */
   async batch<K = KeyOf<T>, V = ValueOf<T>>(
     operations: Array<ConditionalOperation<K, V>>,
@@ -405,7 +415,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Adds `by` to the number that this key has, and resolves with the sum. A key that is absent, or whose time is up,
+   * Adds `by` to the number stored under this key, and resolves with the sum. A key that is absent or has expired
    * counts as 0. Rejects like a transaction, and with LEVEL_NOT_A_NUMBER.
    */
   increment<K = KeyOf<T>>(
@@ -422,14 +432,14 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * gives the state that is applied here.
    */
   async consistentSnapshot (): Promise<AbstractSnapshot> {
-    await this.#runner.databaseOpen()
-    await this.#consistent()
+    await this.#lifecycle.until('database')
+    await this.#syncForRead()
     return this.#level.snapshot()
   }
 
-  /** After that, reads that begin in the same turn are consistent; as far as this replicator gives that at all. */
-  async #consistent (): Promise<void> {
-    if (!this.#runner.readsLocally) await this.#runner.node.requests.sync()
+  /** Reads that begin in the turn in which this resolves are consistent, unless this replicator reads locally. */
+  async #syncForRead (): Promise<void> {
+    if (!this.#runner.gate.readsLocally) await this.#runner.node.requests.sync()
   }
 
   /**
@@ -438,7 +448,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   beforeClose (hook: () => unknown): () => void {
     if (typeof hook !== 'function') throw new TypeError("The first argument 'hook' must be a function")
-    if (this.#runner.closed) throw closedError('replicator')
+    if (this.#lifecycle.phase === 'closed') throw closedError('replicator')
     const context = captureContext()
     const entry = { fn: () => context(hook) }
     this.#runner.hooks.add(entry)
@@ -471,7 +481,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   async release (options: { purge?: boolean, force?: boolean } = {}): Promise<void> {
     const { purge: purged, force } = readReleaseOptions(options)
     const before = this.#released
-    // One after the other: each would take the files that the other purges for those of another replicator.
+    // Calls run in sequence. Concurrent ones would mistake each other's files for those of another replicator.
     const released = Promise.all([before, this.close()]).then(([state]) => this.#release(state, purged, force))
     this.#released = released.catch(() => before)
     await released
@@ -484,7 +494,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     }
     if (state !== 'no') return state
     if (purged) await this.#runner.purge(force)
-    this.#transacting?.end(closedError('replicator', 'aborted'))
+    this.#transactionsCache?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
     this.#runner.autopilot?.uninstall()
     kernelParts.delete(this.#level)
@@ -493,15 +503,16 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   async [asyncDispose] (): Promise<void> { await this.close() }
 
-  /** The runner, if it has a node to ask. */
-  get #live (): Runner {
-    if (this.#runner.closed) throw closedError('replicator')
-    this.#runner.assertNotFailed()
+  /** The runner. Throws if the replicator is closed or its node has failed. */
+  get #workingRunner (): Runner {
+    if (this.#lifecycle.phase === 'closed') throw closedError('replicator')
+    this.#lifecycle.assertNotFailed()
     return this.#runner
   }
 
   get #transactions (): Transactions {
-    this.#transacting ??= transactionsOf(this.#level, this.#settings, this.#internals.env, () => this.#runner.node)
-    return this.#transacting
+    this.#transactionsCache ??=
+      transactionsOf(this.#level, this.#settings, this.#internals.env, () => this.#runner.node)
+    return this.#transactionsCache
   }
 }

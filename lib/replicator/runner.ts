@@ -1,101 +1,88 @@
 import type { ListenOptions } from 'node:net'
 import { Autopilot } from './autopilot/autopilot.ts'
 import type { AnyLevel } from '../base/any-level.ts'
-import type { View } from '../core/model/view.ts'
-import type { Gate } from '../database/gate.ts'
 import type { Interception } from '../database/intercept.ts'
 import { intercept } from '../database/intercept.ts'
-import { ignoredOptionWarning } from '../database/write-options.ts'
 import type { Context } from '../base/context.ts'
 import { captureContext, inContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
-import { closedError, codes, ReplicatorError } from '../base/errors.ts'
-import { quoted } from '../base/quoted.ts'
-import { Conditions, nextTurnOf } from '../base/wait.ts'
-import type { ReplicatorEvents } from './events.ts'
-import { viewInfo } from './events.ts'
+import { closedError, codes } from '../base/errors.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
 import { BusyWait } from './life/busy-wait.ts'
-import type { LifeEvent } from './life/life.ts'
-import { isClosed, next } from './life/life.ts'
+import { Lifecycle } from './life/lifecycle.ts'
 import { Ports } from './life/ports.ts'
 import { Run } from './life/run.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
-import { LevelQueue } from '../node/level-queue.ts'
-import type { NodeEvents } from '../node/node-events.ts'
 import { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
-import { whyNoState } from '../node/state-error.ts'
+import { NodeGate } from './node-gate.ts'
 import { Notices } from './notices.ts'
+import type { Program } from './reporter.ts'
+import { Reporter } from './reporter.ts'
 import type { Settings } from '../config/options.ts'
-import type { ReplicatorStatus } from './stats.ts'
-import type { ByteRange } from '../store/keys.ts'
 import type { Directory } from '../store/files.ts'
 import { fileLog } from '../store/open-log.ts'
-import { storeError } from '../store/store-error.ts'
 import { purge } from '../store/survey.ts'
 import { Trace } from '../node/trace.ts'
 import { sameAddress } from '../wire/identity.ts'
 
-/** Here `restore()` notes how far it has come, until it ends. */
+/** The key under which an unfinished `restore()` records its progress. */
 const RESTORING = new TextEncoder().encode('!quorum-level-archive!restoring')
 
-/** The program that gets the events. */
-export interface Program {
-  emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void
-  /** This event has a listener. */
-  hears (event: keyof ReplicatorEvents): boolean
-  transact: Gate['transact']
-}
-
 /**
- * Runs a node on a database whenever that is open, one after the other, and connects the three: the database, which
- * asks before it reads and hands over its writes; the node; and the program, which gets the events.
+ * Assembles a replicator, and holds the parts that outlive a node:
+ *
+ * - `gate` hands the reads and writes of the database to the current node;
+ * - `lifecycle` starts a node whenever the database opens, and stops it when the database closes;
+ * - `reporter` turns what the node does into events for the program.
  */
 export class Runner {
   readonly db: AnyLevel
   readonly notices: Notices
-  /** It outlives a node: what happened before the database was closed is the more interesting then. */
+  readonly gate: NodeGate
+  readonly lifecycle: Lifecycle
+  readonly reporter: Reporter
+  /** One trace for all nodes, so that it still shows what happened before the database was reopened. */
   readonly trace: Trace
   readonly interception: Interception
   readonly directory: Directory | null
   readonly autopilot: Autopilot | null
-  /** What `beforeClose()` was given. */
+  /** The hooks registered with `beforeClose()`. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
-  lastError: Error | null = null
   readonly #settings: Settings
   readonly #internals: Internals
-  /** That in which the replicator was made. The node works in it, whichever caller has set it going. */
+  /** The async context of the `Replicator()` call. The node runs in it, not in that of a caller. */
   readonly #context: Context = captureContext()
   readonly #env: Environment
-  readonly #program: Program
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
   readonly #busy: BusyWait
-  /** `db.close()` was called since the database began to open. */
-  #isCloseCalled = false
-  /** Like `run.changed`, but it outlives a run. */
-  readonly #changed: Conditions
-  #run: Run
-  /** The last status, and when it began by the wall clock. */
-  #seen: { readonly status: ReplicatorStatus, readonly since: number }
 
-  constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program) {
+  constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program & Pick<NodeGate, 'transact'>) {
     this.db = db
     this.#internals = internals
     this.#env = inContext(internals.env, this.#context)
-    this.#program = program
-    this.#changed = new Conditions(this.#env)
     this.notices = new Notices(settings.name, settings.logger, this.#env, this.#context)
     this.trace = new Trace(internals.env, settings.traceMax, event => { this.notices.event(event) })
-    this.#seen = { status: 'opening', since: internals.env.wall() }
-    // This may throw, so it comes before the database is changed.
+    this.lifecycle = this.#makeLifecycle()
+    this.reporter = new Reporter(program, {
+      db,
+      name: settings.name,
+      env: this.#env,
+      context: this.#context,
+      notices: this.notices,
+      trace: this.trace,
+      lifecycle: this.lifecycle,
+      node: () => this.node,
+      autopilot: () => this.autopilot
+    })
+    // Making the network may throw, so it comes before the database is intercepted.
     const network = internals.network(settings, this.#env)
     const { keyBytesMax, valueBytesMax, writeBytesMax } = settings
     const settle = (): Promise<void> | null => this.directory?.settle() ?? null
-    const onReadError = (error: unknown): void => { this.#run.node.integrity.onReadError(error) }
-    const open = (attempt: () => Promise<void>): Promise<boolean> => this.#open(attempt)
+    const onReadError = (error: unknown): void => { this.lifecycle.run.node.integrity.onReadError(error) }
+    const open = (attempt: () => Promise<void>): Promise<boolean> => this.#openStore(attempt)
     this.#busy = new BusyWait({
       env: this.#env,
       settings,
@@ -105,91 +92,58 @@ export class Runner {
     })
     this.autopilot = settings.autopilot === null ? null : this.#makeAutopilot(settings)
     this.#settings = this.autopilot?.settings ?? settings
+    this.gate = new NodeGate({
+      settings: this.#settings,
+      env: this.#env,
+      lifecycle: this.lifecycle,
+      node: () => this.node,
+      transact: program.transact,
+      warn: message => { this.notices.warn(message) }
+    })
     try {
       this.interception =
-        intercept(db, this.#gate(), { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
+        intercept(db, this.gate, { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
     } catch (error) {
       this.autopilot?.uninstall()
       throw error
     }
     this.directory = internals.directory?.(
-      this.interception.directory, error => { this.emitError(error) }, message => { this.notices.warn(message) }
+      this.interception.directory,
+      error => { this.reporter.emitError(error) },
+      message => { this.notices.warn(message) }
     ) ?? null
-    this.#run = this.#makeRun(network)
+    this.lifecycle.begin(this.#makeRun(network))
   }
 
-  /** The one that runs now, or that will when the database is open. */
+  /** The current run. If the database has opened unnoticed, as in a `postopen` hook, this starts it first. */
   get run (): Run {
     this.interception.look()
-    return this.#run
+    return this.lifecycle.run
   }
 
   get node (): Node { return this.run.node }
 
-  get status (): ReplicatorStatus {
-    const { status } = this.#run
-    // One that was never open tells nobody that it is closed.
-    return status === 'opening' && this.db.status === 'closed' ? 'closed' : status
-  }
-
-  /** What keeps this replicator from being ready, for people. */
+  /** Why this replicator is not ready, as text for operators. */
   get waitingFor (): string {
-    const { node } = this.#run
+    const { node } = this.lifecycle.run
     return this.#busy.waitingFor || this.autopilot?.waitingFor(node) || node.waitingFor
   }
 
-  get statusSince (): number { return this.#seen.since }
-
-  /** `close()` has ended the replicator, as opposed to the database having closed. */
-  get closed (): boolean { return isClosed(this.#run.life) }
-
   /** Resolves when the node is ready. */
   async ready (): Promise<void> {
-    await this.opened()
-    const run = this.#run
-    if (this.closed) await refuse(this.#env, closedError('replicator'))
+    await this.lifecycle.until('node')
+    const run = this.lifecycle.run
+    if (this.lifecycle.phase === 'closed') await refuse(this.#env, closedError('replicator'))
     await run.changed.until(() => {
       if (run.status === 'failed' || run.status === 'closed') throw run.failure ?? run.node.stopError
       return run.status === 'ready'
     })
   }
 
-  /** There is nothing to wait for. */
-  get isOpen (): boolean { return this.db.status === 'open' && !this.closed && this.#run.status !== 'failed' }
-
-  /** Resolves when the database is open. Rejects if it cannot be, or if this node has failed. */
-  async opened (): Promise<void> {
-    if (this.closed) await refuse(this.#env, closedError('replicator'))
-    await this.databaseOpen().catch((error: unknown) => {
-      this.assertNotFailed()
-      throw error
-    })
-    this.assertNotFailed()
-  }
-
-  /** While a hook of its opening runs, a database is open, and `open()` rejects. */
-  async databaseOpen (): Promise<void> {
-    this.interception.look()
-    if (this.db.status !== 'open' || !this.interception.isOpen) await this.db.open({ passive: true })
-  }
-
-  /** Resolves when the database is open or closed. Rejects like `opened()`, but does not mind that it is closed. */
-  async notOpening (): Promise<void> {
-    if (this.db.status === 'opening') await this.opened()
-    if (this.#run.node.isRestarting) await this.restarted(false)
-    this.assertNotFailed()
-  }
-
-  /** Resolves when autopilot has replaced the node, or has given up. Rejects after the timeout of a write or a read. */
-  async restarted (isWrite: boolean): Promise<void> { await this.autopilot?.hold(this.#run, isWrite) }
-
-  assertNotFailed (): void {
-    if (this.#run.status === 'failed') throw this.#run.failure
-  }
-
+  /** Listens on the network of this run, and on that of each later one. */
   async listen (options: number | ListenOptions): Promise<Listener> {
-    if (this.closed) await refuse(this.#env, closedError('replicator'))
-    const run = this.#run
+    if (this.lifecycle.phase === 'closed') await refuse(this.#env, closedError('replicator'))
+    const run = this.lifecycle.run
     const add = async (): Promise<Listener> => {
       for (;;) {
         const { network } = run
@@ -212,30 +166,15 @@ export class Runner {
     return listener
   }
 
-  /** Runs `fn` as a task of the node, unless that is shutting down. */
+  /** Runs `fn` as a task, which a graceful shutdown waits for. Rejects once a shutdown has begun. */
   async task<Result> (fn: (signal: AbortSignal) => Result, readOnly: boolean): Promise<Awaited<Result>> {
-    if (!this.isOpen) await this.opened()
+    if (this.lifecycle.phase !== 'open') await this.lifecycle.until('node')
     const { life, tasks } = this.run
     if ('reason' in life) await refuse(this.#env, closedError(life.reason))
     return await tasks.run(fn, readOnly)
   }
 
-  /**
-   * Resolves with true as soon as `task()` accepts work: now, when the database opens again, or after a refused
-   * shutdown. Resolves with false once the replicator is closed, or `stop` has aborted.
-   */
-  async resumed (stop: AbortSignal): Promise<boolean> {
-    const acceptsTasks = (): boolean => {
-      const { life, node } = this.#run
-      const isUp = life.is === 'running' || life.is === 'waiting'
-      return isUp && node.failure === null && (this.db.status === 'opening' || (this.isOpen && life.is === 'running'))
-    }
-    // The wait rejects only when it is aborted.
-    await Promise.allSettled([this.#changed.until(() => this.closed || acceptsTasks(), { signal: stop })])
-    return !this.closed && !stop.aborted
-  }
-
-  /** Drains the node, and has it removed from its cluster. If that fails, it goes on. */
+  /** Drains the node and removes it from its cluster. If the removal fails, the node resumes its work. */
   async leave (force: boolean): Promise<void> {
     const { run } = this
     run.node.changes.assertMayLeave()
@@ -249,119 +188,45 @@ export class Runner {
     }
   }
 
-  #gate (): Gate {
-    const runner = this
-    const writes = new LevelQueue(this.#settings, this.#env)
-    const waitFor = (wait: (node: Node) => Promise<void> | null): Promise<void> | null => {
-      if (this.readsLocally) return this.#waitForStart()
-      const { node } = this
-      return node.isRestarting ? this.restarted(false).then(async () => { await wait(this.node) }) : wait(node)
-    }
-    return {
-      get passes () {
-        // Asked before each read: only what has to wait looks whether the database is open.
-        const { node } = runner.#run
-        return (runner.readsLocally && node.started && whyNoState(node) === null) || node.standing.passes
-      },
-      assertComplete: () => {
-        this.assertState()
-      },
-      unapplied: () => this.#run.node.core?.unapplied ?? [],
-      onSnapshot: () => { this.#run.node.requests.reads.onRead() },
-      waitForStore: () => this.#run.node.requests.waitForStore(),
-      write: (body, key, level, owns) => {
-        if (this.closed) return refuse(this.#env, closedError('replicator', 'aborted'))
-        const { node } = this
-        if (!node.isRestarting) return writes.write(node, body, key, level, owns)
-        return this.restarted(true).then(() => writes.write(this.node, body, key, level, owns))
-      },
-      transact: (fn, idempotencyKey) => this.#program.transact(fn, idempotencyKey),
-      get age () { return runner.node.core?.clock.age ?? 0 },
-      onUnknownOption: option => { this.notices.warn(ignoredOptionWarning(option)) },
-      lookUp: keys => (this.readsLocally ? null : this.node.requests.lookUp(keys)),
-      lookUpRange: range => (this.readsLocally ? null : this.node.requests.lookUpRange(range)),
-      waitForKeys: keys => waitFor(node => node.requests.waitForKeys(keys)),
-      waitForRange: (range: ByteRange) => waitFor(node => node.requests.waitForRange(range)),
-      onStoreOpening: () => this.#reopen({ type: 'opening' }).lock(),
-      onStoreOpen: () => this.#start(),
-      onStoreUnopened: error => this.#unopened(
-        error instanceof ReplicatorError ? error : storeError('The database could not be opened', error)
-      ),
-      onCloseCalled: () => {
-        const run = this.#run
-        this.#isCloseCalled = true
-        run.tasks.excuseCaller(closedError('database'))
-        // Else the node stops when the storage closes, as late as it can.
-        return this.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
-      },
-      get drained () { return runner.#run.drained },
-      onCloseSettled: () => { if (this.db.status === 'open') this.#run.send({ type: 'resume', reason: 'database' }) },
-      onClosing: () => {
-        if (!this.interception.isOpen) void this.#unopened(null)
-        void this.#stopEarly(this.#run)
-      },
-      onStoreClosing: () => this.#run.stop('database')
-    }
-  }
-
-  /** For reads that wait for nothing but a start. */
-  #waitForStart (): Promise<void> | null {
-    // Where the database was open before it was wrapped, the start begins only after this turn.
-    if (!this.node.started) return this.node.starting.then(() => this.node.starting).then(() => { this.assertState() })
-    const why = whyNoState(this.node)
-    return why === null ? null : refuse(this.#env, why)
-  }
-
-  /** Throws where the data are no state of the database. */
-  assertState (): void {
-    const why = whyNoState(this.node)
-    if (why !== null) throw why
-  }
-
-  /** Reads wait for nothing. */
-  get readsLocally (): boolean {
-    return this.#settings.reads === 'local' || (this.closed && this.node.stopped)
-  }
-
-  /** A run that has stopped stays so: if the database opens again, that gets a new one. */
-  #reopen (event: LifeEvent): Run {
-    const { life } = this.#run
-    if (life.is === 'stopped' && next(life, event) !== life) {
-      this.#run = this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env)))
-    }
-    this.#run.send(event)
-    return this.#run
-  }
-
-  /** Resolves with false if the storage is damaged, and autopilot will replace it. */
-  #open (attempt: () => Promise<void>): Promise<boolean> {
-    const run = this.#reopen({ type: 'opening' })
-    const autopilot = run.stopping ? null : this.autopilot
-    this.#isCloseCalled = false
-    const open = (): Promise<boolean> => autopilot?.openStore(attempt) ?? attempt().then(() => true)
-    return this.#busy.open(open, () => this.#isCloseCalled || run.stopping)
-  }
-
-  async #start (): Promise<void> {
-    const run = this.#reopen({ type: 'open' })
-    await run.node.starting
-    this.#onChange()
-    if (run.node.stopping) return
-    // The storage is open, and would stay so if the database now failed to open. Only a warning may be lost.
-    const restoring = await this.interception.store.get(RESTORING).catch(() => undefined)
-    if (restoring !== undefined) {
-      this.notices.warn(
-        'This database has only a part of what was being restored: ' +
-          'call restore() again, into this replicator, or begin with an empty directory'
-      )
-    }
-  }
-
-  /** Also on each node that runs here later. */
+  /** Adds a peer to the current node, and to each later one. */
   addPeer (address: Address): void {
     this.#context(() => { this.node.addPeer(address) })
-    // A program that looks for peers itself may name them again and again.
+    // A program with its own discovery may add the same peer repeatedly.
     if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
+  }
+
+  /** Deletes the replicator's own records and files, after it has closed. `force`: even if writes are unapplied. */
+  async purge (force: boolean): Promise<void> {
+    await this.db.open({ passive: true })
+    try {
+      const files = (await this.directory?.files()) ?? null
+      const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
+      await this.directory?.guard?.forget()
+      await purge(this.interception.store, log, force)
+      await this.autopilot?.forget()
+    } finally {
+      await this.directory?.release()
+    }
+  }
+
+  /** Opens the storage. Resolves with false if it is damaged, and autopilot will replace it. */
+  #openStore (attempt: () => Promise<void>): Promise<boolean> {
+    const run = this.lifecycle.onOpenAttempt()
+    const autopilot = run.stopping ? null : this.autopilot
+    const open = (): Promise<boolean> => autopilot?.openStore(attempt) ?? attempt().then(() => true)
+    return this.#busy.open(open, () => this.lifecycle.isCloseCalled || run.stopping)
+  }
+
+  #makeLifecycle (): Lifecycle {
+    return new Lifecycle({
+      db: this.db,
+      env: this.#env,
+      interception: () => this.interception,
+      makeRun: () => this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env))),
+      holdForRestart: (run, isWrite) => this.autopilot?.hold(run, isWrite),
+      onStarted: () => this.#warnOfUnfinishedRestore(),
+      onFailed: error => { this.reporter.onFailed(error) }
+    })
   }
 
   #makeAutopilot (settings: Settings): Autopilot {
@@ -375,9 +240,9 @@ export class Runner {
       onAction: event => {
         const isRoutine = event.action === 'join' || event.action === 'leave'
         this.notices.log(`autopilot: ${event.message}`, isRoutine ? 'info' : 'warn')
-        this.#emit('autopilot', event)
+        this.reporter.emit('autopilot', event)
       },
-      onError: error => { this.emitError(error) }
+      onError: error => { this.reporter.emitError(error) }
     })
   }
 
@@ -396,149 +261,31 @@ export class Runner {
       restarter: this.autopilot,
       makeNetwork: () => this.#internals.network(this.#settings, env),
       makeNode: (life, network) => {
-        const node =
-          new Node(store, directory, network, this.#settings, env, context, trace, this.#events(), life, resolver)
+        const events = this.reporter.nodeEvents()
+        const node = new Node(store, directory, network, this.#settings, env, context, trace, events, life, resolver)
         for (const address of this.#addedPeers) node.addPeer(address)
         return node
       },
-      onChange: () => { this.#onChange() },
+      onChange: () => { this.lifecycle.onChange() },
       onStopped: () => {
-        // Without a storage, the database must not outlive the node that keeps callers away from it.
+        // Only the node keeps callers away from a detached storage, so the database closes with the node.
         if (this.interception.isDetached && this.db.status !== 'closing') {
-          this.db.close().catch((error: Error) => { this.emitError(error) })
+          this.db.close().catch((error: Error) => { this.reporter.emitError(error) })
         }
-        this.#emit('closed')
+        this.reporter.emit('closed')
       },
-      onError: error => { this.emitError(error) }
+      onError: error => { this.reporter.emitError(error) }
     })
   }
 
-  /** A database that was never open is never closed, either: nothing may keep the process alive. */
-  async #unopened (error: ReplicatorError | null): Promise<void> {
-    const run = this.#run
-    if (run.life.is !== 'waiting') return
-    run.send({ type: 'unopened', error })
-    if (error !== null) this.#fail(error)
-    await run.release()
-  }
-
-  /**
-   * A database first closes its resources, and chained batches wait for their writes, which may be unable to commit: so
-   * the node stops meanwhile. A resource may refuse to close, and then the database stays open.
-   */
-  async #stopEarly (run: Run): Promise<void> {
-    await nextTurnOf(this.#env)
-    if (this.db.status !== 'closing' || this.#run !== run) return
-    await run.stop('database')
-    const [open] = await Promise.allSettled([this.db.open({ passive: true })])
-    if (open.status === 'fulfilled' && this.#run === run) await this.#start()
-  }
-
-  /** Deletes all that nodes have stored here, once they are stopped. `force`: also what is not in the data yet. */
-  async purge (force: boolean): Promise<void> {
-    await this.db.open({ passive: true })
-    try {
-      const files = (await this.directory?.files()) ?? null
-      const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
-      await this.directory?.guard?.forget()
-      await purge(this.interception.store, log, force)
-      await this.autopilot?.forget()
-    } finally {
-      await this.directory?.release()
-    }
-  }
-
-  #warnOfName (): void {
-    const { name } = this.node.standing
-    if (name === this.#settings.name || this.#settings.name === '') return
-    const joined = name === '' ? 'without one' : `as ${quoted(name)}`
-    this.notices.warn(`The option 'name' has no effect: this node joined ${joined}, and keeps that until it leaves`)
-  }
-
-  // The node's side.
-
-  #onChange (): void {
-    const { status, changed } = this.#run
-    if (status !== this.#seen.status) this.#seen = { status, since: this.#env.wall() }
-    changed.check()
-    this.#changed.check()
-  }
-
-  /** For whatever makes the connections: the node, or the exchange of an eventual replicator. */
-  get connectionEvents (): Pick<NodeEvents, 'onConnect' | 'onDisconnect' | 'onReconnect' | 'onFail'> {
-    return {
-      onConnect: ({ host, port }) => {
-        this.notices.reached(`${host}:${port}`)
-        this.#emit('connect', host, port)
-      },
-      onDisconnect: ({ host, port }) => { this.#emit('disconnect', host, port) },
-      onReconnect: ({ host, port }) => { this.#emit('reconnect', host, port) },
-      onFail: ({ host, port }) => { this.#emit('fail', host, port) }
-    }
-  }
-
-  #events (): NodeEvents {
-    let last: View | null = null
-    return {
-      onReady: () => {
-        this.#warnOfName()
-        this.autopilot?.remember(this.#run.node)
-        this.lastError = null
-        this.notices.forgive()
-        this.#onChange()
-        this.#emit('ready')
-      },
-      onNotReady: () => {
-        this.#onChange()
-        this.#emit('notready')
-      },
-      onAutopilot: effect => { this.autopilot?.onEffect(this.#run.node, effect) },
-      onView: (view) => {
-        this.autopilot?.remember(this.#run.node)
-        // It may be heard of first, and installed later.
-        if (view.cluster === last?.cluster && view.epoch <= last.epoch) return
-        last = view
-        this.#emit('view', viewInfo(view))
-      },
-      onApplied: () => { if (this.#program.hears('change')) this.#emit('change') },
-      hearsChanges: () => this.#program.hears('change'),
-      onSync: (progress) => { this.#emit('sync', { ...progress }) },
-      ...this.connectionEvents,
-      onError: (error) => {
-        this.trace.error(error)
-        // Keep the error of the failure.
-        if (this.#run.status !== 'failed') this.lastError = error
-        this.emitError(error)
-      },
-      onFailed: (error) => { this.#fail(error) }
-    }
-  }
-
-  #fail (error: ReplicatorError): void {
-    // Errors of a node have one.
-    if (error.trace === undefined) this.trace.fail(error)
-    this.lastError = error
-    this.#onChange()
-    // During a shutdown, only the trace and the callers get it: a listener might reopen the database to recover.
-    const { life } = this.#run
-    if (this.db.status !== 'closing' && (!('reason' in life) || life.reason === 'leaving')) this.emitError(error)
-  }
-
-  /**
-   * Without a listener, a peer that is not up yet must not crash the process; but its user may wonder why nothing
-   * happens.
-   */
-  emitError (error: Error): void {
-    if (this.#program.hears('error')) this.#emit('error', error)
-    else this.notices.error(error)
-  }
-
-  /** A listener that throws must not break the protocol: it throws in a turn of its own. */
-  #emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void {
-    try {
-      this.#context(() => { this.#program.emit(event, ...args) })
-    } catch (error) {
-      this.#env.nextTurn(() => { throw error })
+  async #warnOfUnfinishedRestore (): Promise<void> {
+    // A failed read must not fail the opening, which would leave the storage open. It costs only the warning.
+    const restoring = await this.interception.store.get(RESTORING).catch(() => undefined)
+    if (restoring !== undefined) {
+      this.notices.warn(
+        'This database has only a part of what was being restored: ' +
+          'call restore() again, into this replicator, or begin with an empty directory'
+      )
     }
   }
 }

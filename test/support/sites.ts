@@ -39,7 +39,7 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   Object.assign(scope, { batchKeys })
   const run = new ExchangeRun({ kernel, scope, options, direction, folderCourier, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
-  const done = kernelParts.get(replicator)!.runner.opened().then(() => run.run(stopping.signal)).catch(onError)
+  const done = kernelParts.get(replicator)!.runner.lifecycle.until('node').then(() => run.run(stopping.signal)).catch(onError)
   return {
     site: run.site,
     scope,

@@ -38,14 +38,14 @@ export class HiddenSpace {
 
   /** Makes the cluster rise to that. `what` needs it. */
   async create (what: string): Promise<void> {
-    await this.#parts.runner.opened()
+    await this.#parts.runner.lifecycle.until('node')
     await reachLevel(this.#parts.runner.node, what, HIDDEN_LEVEL)
   }
 
   /** One write, in order with the other writes of this node. None of its keys is ephemeral. */
   async write (operations: readonly Operation[]): Promise<void> {
     const { runner } = this.#parts
-    if (!runner.isOpen) await runner.opened()
+    if (runner.lifecycle.phase !== 'open') await runner.lifecycle.until('node')
     const body = encodeOperations(operations)
     const { value: bytesMax } = fixedLimits[runner.node.standing.isObserver ? 'observerWriteBytes' : 'hiddenWriteBytes']
     if (body.length > bytesMax) {
@@ -105,7 +105,7 @@ export class HiddenSpace {
   /** Deletes a range, some keys at a time. */
   async clear (range: KeyRange): Promise<void> {
     const { runner } = this.#parts
-    await runner.opened()
+    await runner.lifecycle.until('node')
     await runner.node.requests.sync()
     for await (const keys of this.keys(range)) await this.#delete(keys)
   }

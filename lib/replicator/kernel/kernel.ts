@@ -12,6 +12,8 @@ import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import { RawSnapshot } from './raw-snapshot.ts'
+import type { Lifecycle } from '../life/lifecycle.ts'
+import type { Reporter } from '../reporter.ts'
 import type { Runner } from '../runner.ts'
 import type { ReplicatorStatus } from '../stats.ts'
 
@@ -33,6 +35,7 @@ export class Kernel {
   readonly exchanges: KernelParts['exchanges']
   readonly hidden: HiddenSpace
   readonly #runner: Runner
+  readonly #lifecycle: Lifecycle
   readonly #parts: KernelParts
 
   constructor (parts: KernelParts) {
@@ -43,12 +46,13 @@ export class Kernel {
     this.exchanges = parts.exchanges
     this.hidden = new HiddenSpace(parts)
     this.#runner = parts.runner
+    this.#lifecycle = parts.runner.lifecycle
     this.#parts = parts
   }
 
-  get status (): ReplicatorStatus { return this.#runner.status }
+  get status (): ReplicatorStatus { return this.#lifecycle.status }
   /** The replicator is closed for good, not just its database. */
-  get isClosed (): boolean { return this.#runner.closed }
+  get isClosed (): boolean { return this.#lifecycle.phase === 'closed' }
   get waitingFor (): string { return this.#runner.waitingFor }
   get cluster (): string { return this.#runner.node.standing.cluster }
 
@@ -83,11 +87,15 @@ export class Kernel {
   }
 
   /** Resolves with true when `task()` accepts work again; with false if the replicator closes or `stop` aborts. */
-  resumed (stop: AbortSignal): Promise<boolean> { return this.#runner.resumed(stop) }
+  async resumed (stop: AbortSignal): Promise<boolean> {
+    // The wait rejects only when it is aborted.
+    await Promise.allSettled([this.#lifecycle.until('task', stop)])
+    return !this.isClosed && !stop.aborted
+  }
 
   /** A snapshot with every write that was acknowledged anywhere before the call. The caller closes it. */
   async snapshot (signal: AbortSignal): Promise<RawSnapshot> {
-    if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
+    if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), signal)
     const { node } = this.#runner
     const waiting = reachLevel(node, 'Exchanges', HIDDEN_LEVEL)
     if (waiting !== null) await abortable(waiting, signal)
@@ -96,7 +104,7 @@ export class Kernel {
 
   /** Call it before stored data leave the cluster. Checks a range (null: all) on disk and against other members. */
   async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
-    if (!this.#runner.isOpen) await abortable(this.#runner.opened(), signal)
+    if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), signal)
     await this.#runner.node.integrity.verify(range, signal)
   }
 
@@ -143,10 +151,10 @@ export class Kernel {
   }
 
   /** Emits the replicator's `connect`, `disconnect`, `reconnect` and `fail`. */
-  get connectionEvents (): Runner['connectionEvents'] { return this.#runner.connectionEvents }
+  get connectionEvents (): Reporter['connectionEvents'] { return this.#runner.reporter.connectionEvents }
 
-  assertNotFailed (): void { this.#runner.assertNotFailed() }
-  emitError (error: Error): void { this.#runner.emitError(error) }
+  assertNotFailed (): void { this.#lifecycle.assertNotFailed() }
+  emitError (error: Error): void { this.#runner.reporter.emitError(error) }
   /** Writes a warning to the logger or console, once for each text. */
   warn (message: string): void { this.#runner.notices.warn(message) }
   /** Like `warn()`, but each time. */

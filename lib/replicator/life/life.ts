@@ -27,6 +27,19 @@ export type LifeEvent =
   /** The work of this state is done. */
   | { readonly type: 'done', readonly state: keyof typeof after }
 
+/** Where the life cycle stands for a caller. The first that applies counts. */
+export type Phase =
+  /** `replicator.close()` has stopped the node, or is stopping it. This is final. */
+  | 'closed'
+  /** The node has failed, or the database could not be opened. */
+  | 'failed'
+  /** The database is open, so calls go to the node. The node need not be ready. */
+  | 'open'
+  /** The database is opening, closing or closed. */
+  | 'unavailable'
+
+type DatabaseStatus = 'opening' | 'open' | 'closing' | 'closed'
+
 const after = { draining: 'flushing', flushing: 'drained', stopping: 'stopped' } as const
 
 /** Of two overlapping shutdowns, the more final one counts. */
@@ -53,6 +66,19 @@ export function next (life: Life, event: LifeEvent): Life {
     case 'done':
       return life.is === event.state ? { is: after[life.is], reason: life.reason } : life
   }
+}
+
+/** A failure ends with its run: once that has stopped, the database may open again. */
+export function phaseOf (life: Life, hasFailed: boolean, database: DatabaseStatus): Phase {
+  if (isClosed(life)) return 'closed'
+  if (hasFailed && life.is !== 'stopped') return 'failed'
+  return database === 'open' ? 'open' : 'unavailable'
+}
+
+/** A new task would run: at once, or when the opening that is under way has finished. */
+export function acceptsTasks (life: Life, database: DatabaseStatus): boolean {
+  if (database === 'opening') return life.is === 'waiting' || life.is === 'running'
+  return database === 'open' && life.is === 'running'
 }
 
 /** The node takes nothing new, and will not run again. */

@@ -1,0 +1,125 @@
+import type { Environment } from '../base/env.ts'
+import { closedError } from '../base/errors.ts'
+import type { Settings } from '../config/options.ts'
+import type { Group } from '../core/model/entry.ts'
+import type { Gate, Lookup, RangeLookup } from '../database/gate.ts'
+import { ignoredOptionWarning } from '../database/write-options.ts'
+import { LevelQueue } from '../node/level-queue.ts'
+import type { Node } from '../node/node.ts'
+import { refuse } from '../node/refusal.ts'
+import { whyNoState } from '../node/state-error.ts'
+import type { ByteRange } from '../store/keys.ts'
+import { isClosed } from './life/life.ts'
+import type { Lifecycle } from './life/lifecycle.ts'
+
+export interface GateHost {
+  readonly settings: Settings
+  readonly env: Environment
+  readonly lifecycle: Lifecycle
+  /** The current node. Unlike `lifecycle.run.node`, this first starts it if the database has opened unnoticed. */
+  readonly node: () => Node
+  readonly transact: Gate['transact']
+  readonly warn: (message: string) => void
+}
+
+/**
+ * The `Gate` of a replicated database: hands its reads and writes to the current node, and its opening and closing to
+ * the life cycle. Every read and write comes through here. `Gate` documents the methods.
+ */
+export class NodeGate implements Gate {
+  readonly transact: Gate['transact']
+  readonly #host: GateHost
+  readonly #lifecycle: Lifecycle
+  readonly #writes: LevelQueue
+  readonly #hasLocalReads: boolean
+
+  constructor (host: GateHost) {
+    this.transact = host.transact
+    this.#host = host
+    this.#lifecycle = host.lifecycle
+    this.#writes = new LevelQueue(host.settings, host.env)
+    this.#hasLocalReads = host.settings.reads === 'local'
+  }
+
+  // Writes.
+
+  write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void> {
+    if (isClosed(this.#lifecycle.run.life)) return refuse(this.#host.env, closedError('replicator', 'aborted'))
+    const node = this.#host.node()
+    if (!node.isRestarting) return this.#writes.write(node, body, key, level, owns)
+    return this.#lifecycle.until('write').then(() => this.#writes.write(this.#host.node(), body, key, level, owns))
+  }
+
+  onUnknownOption (option: string): void { this.#host.warn(ignoredOptionWarning(option)) }
+
+  // Reads.
+
+  get passes (): boolean {
+    // This runs before each read. Only a read that has to wait checks whether the database has opened.
+    const { node } = this.#lifecycle.run
+    return (this.readsLocally && node.started && whyNoState(node) === null) || node.standing.passes
+  }
+
+  /** Reads do not wait for the cluster: the option `reads` says so, or the replicator is closed. */
+  get readsLocally (): boolean {
+    return this.#hasLocalReads || (isClosed(this.#lifecycle.run.life) && this.#host.node().stopped)
+  }
+
+  get age (): number { return this.#host.node().core?.clock.age ?? 0 }
+
+  assertComplete (): void {
+    const why = whyNoState(this.#host.node())
+    if (why !== null) throw why
+  }
+
+  unapplied (): readonly Group[] { return this.#lifecycle.run.node.core?.unapplied ?? [] }
+
+  onSnapshot (): void { this.#lifecycle.run.node.requests.reads.onRead() }
+
+  waitForStore (): Promise<unknown> | null { return this.#lifecycle.run.node.requests.waitForStore() }
+
+  lookUp (keys: readonly Uint8Array[]): Lookup | null {
+    return this.readsLocally ? null : this.#host.node().requests.lookUp(keys)
+  }
+
+  lookUpRange (range: ByteRange): RangeLookup | null {
+    return this.readsLocally ? null : this.#host.node().requests.lookUpRange(range)
+  }
+
+  waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null {
+    return this.#waitToRead(node => node.requests.waitForKeys(keys))
+  }
+
+  waitForRange (range: ByteRange): Promise<void> | null {
+    return this.#waitToRead(node => node.requests.waitForRange(range))
+  }
+
+  #waitToRead (wait: (node: Node) => Promise<void> | null): Promise<void> | null {
+    const isLocal = this.readsLocally
+    const node = this.#host.node()
+    if (isLocal) return this.#waitForStart(node)
+    if (!node.isRestarting) return wait(node)
+    return this.#lifecycle.until('read').then(async () => { await wait(this.#host.node()) })
+  }
+
+  /** A local read waits only for the node to start. */
+  #waitForStart (node: Node): Promise<void> | null {
+    if (!node.started) {
+      // If the database was open before it was wrapped, `starting` is set only after this turn: so await it twice.
+      return node.starting.then(() => this.#host.node().starting).then(() => { this.assertComplete() })
+    }
+    const why = whyNoState(node)
+    return why === null ? null : refuse(this.#host.env, why)
+  }
+
+  // Opening and closing.
+
+  onStoreOpening (): Promise<void> { return this.#lifecycle.onStoreOpening() }
+  onStoreOpen (): Promise<void> { return this.#lifecycle.onStoreOpen() }
+  onStoreUnopened (error: unknown): Promise<void> { return this.#lifecycle.onStoreUnopened(error) }
+  onCloseCalled (): Promise<unknown> | null { return this.#lifecycle.onCloseCalled() }
+  get drained (): Promise<unknown> | null { return this.#lifecycle.drained }
+  onCloseSettled (): void { this.#lifecycle.onCloseSettled() }
+  onClosing (): void { this.#lifecycle.onClosing() }
+  onStoreClosing (): Promise<void> { return this.#lifecycle.onStoreClosing() }
+}

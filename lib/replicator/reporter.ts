@@ -1,0 +1,134 @@
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Context } from '../base/context.ts'
+import type { Environment } from '../base/env.ts'
+import type { ReplicatorError } from '../base/errors.ts'
+import { quoted } from '../base/quoted.ts'
+import type { View } from '../core/model/view.ts'
+import type { NodeEvents } from '../node/node-events.ts'
+import type { Node } from '../node/node.ts'
+import type { Trace } from '../node/trace.ts'
+import type { Autopilot } from './autopilot/autopilot.ts'
+import type { ReplicatorEvents } from './events.ts'
+import { viewInfo } from './events.ts'
+import type { Lifecycle } from './life/lifecycle.ts'
+import type { Notices } from './notices.ts'
+
+/** The user's program, which listens to the events of the replicator. */
+export interface Program {
+  emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void
+  hasListener (event: keyof ReplicatorEvents): boolean
+}
+
+export interface ReporterHost {
+  readonly db: AnyLevel
+  /** The option `name`. */
+  readonly name: string
+  readonly env: Environment
+  /** The async context in which listeners run. */
+  readonly context: Context
+  readonly notices: Notices
+  readonly trace: Trace
+  readonly lifecycle: Lifecycle
+  node (): Node
+  autopilot (): Autopilot | null
+}
+
+/** Passes the events of each node on: to the program's listeners, the log, the life cycle and autopilot. */
+export class Reporter {
+  /** The last error since the node was last ready. */
+  lastError: Error | null = null
+  readonly #program: Program
+  readonly #host: ReporterHost
+
+  constructor (program: Program, host: ReporterHost) {
+    this.#program = program
+    this.#host = host
+  }
+
+  /** The callbacks for one new node. */
+  nodeEvents (): NodeEvents {
+    const { lifecycle, notices, trace } = this.#host
+    let lastView: View | null = null
+    return {
+      onReady: () => {
+        this.#warnOfIgnoredName()
+        this.#host.autopilot()?.remember(lifecycle.run.node)
+        this.lastError = null
+        notices.forgive()
+        lifecycle.onChange()
+        this.emit('ready')
+      },
+      onNotReady: () => {
+        lifecycle.onChange()
+        this.emit('notready')
+      },
+      onAutopilot: effect => { this.#host.autopilot()?.onEffect(lifecycle.run.node, effect) },
+      onView: (view) => {
+        this.#host.autopilot()?.remember(lifecycle.run.node)
+        // A node may report a view twice: when it hears of it, and when it installs it.
+        if (view.cluster === lastView?.cluster && view.epoch <= lastView.epoch) return
+        lastView = view
+        this.emit('view', viewInfo(view))
+      },
+      onApplied: () => { if (this.#program.hasListener('change')) this.emit('change') },
+      hearsChanges: () => this.#program.hasListener('change'),
+      onSync: (progress) => { this.emit('sync', { ...progress }) },
+      ...this.connectionEvents,
+      onError: (error) => {
+        trace.error(error)
+        // After a failure, `lastError` remains its cause.
+        if (lifecycle.run.status !== 'failed') this.lastError = error
+        this.emitError(error)
+      },
+      onFailed: (error) => { this.onFailed(error) }
+    }
+  }
+
+  /** The callbacks for the owner of the connections: the node, or the exchange of an eventual replicator. */
+  get connectionEvents (): Pick<NodeEvents, 'onConnect' | 'onDisconnect' | 'onReconnect' | 'onFail'> {
+    return {
+      onConnect: ({ host, port }) => {
+        this.#host.notices.reached(`${host}:${port}`)
+        this.emit('connect', host, port)
+      },
+      onDisconnect: ({ host, port }) => { this.emit('disconnect', host, port) },
+      onReconnect: ({ host, port }) => { this.emit('reconnect', host, port) },
+      onFail: ({ host, port }) => { this.emit('fail', host, port) }
+    }
+  }
+
+  /** The node has failed, or the database could not be opened. */
+  onFailed (error: ReplicatorError): void {
+    const { db, lifecycle, trace } = this.#host
+    // The errors of a node carry its trace already.
+    if (error.trace === undefined) trace.fail(error)
+    this.lastError = error
+    lifecycle.onChange()
+    // No event is emitted during a shutdown, because a listener might reopen the database to recover.
+    const { life } = lifecycle.run
+    if (db.status !== 'closing' && (!('reason' in life) || life.reason === 'leaving')) this.emitError(error)
+  }
+
+  /** Emits `error`, or logs it if nothing listens: a peer that is not up yet must not crash the process. */
+  emitError (error: Error): void {
+    if (this.#program.hasListener('error')) this.emit('error', error)
+    else this.#host.notices.error(error)
+  }
+
+  /** The exception of a listener is rethrown in a later turn, so that it cannot interrupt the protocol. */
+  emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void {
+    try {
+      this.#host.context(() => { this.#program.emit(event, ...args) })
+    } catch (error) {
+      this.#host.env.nextTurn(() => { throw error })
+    }
+  }
+
+  #warnOfIgnoredName (): void {
+    const { name: option, notices } = this.#host
+    const { name } = this.#host.node().standing
+    if (name === option || option === '') return
+    const joined = name === '' ? 'without one' : `as ${quoted(name)}`
+    notices.warn(`The option 'name' has no effect: this node joined ${joined}, and keeps that until it leaves`)
+  }
+}
