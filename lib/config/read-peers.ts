@@ -66,8 +66,26 @@ function splitAddress (text: string, what: string): { host: string, port: string
   )
 }
 
-/** Checks the argument of `listen()`, as far as `net.Server` does not. A string is a port, never a path. */
-export function readListenOptions (options: unknown): number | ListenOptions {
+/**
+ * Reads the arguments of `listen()`: `port[, host][, backlog]`, or options, as `net.Server` does. Warns of any other
+ * argument, such as a callback.
+ */
+export function readListenArguments (target: unknown, others: readonly unknown[], warn: Warn): number | ListenOptions {
+  const port = readListenTarget(target)
+  const rest = others.filter(argument => argument !== undefined && argument !== null)
+  const options: ListenOptions = {}
+  if (typeof port === 'number') {
+    if (typeof rest[0] === 'string') options.host = rest.shift() as string
+    if (typeof rest[0] === 'number') options.backlog = rest.shift() as number
+  }
+  if (rest.length > 0) {
+    warn('listen() ignores an argument: it takes (port, host, backlog) or (options), and returns a promise')
+  }
+  return typeof port === 'number' && Object.keys(options).length > 0 ? { port, ...options } : port
+}
+
+/** Checks what `net.Server` does not. A string is a port, never a path. */
+function readListenTarget (options: unknown): number | ListenOptions {
   if (typeof options === 'string') return readPort('port', options, 0)
   if (typeof options !== 'number' && (typeof options !== 'object' || options === null)) {
     throw new TypeError("The first argument 'options' must be a port or an object, as for net.Server#listen()")

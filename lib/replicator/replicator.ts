@@ -22,7 +22,7 @@ import type { WriteOutcome } from '../node/outcomes.ts'
 import { readTransaction } from '../node/outcomes.ts'
 import { flag, optionsOf, signal as signalOption } from '../base/options.ts'
 import { readOptions } from '../config/read-options.ts'
-import { readAddress, readListenOptions } from '../config/read-peers.ts'
+import { readAddress, readListenArguments } from '../config/read-peers.ts'
 import type { ScrubOptions, ScrubReport } from '../node/scrub/report.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
@@ -116,12 +116,17 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   createServer (): Duplex { return this.#runner.run.network.createServer() }
 
   /**
-   * Accepts plain TCP connections, as `net.Server#listen(options)`, until the replicator closes. Listens again when the
-   * database is closed and reopened.
+   * Accepts plain TCP connections, until the replicator closes. Takes `port, host, backlog` or options, like
+   * `net.Server#listen()`; without a host, it listens on all interfaces. Listens again when the database reopens.
+   *
+   * @example
+   * const { address } = await replicator.listen(3000, '127.0.0.1')
    */
-  async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
-    if (others.length > 0) this.#runner.notices.warn('listen() takes one argument: a port, or { port, host }')
-    return await this.#runner.listen(readListenOptions(options))
+  async listen (
+    target: ListenTarget, ...others: [host?: string | undefined, backlog?: number | undefined]
+  ): Promise<Listener> {
+    const options = readListenArguments(target, others, warning => { this.#runner.notices.warn(warning) })
+    return await this.#runner.listen(options)
   }
 
   /** Connects to one more peer. Before a cluster has formed, the peer is one of its founders. */

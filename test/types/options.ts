@@ -96,6 +96,9 @@ Replicator(db, { minconsensus: 2 })
 replicator.addPeer({ host: 'localhost' })
 replicator.addPeer('localhost:3000')
 replicator.listen('3000')
+replicator.listen(3000, process.env.HOST, 511)
+// @ts-expect-error it returns a promise
+replicator.listen(3000, () => {})
 replicator.listen({ host: 'localhost', port: process.env.PORT })
 // @ts-expect-error no such option
 replicator.release({ wipe: true })

@@ -8,7 +8,7 @@ import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { EVENTUAL_NAME } from '../../net/kinds.ts'
 import type { Listener } from '../../net/stream-network.ts'
-import type { ListenTarget, PeerAddress } from '../../config/options.ts'
+import type { PeerAddress } from '../../config/options.ts'
 import { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
 import type { EventualOptions } from './options.ts'
@@ -51,10 +51,9 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
 
   override createServer (): Duplex { return this.#exchange.createServer() }
 
-  override async listen (options: ListenTarget, ...others: never[]): Promise<Listener> {
-    if (others.length > 0) this.#kernel.warn('listen() takes one argument: a port, or { port, host }')
+  override async listen (...args: Parameters<DatabaseReplicator['listen']>): Promise<Listener> {
     this.#kernel.assertNotFailed()
-    return await this.#exchange.listen(options)
+    return await this.#exchange.listen(...args)
   }
 
   /** Connects to one more node. */

@@ -13,7 +13,7 @@ import { Ports } from '../../replicator/life/ports.ts'
 import type { Address } from '../../net/network.ts'
 import type { Listener } from '../../net/stream-network.ts'
 import type { ListenTarget, PeerAddress } from '../../config/options.ts'
-import { readListenOptions } from '../../config/read-peers.ts'
+import { readListenArguments } from '../../config/read-peers.ts'
 import { sameAddress } from '../../wire/identity.ts'
 import type { Conflict } from './conflicts.ts'
 import { conflictsOf, resolveConflict } from './conflicts.ts'
@@ -99,8 +99,10 @@ export class Exchange<K = any, V = any> {
   }
 
   /** Accepts TCP connections of other sites, like `replicator.listen()`. */
-  async listen (options: ListenTarget): Promise<Listener> {
-    const where = readListenOptions(options)
+  async listen (
+    target: ListenTarget, ...others: [host?: string | undefined, backlog?: number | undefined]
+  ): Promise<Listener> {
+    const where = readListenArguments(target, others, warning => { this.#host.kernel.warn(warning) })
     return await this.#ports.add(this.#running.stream(), where)
   }
 

@@ -3,6 +3,7 @@ import { connect } from 'node:net'
 import test from 'tape'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../../index.ts'
+import { exchange } from '../../../lib/add-ons/exchange/index.ts'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { rejection } from './trio.ts'
 
@@ -122,4 +123,27 @@ test('listen() rejects as a server fails, and takes only what a server takes', {
   t.ok(await rejection(replicator.listen('port')) instanceof TypeError)
   await replicator.close()
   await db.close()
+})
+
+test('listen(port, host) listens on that host alone, and warns of what it ignores', { timeout }, async (t) => {
+  for (const kind of ['replicator', 'eventual replicator', 'exchange']) {
+    const warnings: string[] = []
+    const logger = { debug () {}, info () {}, warn (text: string) { warnings.push(text) }, error () {} }
+    const db = new MemoryLevel<string, string>()
+    const replicator = kind === 'eventual replicator' ? Replicator(db, { logger, consistency: 'eventual' }) : Replicator(db, { logger })
+    const server = kind === 'exchange' ? exchange(replicator, { site: 'here' }) : replicator
+    t.teardown(async () => { for (const part of [server, replicator, db]) await part.close() })
+
+    const { address } = await server.listen(0, host)
+    t.equal(address.host, host, kind)
+    t.ok(await answers(address.port))
+    t.equal((await server.listen('0', host, 16)).address.host, host, 'with digits and a backlog')
+    t.equal((await server.listen({ port: 0, host }, undefined)).address.host, host)
+    t.equal((await rejection(server.listen(address.port, host)))?.code, 'EADDRINUSE')
+    t.deepEqual(warnings.filter(text => text.includes('listen()')), [])
+
+    // @ts-expect-error there is no callback
+    t.equal((await server.listen(0, host, () => {})).address.host, host)
+    t.equal(warnings.filter(text => text.includes('listen() ignores an argument')).length, 1)
+  }
 })
