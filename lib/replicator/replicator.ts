@@ -181,7 +181,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * The last resort, when a majority of the members is gone for good: the survivors, given by names or ids, form a
-   * new cluster from the most recent of their logs. Call it on each survivor, with the same list. **Writes that only the
+   * new cluster from the best of their logs. Call it on each survivor, with the same list. **Writes that only the
    * others had are lost**, and if one of them lives on, there are two clusters. Rejects with LEVEL_CHANGE_REFUSED if
    * the cluster works, or a survivor was left out.
    */
