@@ -132,10 +132,17 @@ export class Cluster {
     }).join('; ')
   }
 
+  /** Whether writes would go on if this node died now. */
+  canWriteWithout (lost: NodeProcess): boolean {
+    return this.#isQuorum(this.nodes.filter((node) => node.isReachable && node !== lost))
+  }
+
   /** Those that can be reached can write. */
   get #isEnough (): boolean {
-    if (this.isSites) return true
-    const reachable = this.nodes.filter((node) => node.isReachable)
+    return this.isSites || this.#isQuorum(this.nodes.filter((node) => node.isReachable))
+  }
+
+  #isQuorum (reachable: readonly NodeProcess[]): boolean {
     const replicas = reachable.filter((node) => !node.isWitness).length
     return reachable.length > this.nodes.length / 2 && this.nodes.every((node) => node.isWitness || replicas > node.options.minConsensus)
   }

@@ -12,7 +12,7 @@ export const demo = command({
     nodes: { value: 'N', what: 'how many nodes, 1 to 9 (default: 3, or as many as DIR has)' }
   },
   examples: [
-    ['demo', 'three nodes, and a prompt; "help" lists its commands'],
+    ['demo', 'three nodes, and a prompt; try "tour" or "help"'],
     ['demo --nodes 5 --data /tmp/five', 'five of them'],
     ['demo --sites', 'two sites, and a conflict between them']
   ],
@@ -24,6 +24,7 @@ export const demo = command({
       )
     })
     if (process.stdin.isTTY) output.note(commandsHelp)
+    // No tour without input: scripts use `demo </dev/null` to create or open a cluster, and expect no writes.
     return (
       (await play(
         parseOptions(

@@ -1,6 +1,7 @@
 /**
  * A cluster to play with: `npm start`. Each node is a process of its own (node.ts); this one starts them and passes
- * your commands on to them. `npm start -- --help` lists the options, `help` the commands.
+ * your commands on to them, or plays the tour if there is no input. `npm start -- --help` lists the options, `help` the
+ * commands.
  */
 import { CallError } from './node-process.ts'
 import { optionsHelp, parseOptions, UsageError } from './options.ts'
@@ -10,7 +11,7 @@ import { play } from './play.ts'
 try {
   const options = parseOptions(process.argv.slice(2))
   if (options.help) console.log(`${optionsHelp}\n\nCommands:\n\n${commandsHelp}`)
-  else process.exitCode = await play(options)
+  else process.exitCode = await play(options, { tourWithoutInput: true })
 } catch (err) {
   if (!(err instanceof UsageError || err instanceof CallError)) throw err
   console.error(err.message)

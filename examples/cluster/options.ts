@@ -22,6 +22,7 @@ export interface Options {
 export const optionsHelp = `npm start -- [OPTIONS]
 
 Starts a cluster of processes on this machine and reads commands, from you or from a pipe.
+With no input, it plays the tour, and exits with 0 only if every step passed.
 
   --data DIR            where the databases are kept (default: ./data, or ./data/sites)
   --sites               two sites instead (or --nodes of them), which write while they are cut apart, and converge

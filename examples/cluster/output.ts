@@ -5,6 +5,7 @@ export class Output {
   readonly isTerminal: boolean
   #readline: Interface | null = null
   #bar = ''
+  #heldNotes: string[] | null = null
 
   constructor (isTerminal: boolean) {
     this.isTerminal = isTerminal
@@ -17,7 +18,13 @@ export class Output {
 
   /** What happens beside the commands. */
   note (text: string): void {
-    this.#write(process.stderr, text)
+    if (this.#heldNotes === null) this.#write(process.stderr, text)
+    else this.#heldNotes.push(text)
+  }
+
+  /** Notes are collected in the returned array from now on, instead of being printed. */
+  holdNotes (): readonly string[] {
+    return (this.#heldNotes ??= [])
   }
 
   /** Shows the prompt from now on. */

@@ -15,7 +15,7 @@ export type Command =
   | { type: 'remove', node: string, force: boolean }
   | { type: 'trace', node: string | null, limit: number }
   | { type: 'recover' | 'status' | 'check' | 'sync' }
-  | { type: 'wait' | 'help' | 'quit' }
+  | { type: 'tour' | 'wait' | 'help' | 'quit' }
 
 export interface Line {
   command: Command
@@ -27,6 +27,7 @@ const scanLimitDefault = 100
 const traceLimitDefault = 20
 
 const usages: Record<Command['type'], [arguments: string, meaning: string]> = {
+  tour: ['', 'a short demonstration that checks each of its steps, and leaves your keys alone'],
   put: ['NODE KEY VALUE', 'write on a node; it is written when every live node has it'],
   get: ['NODE KEY', 'read from the node\'s own disk'],
   del: ['NODE KEY', 'delete'],
@@ -101,7 +102,7 @@ function parseCommand (name: string, args: string[], nodes: readonly string[]): 
     case 'join': return { type: name, witness: says('witness'), node: parseNew(node, nodes) }
     case 'remove': return { type: name, force: says('force'), node }
     case 'recover': case 'status': case 'check': case 'sync': takes(0); return { type: name }
-    case 'wait': case 'help': case 'quit': takes(0); return { type: name }
+    case 'tour': case 'wait': case 'help': case 'quit': takes(0); return { type: name }
   }
 }
 

@@ -7,8 +7,11 @@ import { Plan } from './plan.ts'
 import { Session } from './session.ts'
 import { sitesHelp } from './sites.ts'
 
-/** Starts a cluster, passes commands on to it, and closes it. Resolves with the exit code. */
-export async function play (options: Options): Promise<number> {
+/**
+ * Starts a cluster, passes commands on to it, and closes it. Resolves with the exit code. With `tourWithoutInput`, it
+ * plays the tour if the input is no terminal and ends without any text.
+ */
+export async function play (options: Options, { tourWithoutInput = false } = {}): Promise<number> {
   const output = new Output(process.stdin.isTTY && process.stdout.isTTY)
   // While they start, each node of a new cluster has to wait for the others: that is not worth telling.
   let isStarted = false
@@ -28,15 +31,15 @@ export async function play (options: Options): Promise<number> {
     isStarted = true
     output.line(cluster.nodes.map(({ name, options: { host, port } }) => `${name} on ${host}:${port}`).join(', '))
     if (output.isTerminal && cluster.isSites) output.line(`${sitesHelp}\n`)
-    if (output.isTerminal) output.line('Ready. "help" lists the commands.')
-    return await readCommands(cluster, output)
+    if (output.isTerminal) output.line('Ready. "tour" plays a short demonstration, and "help" lists the commands.')
+    return await readCommands(cluster, output, tourWithoutInput)
   } finally {
     isStarted = false
     await cluster.closeAll()
   }
 }
 
-async function readCommands (cluster: Cluster, output: Output): Promise<number> {
+async function readCommands (cluster: Cluster, output: Output, tourWithoutInput: boolean): Promise<number> {
   const session = new Session(cluster, output)
   const readline = createInterface({
     input: process.stdin,
@@ -49,9 +52,11 @@ async function readCommands (cluster: Cluster, output: Output): Promise<number> 
 
   let number = 0
   let quit = false
+  let hasInput = false
   output.openPrompt(readline)
   for await (const text of readline) {
     number++
+    hasInput ||= text.trim() !== ''
     output.closePrompt()
     quit = await session.run(text, output.isTerminal ? '' : `line ${number}: `)
     if (quit) break
@@ -60,6 +65,13 @@ async function readCommands (cluster: Cluster, output: Output): Promise<number> 
   output.closePrompt()
   readline.close()
   if (output.isTerminal && !quit) console.log()
+
+  if (tourWithoutInput && !hasInput && !process.stdin.isTTY) {
+    // The nodes' events would bury the steps, so they are shown only to explain a failure.
+    const notes = output.holdNotes()
+    await session.tour('')
+    if (session.failures > 0) for (const note of notes) console.error(note)
+  }
 
   if (!quit && !output.isTerminal) {
     cluster.resumeAll()

@@ -16,7 +16,7 @@ export interface Outcome {
 }
 
 /** Commands about the cluster; the others are about the session. */
-export type ClusterCommand = Exclude<Command, { type: 'wait' | 'help' | 'quit' }>
+export type ClusterCommand = Exclude<Command, { type: 'tour' | 'wait' | 'help' | 'quit' }>
 
 export async function runCommand (
   command: ClusterCommand,
@@ -164,7 +164,7 @@ export function describeCommand (command: Command): string {
     case 'join': return `join ${command.node}${command.witness ? ' witness' : ''}`
     case 'remove': return `remove ${command.node}${command.force ? ' force' : ''}`
     case 'trace': return command.node === null ? 'trace' : `trace ${command.node}`
-    case 'recover': case 'status': case 'check': case 'sync': case 'wait': case 'help': case 'quit': return command.type
+    case 'recover': case 'status': case 'check': case 'sync': case 'tour': case 'wait': case 'help': case 'quit': return command.type
     default: return `${command.type} ${command.node}`
   }
 }

@@ -5,6 +5,7 @@ import { commandsHelp, parseLine } from './parse-command.ts'
 import { progressOf } from './progress.ts'
 import { describeCommand, runCommand, type ClusterCommand } from './run-command.ts'
 import { sitesHelp } from './sites.ts'
+import { tour } from './tour.ts'
 
 /** How long a command on a terminal may hold the prompt. */
 const patienceMs = 1000
@@ -38,11 +39,18 @@ export class Session {
       case 'quit': return true
       case 'help': this.#output.line(this.#cluster.isSites ? `${commandsHelp}\n\n${sitesHelp}` : commandsHelp); return false
       case 'wait': await this.settled(); return false
+      case 'tour': await this.tour(where); return false
     }
 
     const job = this.#start(command, where, background)
     if (!background) await this.#attend(job, command)
     return false
+  }
+
+  /** The tour holds the prompt until it ends: another command would disturb its steps. */
+  async tour (where: string): Promise<void> {
+    const { ok, text } = await tour(this.#cluster, (line) => { this.#output.line(line) })
+    this.#report(ok, text, where)
   }
 
   /** Resolves when nothing is left in the background. */

@@ -16,6 +16,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/membership': 100,
   'cluster/prompt': 100,
   'cluster/service': 60,
+  'cluster/tour': 30,
   'cluster/upgrade': 220,
   fuzz: 10,
   interop: 5,
