@@ -77,13 +77,17 @@ groups:
           description: The cluster goes on without it, and survives fewer failures.
 
       - alert: QuorumLevelNoFailureTolerance
-        # Without the option minConsensus, a cluster waits for all of its members by design.
+        # Without the option minConsensus, a cluster waits for all of its members by design. So does one of two members,
+        # unless it has a witness, which shows only as a second peer.
         expr: |
           count by (cluster, exported_cluster, level_database) (
             quorum_level:node:info
             and on (job, instance, level_database) quorum_level_status{status="ready"} == 1
             and on (job, instance, level_database) quorum_level_failure_tolerance == 0
             and on (job, instance, level_database) quorum_level_min_consensus > 0
+            and on (job, instance, level_database) (
+              quorum_level_members > 2 or count by (job, instance, level_database) (quorum_level_peer_connected) > 1
+            )
           )
         for: 15m
         labels: { severity: ticket }

@@ -116,7 +116,16 @@ const cases: Case[] = [
   { alert: 'QuorumLevelWritesFail', series: { 'quorum_level_rejected_writes_total{instance="a",code="LEVEL_TIMEOUT"}': '0+60x60' }, minutes: 12 },
   { alert: 'QuorumLevelMemberMissing', series: { 'quorum_level_live_members{instance="a"}': '1x60' }, minutes: 16 },
   { alert: 'QuorumLevelMemberMissing', series: both('peer_connected', ',peer="w"', '0x60'), minutes: 16 },
-  { alert: 'QuorumLevelNoFailureTolerance', series: both('failure_tolerance', '', '0x60'), minutes: 16 },
+  {
+    alert: 'QuorumLevelNoFailureTolerance',
+    series: { ...both('failure_tolerance', '', '0x60'), ...both('members', '', '3x60'), ...both('live_members', '', '3x60') },
+    minutes: 16
+  },
+  {
+    alert: 'QuorumLevelNoFailureTolerance',
+    series: { ...both('failure_tolerance', '', '0x60'), ...both('peer_connected', ',peer="other"', '1x60') },
+    minutes: 16
+  },
   { alert: 'QuorumLevelNodeNotReady', series: { 'quorum_level_status{instance="a",status="notready"}': '1x60' }, minutes: 16 },
   { alert: 'QuorumLevelSlowWrites', series: { 'quorum_level_write_duration_seconds_bucket{instance="a",le="1"}': '0+90x60' }, minutes: 20 },
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
@@ -193,9 +202,12 @@ const calm: Record<string, Omit<Case, 'alert'>> = {
     minutes: 40
   },
   'a cluster without minConsensus needs all members': {
-    series: { ...both('failure_tolerance', '', '0x60'), ...both('min_consensus', '', 'stale') },
+    series: {
+      ...both('failure_tolerance', '', '0x60'), ...both('min_consensus', '', 'stale'), ...both('peer_connected', ',peer="other"', '1x60')
+    },
     minutes: 40
   },
+  'two members need each other': { series: both('failure_tolerance', '', '0x60'), minutes: 40 },
   'a new node has no cluster yet': {
     series: node('n', { info: [',cluster="",role="member"', 1], status: [',status="ready"', 0], members: ['', 0], live_members: ['', 0] }),
     minutes: 5

@@ -46,7 +46,10 @@ function stateOf (own: OwnExchange, isLinked: boolean, isUnasked: boolean): Pick
     return { health: 'fair', state: `not connected with ${to}${more > 0 ? ` and ${decimal(more)} more` : ''}` }
   }
   if (lagMs > LAG_MAX_MS) return { health: 'fair', state: `${duration(lagMs)} behind` }
-  if (own.isAlone) return { health: 'fair', state: 'alone: its folder has no file of another site' }
+  if (own.isAlone) {
+    // Sites that only read leave no file, so a site that publishes cannot tell whether it has readers.
+    return { health: direction === 'pull' ? 'fair' : 'good', state: 'alone: its folder has no file of another site' }
+  }
   if (linkCount > 0) return { health: 'good', state: direction === 'both' ? 'running' : `running, ${direction} only` }
   if (isLinked) return { health: 'good', state: 'connected through another member' }
   return isUnasked

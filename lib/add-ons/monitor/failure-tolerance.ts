@@ -30,7 +30,8 @@ export function describeTolerance (stats: ReplicatorStats): FailureTolerance | n
 
 /**
  * A `minConsensus` that leaves no member to spare is most likely left over from a larger cluster. Without the option,
- * waiting for all members is the documented default, and no fault.
+ * waiting for all members is the documented default, and no fault. Nor is it one with two members, which need each
+ * other for a majority whatever the option says.
  */
 export function remarksOnTolerance (stats: ReplicatorStats): Remark[] {
   const { failureTolerance, minConsensus, hasMinConsensus } = stats
@@ -39,5 +40,5 @@ export function remarksOnTolerance (stats: ReplicatorStats): Remark[] {
   const advice = byMajority === 0 ? 'add a member' : 'lower it, or add a member'
   const text = `The next restart or failure stops writes, since minConsensus is ${minConsensus}, ` +
     `and ${minConsensus + 1} members hold the data: ${advice}`
-  return [{ health: 'fair', text }]
+  return [{ health: byMajority === 0 ? 'good' : 'fair', text }]
 }

@@ -91,7 +91,7 @@ test('an exchange in trouble is not healthy, and the node stays ready', { timeou
     [{ error: { code: '', message: '' } }, 'fair', /^failing: /],
     [{ links: [link, away, away] }, 'fair', /^not connected with oslo \(oslo:4000\) and 1 more$/],
     [{ lagMs: 600_000 }, 'fair', /^10 min behind$/],
-    [{ links: [{ ...link, kind: 'folder', site: null }], sites: [] }, 'fair', /^alone: its folder has no file of another/],
+    [{ direction: 'pull', links: [{ ...link, kind: 'folder', site: null }], sites: [] }, 'fair', /^alone: its folder has no file of another/],
     [{ links: [] }, 'fair', /^not connected with any site$/]
   ]
   for (const [trouble, health, state] of cases) {
@@ -101,6 +101,12 @@ test('an exchange in trouble is not healthy, and the node stays ready', { timeou
     t.deepEqual([status.health, status.remarks], [health, [{ health, text: `The exchange calendar on db1 is ${shown?.state}` }]])
     t.deepEqual([await textOf(`${url}/readyz`), await textOf(`${url}/livez`)], ['ok\n', 'ok\n'])
   }
+})
+
+test('a site whose readers never write is healthy', { timeout }, async (t) => {
+  const url = await reporting(t, () => [{ ...well, links: [{ ...link, kind: 'folder', site: null }], sites: [] }])
+  const { health, remarks, exchanges: [shown] } = await statusOf(url)
+  t.deepEqual([health, remarks, shown?.state], ['good', [], 'alone: its folder has no file of another site'])
 })
 
 test('names and errors stay text, and a thousand links add no series', { timeout }, async (t) => {

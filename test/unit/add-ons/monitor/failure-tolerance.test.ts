@@ -55,7 +55,7 @@ for (const [names, minConsensus, tolerance, text] of shapes.filter((_, i) => isC
     const status = await statusOf(cluster, 'a')
     t.deepEqual(status.failureTolerance, { members: tolerance, text })
     t.ok(page(status).includes(`<p>${text}</p>`), 'the page shows it')
-    t.equal(status.health, tolerance === 0 && (minConsensus ?? 0) > 0 ? 'fair' : 'good')
+    t.equal(status.health, tolerance === 0 && (minConsensus ?? 0) > 0 && names.length > 2 ? 'fair' : 'good')
 
     for (let failed = 1; failed <= tolerance + 1; failed++) {
       cluster.machine(names.charAt(failed)).kill()
@@ -66,6 +66,12 @@ for (const [names, minConsensus, tolerance, text] of shapes.filter((_, i) => isC
     }
   })
 }
+
+test('two members are healthy, and are advised to add a third', { timeout }, async (t) => {
+  const { health, remarks } = await statusOf(await start('ab', { minConsensus: 1 }), 'a')
+  t.equal(health, 'good')
+  t.match(remarks[0]?.text ?? '', /: add a member$/)
+})
 
 test('witnesses and observers report none, and a missing witness counts', { timeout }, async (t) => {
   const cluster = await start('abw', { minConsensus: 0, consistency: 'strong' })
