@@ -82,7 +82,12 @@ function bodyOf (response: Response): ReadableStream<Uint8Array> {
   const message = `The server answered ${status}, and no event stream`
   if (isRefusal(response)) throw errorOf('LEVEL_UNAUTHORIZED', message)
   if (status >= 500 || status === 408 || status === 429) throw errorOf('LEVEL_CONNECTION_LOST', message)
-  throw protocolError(message)
+  throw Object.assign(protocolError(message), { status })
+}
+
+/** Whether `connect()` has thrown because the stream at its URL is gone for good. */
+export function isGone (error: unknown): boolean {
+  return (error as { status?: number }).status === 410
 }
 
 function parse (line: string): LiveEvent {

@@ -1,7 +1,7 @@
 import { onAbort } from '../../../base/wait.ts'
 import type { Change } from '../format.ts'
 import type { Settings } from './connection.ts'
-import { connect } from './connection.ts'
+import { connect, isGone } from './connection.ts'
 import type { CopyError } from './error.ts'
 import type { State, Store } from './store.ts'
 
@@ -57,7 +57,7 @@ export class Leader {
     else this.#report()
   }
 
-  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if no URL has ever given a stream. */
+  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if each URL is gone or none has ever worked. */
   async run (urls: readonly string[], stop: AbortSignal): Promise<void> {
     const stored = await this.#store.read()
     if (stored?.owner === this.#state.owner) this.#state = stored
@@ -78,7 +78,8 @@ export class Leader {
         if (code === 'LEVEL_PROTOCOL_ERROR') {
           // While a server is being deployed, its proxy may answer 404, or with a page.
           plausible.delete(url)
-          if (!this.#hasWorked && plausible.size === 0) throw error
+          if (isGone(error)) urls = urls.filter(other => other !== url)
+          if (urls.length === 0 || (!this.#hasWorked && plausible.size === 0)) throw error
         } else if (code !== 'LEVEL_CONNECTION_LOST') throw error
         if (stop.aborted || attempt.signal.reason === this) continue
         turn++

@@ -97,6 +97,7 @@ test('which answers are retried, and which empty the copy', { timeout }, async (
     ...Object.fromEntries([408, 429, 500, 503].map(code => [code, [status(code), lost]])),
     ...Object.fromEntries([401, 403].map(code => [code, [status(code), refused]])),
     404: [status(404), broken],
+    410: [status(410), ['failed', 'LEVEL_PROTOCOL_ERROR', 1]],
     offline: [offline, lost],
     'no answer': [() => new Promise(() => {}), lost],
     silence: [silent(opening()), lost],
@@ -132,6 +133,31 @@ test('a copy that has never had a stream fails once each URL has given a wrong a
     t.deepEqual([copy.status, asked.length], [wanted, names.length], names.join())
     await copy.close()
   }
+})
+
+test('a URL that answers 410 is not asked again, and the copy fails with the last one', { timeout }, async (t) => {
+  const { db, streams } = createSite(t)
+  const good = fetchOf(streams, { user: 'ann', db })
+  const gone = new Set<string>()
+  const refused: string[] = []
+  let current = ''
+  const fetch: Fetch = async (url, init) => {
+    if (!gone.has(url)) return await good(current = url, init)
+    refused.push(url)
+    return new Response(null, { status: 410 })
+  }
+  const copy = await mirror(new MemoryLevel(), [`${url}/a`, `${url}/b`], { user: 'ann', fetch })
+  t.teardown(() => copy.close())
+  await copy.sync()
+  gone.add(current)
+  await copy.sync()
+  t.equal(copy.status, 'live', 'the other URL serves it')
+  streams.end('ann')
+  await until(copy, () => copy.status === 'syncing')
+  await copy.sync()
+  gone.add(current)
+  await rejection(copy.sync())
+  t.deepEqual([copy.status, copy.error?.code, refused], ['failed', 'LEVEL_PROTOCOL_ERROR', [...gone]])
 })
 
 test('the recipe for a token keeps the copy through an expiry, and empties it at a logout', { timeout }, async (t) => {

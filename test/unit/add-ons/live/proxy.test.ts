@@ -17,7 +17,7 @@ const sse = { headers: { 'content-type': 'text/event-stream' } }
 
 /** What a proxy may answer by itself. */
 const faults: Record<string, () => Response | Promise<Response>> = {
-  ...Object.fromEntries([204, 302, 400, 404, 405, 408, 410, 421, 429, 500, 502, 503, 504].map(status => {
+  ...Object.fromEntries([204, 302, 400, 404, 405, 408, 421, 429, 500, 502, 503, 504].map(status => {
     return [status, () => new Response(null, { status })]
   })),
   'a maintenance page': () => new Response('<html>Back soon</html>', { headers: { 'content-type': 'text/html' } }),
