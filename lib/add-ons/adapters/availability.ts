@@ -4,6 +4,9 @@ import { realEnvironment } from '../../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 
+/** The default of `failFastAfterMs` for rate limits, and the lowest default for the other stores. */
+export const FAIL_FAST_AFTER_MS = 2000
+
 /** In an outage, a read waits this long at most for a write of its key that cannot be decided. */
 const OUTAGE_READ_MS = 1000
 
@@ -17,10 +20,12 @@ export class Availability {
   readonly #env: Environment
   readonly #readsLocally: boolean
 
-  constructor (replicator: Replicator<any>, failFastAfterMs: number) {
+  /** Without `failFastAfterMs`, a restart is no outage while a write would wait it out. `timeoutMs`: the store's own. */
+  constructor (replicator: Replicator<any>, failFastAfterMs: number | undefined, timeoutMs = 0) {
     const kernel = kernelOf(replicator)
     this.#replicator = replicator
-    this.#failFastAfterMs = failFastAfterMs
+    this.#failFastAfterMs = failFastAfterMs ??
+      Math.max(FAIL_FAST_AFTER_MS, timeoutMs, kernel?.settings.writeTimeoutMs ?? Infinity)
     this.#env = kernel?.env ?? realEnvironment
     this.#readsLocally = kernel?.settings.reads === 'local'
   }
@@ -29,6 +34,14 @@ export class Availability {
   assertReady (): void {
     const outage = this.#outage()
     if (outage !== null) throw this.#errorOf(outage)
+  }
+
+  /**
+   * `assertReady()` for a call that learns only later whether it writes. A call that began before the outage is not
+   * refused: it may have waited until just before the node is ready again.
+   */
+  laterAssertReady (): () => void {
+    return this.#outage() === null ? () => {} : () => { this.assertReady() }
   }
 
   /** Throws in an outage in which no transaction can begin: even one that only reads waits for undecided writes. */

@@ -17,6 +17,7 @@ interface Limiter {
   readonly continueExceeding?: boolean
   readonly exponentialBackoff?: boolean
   readonly timeWindow?: unknown
+  readonly max?: unknown
   readonly routeInfo?: { readonly method?: string | string[], readonly url?: string }
 }
 
@@ -33,7 +34,8 @@ export function fastifyStoreOf (counters: Counters): FastifyStoreClass {
       this.#prefix = prefix
     }
 
-    incr (key: string, callback: Callback, windowMs: number, max: number): void {
+    incr (key: string, callback: Callback, third: number, fourth: number): void {
+      const { windowMs, max } = limitOf(this.#limiter, third, fourth)
       const { continueExceeding, exponentialBackoff } = this.#limiter
       const restartMs = (hits: number): number | undefined => {
         if (hits <= max) return undefined
@@ -64,6 +66,17 @@ export function fastifyStoreOf (counters: Counters): FastifyStoreClass {
       return new Store(limiter, JSON.stringify([label, earlier]))
     }
   }
+}
+
+/**
+ * The last arguments of `incr()` are `timeWindow, max` from version 10 of the plugin on, and `max, ban` in version 9,
+ * whose window is always the limiter's number. So a third argument that differs from that number is `max`. So is one
+ * that is followed by -1, which means no ban.
+ */
+function limitOf ({ timeWindow, max }: Limiter, third: number, fourth: number): { windowMs: number, max: number } {
+  if (typeof timeWindow !== 'number') return { windowMs: third, max: fourth }
+  if (third !== timeWindow || fourth === -1) return { windowMs: timeWindow, max: third }
+  return { windowMs: timeWindow, max: typeof max === 'number' ? max : fourth }
 }
 
 function answer (counting: Promise<Count | undefined>, callback: Callback): void {

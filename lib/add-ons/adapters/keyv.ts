@@ -69,7 +69,8 @@ export class KeyvStore extends EventEmitter {
     const { db } = this.#table
     const puts = entries.map(({ key, value, ttl }) => {
       if (typeof value !== 'string') throw new TypeError("A value must be a string: keep Keyv's serialization on")
-      const ttlMs = typeof ttl === 'number' ? toTtl(ttl) : undefined
+      // Keyv 5 passes NaN on, and never expires such a value.
+      const ttlMs = typeof ttl === 'number' && !Number.isNaN(ttl) ? toTtl(ttl) : undefined
       return { type: 'put' as const, key: this.#namespace.keyOf(key), value, ttlMs }
     })
     this.#table.availability.assertReady()

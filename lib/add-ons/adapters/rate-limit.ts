@@ -1,5 +1,6 @@
 import type { Replicator } from '../../../index.ts'
 import { optional, optionsOf } from '../../base/options.ts'
+import { FAIL_FAST_AFTER_MS } from './availability.ts'
 import type { Count } from './counters.ts'
 import { Counters } from './counters.ts'
 import type { FastifyStoreClass } from './fastify-rate-limit.ts'
@@ -24,7 +25,7 @@ export interface Hits {
 const readOptions = optionsOf<RateLimitStoreOptions>()({
   name: optional(tableName, 'rate-limit'),
   timeoutMs: duration,
-  failFastAfterMs
+  failFastAfterMs: optional(failFastAfterMs, FAIL_FAST_AFTER_MS)
 })
 
 /**

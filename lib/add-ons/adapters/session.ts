@@ -153,6 +153,7 @@ export class SessionStore extends EventEmitter {
     const loaded = this.#loaded.get(session)
     const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
     if (this.#isObserver) table.availability.assertReady()
+    const assertReady = table.availability.laterAssertReady()
     await table.transaction(async tx => {
       const found = await table.read(tx, id)
       const stored: Stored | undefined = found && JSON.parse(found.value)
@@ -165,10 +166,13 @@ export class SessionStore extends EventEmitter {
       const next = { ...data, cookie } as Stored
       const expiresAt = expiryOf(next)
       const ttlMs = Number.isNaN(expiresAt) ? this.#ttlMs : expiresAt - Date.now()
-      if (ttlMs <= 0) return this.#end(tx, id)
+      if (ttlMs <= 0) {
+        assertReady()
+        return this.#end(tx, id)
+      }
       const slackMs = Math.min(this.#touchAfterMs, ttlMs / 10)
       if (found && stored && Math.abs(ttlMs - found.leftMs) <= slackMs && isAlike(stored, next, slackMs)) return
-      table.availability.assertReady()
+      assertReady()
       await tx.put(id, JSON.stringify(next), { db: table.db, ttlMs: toTtl(ttlMs) })
     })
   }
@@ -181,7 +185,6 @@ export class SessionStore extends EventEmitter {
 
   /** Leaves a tombstone for a day, so that a request in flight cannot save the session again. */
   #end (tx: Transaction, id: string): void {
-    this.#table.availability.assertReady()
     void tx.del(id, { db: this.#table.db })
     void tx.put(id, '', { db: this.#table.beside('destroyed'), ttlMs: DAY_MS })
   }

@@ -12,18 +12,20 @@ const TTL_MS_MAX = 2 ** 48
 export interface StoreOptions {
   /**
    * Once the node has been `notready` for this many milliseconds, the store rejects at once what the node cannot serve.
-   * `Infinity`: each call waits for its timeout. Default: 2,000.
+   * `Infinity`: each call waits for its timeout. Default: 2,000 for rate limits; for sessions and Keyv, as long as a
+   * write waits.
    */
   failFastAfterMs?: number | undefined
 }
 
 interface TableSettings {
   readonly name: string
-  readonly failFastAfterMs: number
+  /** Undefined: as long as a write waits. */
+  readonly failFastAfterMs?: number | undefined
   readonly timeoutMs?: number | undefined
 }
 
-export const failFastAfterMs = optional(number({ min: 0, infinity: true }), 2000)
+export const failFastAfterMs = optional(number({ min: 0, infinity: true }))
 export const tableName = checked(
   'a string of ASCII letters, digits and _ . : -', name => typeof name === 'string' && /^[\w.:-]+$/.test(name)
 )
@@ -40,7 +42,7 @@ export class Table {
     if (typeof replicator?.transaction !== 'function') {
       throw new TypeError("The first argument 'replicator' must be what Replicator() returns")
     }
-    this.availability = new Availability(replicator, failFastAfterMs)
+    this.availability = new Availability(replicator, failFastAfterMs, timeoutMs)
     this.#replicator = replicator
     this.#name = name
     this.#timeoutMs = timeoutMs
@@ -55,7 +57,7 @@ export class Table {
     return ownSublevel(this.#replicator.db, `${this.#name}~${suffix}`, 'utf8')
   }
 
-  /** A transaction that may only read. Before it writes, `fn` calls `availability.assertReady()`. */
+  /** A transaction that may only read. Before it writes, `fn` checks with `availability.laterAssertReady()`. */
   async transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
     this.availability.assertTransacts()
     return await this.#replicator.transaction(fn, { timeoutMs: this.#timeoutMs })

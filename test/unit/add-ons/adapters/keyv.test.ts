@@ -122,3 +122,12 @@ test('two caches on one store never get or delete the values of each other', { t
   renamed.namespace = 'other'
   t.deepEqual([await errorCode(renamed.clear()), warn.mock.callCount()], ['resolved', 2], 'one cache may be renamed')
 })
+
+test('a TTL of NaN means none', { timeout }, async (t) => {
+  const { a, until, pass } = await simulatedTrio()
+  const keyv = new Keyv(new KeyvStore(a.replicator), { throwOnErrors: true })
+  await until(keyv.set('one', 1, NaN))
+  await until(keyv.setMany([{ key: 'many', value: 2, ttl: NaN }]))
+  await pass(5000)
+  t.deepEqual(await until(keyv.get(['one', 'many'])), [1, 2])
+})

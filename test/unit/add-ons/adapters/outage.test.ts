@@ -10,6 +10,7 @@ import { errorCode } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 const AWAY = 'LEVEL_CONSENSUS_UNREACHABLE'
+const hasty = { failFastAfterMs: 2000 }
 
 type Calls = Record<string, () => Promise<unknown>>
 type Scene = Awaited<ReturnType<typeof simulatedTrio>>
@@ -62,7 +63,7 @@ async function exceptions ({ cluster, until }: Scene, calls: Calls, wanted: stri
 test('a node without a quorum rejects at once, also behind calls that wait, and recovers', { timeout }, async (t) => {
   const scene = await simulatedTrio()
   const { cluster, a, b, c, until, pass } = scene
-  const { reads, writes } = callsOf(a.replicator)
+  const { reads, writes } = callsOf(a.replicator, hasty)
   b.kill()
   c.kill()
   await cluster.run(() => a.replicator.status === 'notready')
@@ -78,10 +79,33 @@ test('a node without a quorum rejects at once, also behind calls that wait, and 
   t.deepEqual(await exceptions(scene, { ...reads, ...writes }, 'resolved', 5000), [])
 })
 
+for (const writeTimeoutMs of [10_000, 30_000]) {
+  test(`by default, sessions and Keyv wait out a restart of less than ${writeTimeoutMs} ms`, { timeout }, async (t) => {
+    const scene = await simulatedTrio({ replicator: { writeTimeoutMs } })
+    const { cluster, a, c, until, pass } = scene
+    const writes = Object.entries(callsOf(a.replicator).writes)
+    const patient = Object.fromEntries(writes.filter(([name]) => /^(cache|sessions)/.test(name)))
+    const limits = Object.fromEntries(writes.filter(([name]) => !(name in patient)))
+    const stopFor = async (ms: number): Promise<void> => {
+      c.kill()
+      await cluster.run(() => a.replicator.status === 'notready')
+      await pass(ms)
+    }
+    await stopFor(writeTimeoutMs - 1000)
+    t.deepEqual(await exceptions(scene, limits, AWAY), [], 'rate limits do not')
+    const waiting = Promise.all(Object.entries(patient).map(async ([name, call]) => `${name} ${await errorCode(call)}`))
+    await pass(2000)
+    cluster.start()
+    t.deepEqual((await until(waiting)).filter(outcome => !outcome.endsWith('resolved')), [])
+    await stopFor(writeTimeoutMs)
+    t.deepEqual(await exceptions(scene, patient, AWAY), [], 'a longer outage is refused at once')
+  })
+}
+
 test('a node that can read but not write serves reads', { timeout }, async (t) => {
   const scene = await simulatedTrio({ replicator: {} })
   const { cluster, a, c, until, pass } = scene
-  const { reads, writes } = callsOf(a.replicator)
+  const { reads, writes } = callsOf(a.replicator, hasty)
   await until(new SessionStore(a.replicator).set('read', { cookie: {} }))
   await pass(100)
   c.kill()
@@ -95,7 +119,7 @@ test('a node that can read but not write serves reads', { timeout }, async (t) =
 test('a write that the outage has left undecided holds up no call for long', { timeout }, async (t) => {
   const scene = await simulatedTrio({ replicator: {} })
   const { cluster, a, c, until, pass } = scene
-  const [cache, sessions] = [new KeyvStore(a.replicator), new SessionStore(a.replicator)]
+  const [cache, sessions] = [new KeyvStore(a.replicator, hasty), new SessionStore(a.replicator, hasty)]
   await until(cache.set('other', '{"value":1}'))
   await pass(100)
   for (const name of ['a', 'b']) cluster.cut(name, c.name)
@@ -115,7 +139,7 @@ test("reads: 'local' keeps a cache readable, and failFastAfterMs: Infinity waits
   b.kill()
   c.kill()
   await pass(8000)
-  t.equal(await until(new KeyvStore(a.replicator).get('k'), 50), 'v')
+  t.equal(await until(new KeyvStore(a.replicator, hasty).get('k'), 50), 'v')
   const patient = new KeyvStore(a.replicator, { failFastAfterMs: Infinity }).set('k', 'w')
   cluster.start()
   t.equal(await until(patient), true)
@@ -127,7 +151,7 @@ for (const fault of ['kill', 'cutPower'] as const) {
     const { cluster, until, pass } = scene
     const coordinator = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator)
     const stores = cluster.machines.filter(machine => machine !== coordinator)
-      .map(({ name, replicator }) => [name, new KeyvStore(replicator)] as const)
+      .map(({ name, replicator }) => [name, new KeyvStore(replicator, hasty)] as const)
     coordinator?.[fault]()
     const outcomes: Array<Promise<string>> = []
     for (let i = 0; i < 40; i++) {

@@ -107,3 +107,30 @@ test('@fastify/rate-limit counts on all nodes, for each route apart, with its ba
   const leftMs = await a.replicator.timeLeft('!rate-limit!["GET /login",0]127.0.0.1') ?? 0
   t.equal(Math.round(leftMs / 3_600_000), 4, 'the counter lasts as long as the answer says')
 })
+
+test('the Fastify store finds window and limit in the arguments of each version of the plugin', { timeout }, async (t) => {
+  const { a, until, pass } = await simulatedTrio()
+  const Store = fastifyStore(a.replicator)
+  const cases: Array<[name: string, limiter: object, third: number, fourth: number, restarts: boolean]> = [
+    ['9', { max: 1 }, 1, -1, true],
+    ['9, with a ban', { max: 5 }, 5, 0, false],
+    ['9, with a function for max', { max: () => 1 }, 1, 3, true],
+    ['9, where max equals the window', { max: 60_000 }, 60_000, 0, false],
+    ['9, where a function returns that', { max: () => 60_000 }, 60_000, -1, false],
+    ['10', { max: 1 }, 60_000, 1, true],
+    ['10, with a function for max', { max: () => 5 }, 60_000, 5, false],
+    ['10, with a function for the window', { max: 1, timeWindow: () => 60_000 }, 60_000, 1, true]
+  ]
+  for (const [name, limiter, third, fourth, restarts] of cases) {
+    const store = new Store({ timeWindow: 60_000, continueExceeding: true, ...limiter })
+    const hit = (): Promise<unknown> => until(new Promise((resolve, reject) => {
+      store.incr(name, (error, count) => {
+        if (count === undefined) reject(error)
+        else resolve([count.current, Math.round(count.ttl / 10_000)])
+      }, third, fourth)
+    }))
+    await hit()
+    await pass(10_000)
+    t.deepEqual(await hit(), [2, restarts ? 6 : 5], name)
+  }
+})
