@@ -20,7 +20,7 @@ export class Availability {
   readonly #env: Environment
   readonly #readsLocally: boolean
 
-  /** Without `failFastAfterMs`, a restart is no outage while a write would wait it out. `timeoutMs`: the store's own. */
+  /** Without `failFastAfterMs`, a restart that a write would wait out is no outage. `timeoutMs`: the store's own. */
   constructor (replicator: Replicator<any>, failFastAfterMs: number | undefined, timeoutMs = 0) {
     const kernel = kernelOf(replicator)
     this.#replicator = replicator

@@ -57,7 +57,7 @@ export class Leader {
     else this.#report()
   }
 
-  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if each URL is gone or none has ever worked. */
+  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked. */
   async run (urls: readonly string[], stop: AbortSignal): Promise<void> {
     const stored = await this.#store.read()
     if (stored?.owner === this.#state.owner) this.#state = stored

@@ -142,7 +142,8 @@ test('a URL that answers 410 is not asked again, and the copy fails with the las
   const refused: string[] = []
   let current = ''
   const fetch: Fetch = async (url, init) => {
-    if (!gone.has(url)) return await good(current = url, init)
+    current = url
+    if (!gone.has(url)) return await good(url, init)
     refused.push(url)
     return new Response(null, { status: 410 })
   }
