@@ -1,4 +1,7 @@
-/** Random deployments under autopilot, with and without faults. `DEPLOYMENT_SEEDS=first-last` runs other seeds. */
+/**
+ * Random deployments under autopilot, with and without faults. `DEPLOYMENT_SEEDS=first-last` runs other seeds.
+ * A new kind of trouble is an entry in `steps` or `faults`, and a new invariant one in `checks`.
+ */
 import test from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
@@ -10,6 +13,8 @@ const STEPS = 3
 const PAUSE_MS = 1500
 
 type Step = (fleet: Fleet, random: Random, settle: () => Promise<void>) => Promise<void>
+type Fault = (fleet: Fleet, random: Random) => void
+type Check = (fleet: Fleet) => Promise<string | null> | string | null
 
 /** Damage is repaired once an hour. */
 function pickUnrepaired (fleet: Fleet, random: Random): SimMachine | null {
@@ -98,29 +103,45 @@ const steps: Record<string, Step> = {
   }
 }
 
-/** Partitions, kills and power cuts, a few seconds apart. Returns a function that ends them. */
-function startFaults (fleet: Fleet, random: Random): () => void {
-  const { cluster, cluster: { world } } = fleet
-  let isActive = true
-  const partition = (): void => {
-    const side = cluster.machines.filter(() => random.chance(0.4))
-    fleet.separate(side, cluster.machines.filter(machine => !side.includes(machine)))
+/** Each may strike at any moment of a step, and ends by itself. */
+const faults: Record<string, Fault> = {
+  partition (fleet, random) {
+    const { cluster, cluster: { machines, world } } = fleet
+    const side = machines.filter(() => random.chance(0.4))
+    fleet.separate(side, machines.filter(machine => !side.includes(machine)))
     world.schedule(random.skewed(100, 2 * DEAD_AFTER_MS), 'heals', () => { cluster.heal() })
-  }
-  const crash = (): void => {
+  },
+  crash (fleet, random) {
     const machine = random.pick(fleet.deployed)
     if (!machine.up) return
     if (random.chance(0.5)) machine.kill()
     else machine.cutPower()
-    world.schedule(random.skewed(10, 2 * DEAD_AFTER_MS), 'restarts', () => {
+    fleet.cluster.world.schedule(random.skewed(10, 2 * DEAD_AFTER_MS), 'restarts', () => {
       if (fleet.deployed.includes(machine)) fleet.start(machine)
     })
   }
+}
+
+/** What must hold at the end of a run. Each returns what is wrong, or null. */
+const checks: readonly Check[] = [
+  fleet => fleet.deployed.length === fleet.members && fleet.isSettled ? null : fleet.describe(),
+  fleet => fleet.clusterIds.size === 1 ? null : `${fleet.clusterIds.size} clusters`,
+  fleet => fleet.fewestMembers >= 3 ? null : `a view had ${fleet.fewestMembers} members`,
+  async fleet => {
+    const lost = await fleet.lost()
+    return lost.length === 0 && fleet.acknowledged.length > 0 ? null : `lost ${lost.slice(0, 3).join()}`
+  }
+]
+
+/** Draws faults, a few seconds apart. Returns a function that ends them. */
+function startFaults (fleet: Fleet, random: Random): () => void {
+  const { world } = fleet.cluster
+  let isActive = true
   const next = (): void => {
     // Most steps are over within a second, so faults come in bursts.
     world.schedule(random.chance(0.6) ? random.below(700) : random.below(25_000), 'fault', () => {
       if (!isActive) return
-      random.pick([partition, crash])()
+      random.pick(Object.values(faults))(fleet, random)
       next()
     })
   }
@@ -178,11 +199,10 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
   const before = [fleet.views, fleet.events.length].join()
   await fleet.wait(1.5 * DEAD_AFTER_MS)
   if ([fleet.views, fleet.events.length].join() !== before) problems.push('the cluster does not stay quiet')
-  if (fleet.deployed.length !== fleet.members || !fleet.isSettled) problems.push(fleet.describe())
-  if (fleet.clusterIds.size !== 1) problems.push(`${fleet.clusterIds.size} clusters`)
-  if (fleet.fewestMembers < 3) problems.push(`a view had ${fleet.fewestMembers} members`)
-  const lost = await fleet.lost()
-  if (lost.length > 0 || fleet.acknowledged.length === 0) problems.push(`lost ${lost.slice(0, 3).join()}`)
+  for (const check of checks) {
+    const problem = await check(fleet)
+    if (problem !== null) problems.push(problem)
+  }
   return problems
 }
 
