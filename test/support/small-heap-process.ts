@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { MemoryLevel } from 'memory-level'
+import type { Transaction } from '../../index.ts'
 import { Replicator } from '../../index.ts'
 import { load } from '../../lib/add-ons/archive/index.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
@@ -39,6 +40,16 @@ async function loadValue (json: Buffer) {
   if (await db.get('large') !== String(json)) throw new Error('another value was stored')
 }
 
+/** Finds how many calls a transaction admits, and then commits nearly as many: the refusal must not come too late. */
+async function commitNearLimit (write: (tx: Transaction, i: number) => Promise<void>, atLeast: number) {
+  let admitted = 0
+  await replicator.transaction(async tx => { for (;; admitted++) await write(tx, admitted) }).catch(error => {
+    if (error.code !== 'LEVEL_TOO_LARGE') throw error
+  })
+  if (admitted < atLeast) throw Object.assign(new Error(`only ${admitted} calls were admitted`), { code: 'early' })
+  await replicator.transaction(async tx => { for (let i = 0; i < admitted * 0.95; i++) await write(tx, i) })
+}
+
 const calls: Record<string, () => Promise<unknown>> = {
   batch: () => db.batch(new Array(MILLIONS).fill(put)),
   'batch of a sublevel': () => sublevel.batch(new Array(MILLIONS).fill(put)),
@@ -54,6 +65,17 @@ const calls: Record<string, () => Promise<unknown>> = {
       await tx.batch(Array.from({ length: 5000 }, (_, j) => ({ ...put, key: String(i + j) })))
     }
   }),
+  'near the limit, puts': () => commitNearLimit((tx, i) => tx.put(String(i), 'value'), 14_000),
+  'near the limit, puts of a sublevel': () => commitNearLimit((tx, i) => tx.put(String(i), 'value', { db: sublevel }), 10_000),
+  'near the limit, batches': () => commitNearLimit((tx, i) => {
+    return tx.batch(Array.from({ length: 100 }, (_, j) => ({ ...put, key: `${i}-${j}` })))
+  }, 330),
+  'transaction, heap in use': async () => {
+    const kept = Array.from({ length: 40 }, () => new Array(2 ** 17).fill(0.5))
+    await replicator.transaction(async tx => {
+      for (let i = 0; i < 20_000; i++) await tx.put(String(i), String(kept.length))
+    })
+  },
   'admin, empty items': () => post(between('{"entries":[', '{},', 33e6, '{}]}')),
   'admin, nested arrays': () => post(Buffer.concat([between('{"entries":', '[', 16e6, ''), between('', ']', 16e6, '}')])),
   'load, many objects': () => loadValue(between('[', '{},', 9_999_999, '{}]')),
