@@ -163,6 +163,7 @@ export interface ReplicatorOptions {
   autopilot?: AutopilotOptions | undefined
   /**
    * For this many milliseconds a node waits while another process has its directory or its port, as during a reload.
+   * Without this option, a job that has no peers does not wait.
    * Without this option or `autopilot`, it waits for the port only if it has had to wait for the directory.
    * @defaultValue 30_000
    */
@@ -227,6 +228,8 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   /** The prefix of the keys that an observer holds; null: all. */
   readonly part: Uint8Array | null
   readonly autopilot: AutopilotConfig | null
+  /** The options are those of a service, which waits for a directory that another process has. */
+  readonly awaitsDirectory: boolean
   /** A port that is in use is awaited even if the directory was free. */
   readonly awaitsPort: boolean
   /** This node asks an existing cluster to rise to it. */

@@ -58,6 +58,9 @@ const readEach = optionsOf<ReplicatorOptions>()({
 
 /** An observer takes none of them. */
 export const memberOptions = ['minConsensus', 'founders', 'replaces', 'observersMax'] as const
+/** Each of these shows that a node has peers or wants to wait, and so is no job that uses its lock as a guard. */
+const serviceOptions =
+  ['busyTimeoutMs', 'autopilot', 'name', 'port', 'transport', 'secret', 'cluster', 'founders', 'replaces'] as const
 
 /** Checks options and fills in defaults. Throws a TypeError on a wrong one. */
 export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () => {}): Settings {
@@ -87,6 +90,8 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
   const settings: Settings = {
     ...read,
     autopilot: null,
+    awaitsDirectory: role === 'observer' || read.consistency === 'eventual' || peers.length + discovery.length > 0 ||
+      (options.minConsensus ?? 0) > 0 || serviceOptions.some(option => options[option] !== undefined),
     awaitsPort: options.busyTimeoutMs !== undefined,
     address,
     peers,

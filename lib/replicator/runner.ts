@@ -84,6 +84,8 @@ export class Runner {
     const onReadError = (error: unknown): void => { this.lifecycle.run.node.integrity.onReadError(error) }
     const open = (attempt: () => Promise<void>): Promise<boolean> => this.#openStore(attempt)
     this.#busy = new BusyWait({
+      db,
+      hasAddedPeers: () => this.#addedPeers.length > 0,
       env: this.#env,
       settings,
       directory: () => this.directory,

@@ -24,6 +24,8 @@ export interface StoreGuard {
   inspect (isOpen: boolean): Promise<void>
   /** Throws LEVEL_LOG_CORRUPT if the store has lost a record that this node had made durable. */
   assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void
+  /** Whether the last node here had other members, or did not say. Works while another process has the store. */
+  mayHavePeers (): Promise<boolean>
   /** The identity of this start is durable. */
   onStarted (identity: { id: string, start: number }, records: KeptRecords): void
   /** Those of these records that are not null are durable. */

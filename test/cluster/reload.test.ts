@@ -1,8 +1,8 @@
 /** A new process starts while the old one has the directory and the port. Installs PM2 at its first run. */
 import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { existsSync, statSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,6 +13,7 @@ import { freePorts } from '../../examples/cluster/free-ports.ts'
 import type { ReplicatorOptions } from '../../index.ts'
 import { Replicator } from '../../index.ts'
 import { bundle } from '../support/cluster/compile.ts'
+import { crc32c } from '../../lib/wire/crc32c.ts'
 import type { ServiceConfig } from '../support/cluster/reloaded-process.ts'
 import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
 
@@ -91,7 +92,7 @@ test('pm2 reload, with and without autopilot', { timeout }, async t => {
   }
 })
 
-test('the wait for a directory ends with its timeout, or with a close', { timeout }, async t => {
+test('only a service waits for a directory, until its timeout or a close', { timeout }, async t => {
   const [location, [port, httpPort]] = [await tempDirectory(t), await freePorts(2) as [number, number]]
   const service: ServiceConfig = { location, httpPort, options: { host, port } }
   const holder = fork(script(), { execArgv: [], env: { SERVICE: JSON.stringify(service) } })
@@ -109,6 +110,13 @@ test('the wait for a directory ends with its timeout, or with a close', { timeou
   const isWaiting = (replicator: Replicator<ClassicLevel>): Promise<unknown> =>
     eventually(() => replicator.stats().waitingFor === 'another process has the database open')
 
+  const logFile = (): number => statSync(join(location, 'LOG')).ino
+  const holdersLog = logFile()
+
+  for (const options of [{}, { minConsensus: 0, log: 'store' }] as const) {
+    t.equal(await errorCode(start(options).db.open()), 'LEVEL_DATABASE_NOT_OPEN')
+    t.notOk(lines.some(line => line.includes('waiting')), 'a job is refused without a wait')
+  }
   for (const busyTimeoutMs of [0, 300]) {
     const replicator = start({ busyTimeoutMs })
     t.equal(await errorCode(replicator.ready()), 'LEVEL_STORE_FAILED', `after ${busyTimeoutMs} ms`)
@@ -122,6 +130,23 @@ test('the wait for a directory ends with its timeout, or with a close', { timeou
     await eventually(() => replicator.db.status === 'closed')
     t.pass(`the ${closed} closes meanwhile`)
   }
+
+  const peers = [{ host, port }]
+  const waits = async (replicator: Replicator<ClassicLevel>, what: string): Promise<void> => {
+    await isWaiting(replicator)
+    await replicator.db.close()
+    t.pass(`${what} waits`)
+  }
+  await waits(start({ peers }), 'a member')
+  await waits(start({ peers, role: 'observer' }), 'an observer')
+  const adding = start()
+  adding.addPeer({ host, port })
+  await waits(adding, 'a node with an added peer')
+  const watermark = join(location, 'quorum-level', 'watermark')
+  const json = (await readFile(watermark, 'utf8')).replace(/"hasPeers":false(.*)\n.*\n/, '"hasPeers":true$1')
+  await writeFile(watermark, `${json}\n${crc32c(Buffer.from(json)).toString(16).padStart(8, '0')}\n`)
+  await waits(start(), 'a member that is only dialled')
+  t.equal(logFile(), holdersLog, "the other process still has LevelDB's LOG")
 
   const replicator = start()
   const [listening, write] = [replicator.listen({ host, port }), replicator.db.put('key', 'value')]

@@ -1,17 +1,24 @@
 // In a browser, `lib/browser/busy-wait.ts` takes the place of this file.
+import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { secondsOf } from '../../base/errors.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Directory } from '../../store/files.ts'
+import type { Destroyer } from '../../store/leveldb/lock.ts'
+import { isLocked, lockFileOf, restoreInfoLog } from '../../store/leveldb/lock.ts'
 
 const RETRY_MS = 100
 
+type CodedError = Error & { code?: unknown }
+
 export interface BusyWaitHost {
+  readonly db: AnyLevel
   readonly env: Environment
-  readonly settings: Pick<Settings, 'busyTimeoutMs' | 'awaitsPort'>
+  readonly settings: Pick<Settings, 'busyTimeoutMs' | 'awaitsDirectory' | 'awaitsPort'>
   directory (): Directory | null
   isOpening (): boolean
+  hasAddedPeers (): boolean
   log (text: string): void
 }
 
@@ -21,22 +28,33 @@ export class BusyWait {
   waitingFor = ''
   readonly #host: BusyWaitHost
   #wasLocked = false
+  #listens = false
 
   constructor (host: BusyWaitHost) {
     this.#host = host
   }
 
-  /** Calls `open` again while another process has the lock of the store, until the timeout or `isCancelled`. */
+  /**
+   * Calls `open` again once no other process has the lock of the store, until the timeout or `isCancelled`. Only a
+   * service waits: a job may rely on the lock to refuse a second run.
+   */
   async open<Result> (open: () => Promise<Result>, isCancelled: () => boolean): Promise<Result> {
-    const isLocked = (error: Error & { code?: unknown }): boolean => {
-      // Waiting would not help a program that has opened one directory twice.
-      if (error.code !== 'LEVEL_LOCKED' || error.message.includes('already held by process')) return false
+    let refusal: Error | null = null
+    const attempt = async (): Promise<Result> => {
+      if (refusal !== null && await this.#isStillLocked(refusal)) throw refusal
+      return await open().catch(async (error: unknown) => {
+        if (isLockedByOther(error)) await this.#restoreLog(refusal = error)
+        throw error
+      })
+    }
+    const isBusy = async (error: CodedError): Promise<boolean> => {
+      if (!isLockedByOther(error) || (this.waitingFor === '' && !await this.#isService())) return false
       this.#wasLocked = true
       this.waitingFor = 'another process has the database open'
       return true
     }
     try {
-      const result = await this.#retry(open, isLocked, isCancelled, 'the database')
+      const result = await this.#retry(attempt, isBusy, isCancelled, 'the database')
       // A process that started meanwhile has deleted this one's claim on the directory.
       if (this.waitingFor !== '' && !isCancelled()) {
         await this.#host.directory()?.release()
@@ -51,15 +69,38 @@ export class BusyWait {
   /** Unless the options ask for it, a port is awaited only with the directory: else it is another program's. */
   listen<Result> (listen: () => Promise<Result>, isCancelled: () => boolean): Promise<Result> {
     const { settings, directory, isOpening } = this.#host
+    this.#listens = true
     const isBusy = (error: { code?: unknown }): boolean =>
       error.code === 'EADDRINUSE' && (settings.awaitsPort || this.#wasLocked || (isOpening() && directory() !== null))
     return this.#retry(listen, isBusy, isCancelled, settings.awaitsPort ? 'the port' : null)
   }
 
+  /** A member that is only dialled may show no sign of it before the database is open, but its directory knows. */
+  async #isService (): Promise<boolean> {
+    const { settings, directory, hasAddedPeers } = this.#host
+    return settings.awaitsDirectory || this.#listens || hasAddedPeers() ||
+      (await import('node:cluster')).default.isWorker ||
+      await directory()?.guard?.mayHavePeers() === true
+  }
+
+  /** False if the probe cannot tell, as without a temporary directory: then an attempt to open does. */
+  async #isStillLocked (refusal: Error): Promise<boolean> {
+    const lockFile = lockFileOf(refusal)
+    return lockFile !== null && await isLocked(lockFile, this.#host.db.constructor as Destroyer).catch(() => false)
+  }
+
+  async #restoreLog (refusal: Error): Promise<void> {
+    const lockFile = lockFileOf(refusal)
+    if (lockFile === null) return
+    await restoreInfoLog(lockFile).catch((error: Error) => {
+      this.#host.log(`LevelDB's LOG of the other process stays in LOG.old: ${error.message}`)
+    })
+  }
+
   /** `what` is named in the log; null: nothing is logged. */
   async #retry<Result> (
     attempt: () => Promise<Result>,
-    isBusy: (error: Error & { code?: unknown }) => boolean,
+    isBusy: (error: CodedError) => boolean | Promise<boolean>,
     isCancelled: () => boolean,
     what: string | null
   ): Promise<Result> {
@@ -69,7 +110,7 @@ export class BusyWait {
       try {
         return await attempt()
       } catch (error) {
-        if (!(error instanceof Error) || env.now() >= deadline || !isBusy(error)) throw error
+        if (!(error instanceof Error) || env.now() >= deadline || !await isBusy(error)) throw error
         if (isFirst && what !== null) {
           this.#host.log(`Another process has ${what}: waiting for up to ${secondsOf(busyTimeoutMs)} (busyTimeoutMs)`)
         }
@@ -78,4 +119,10 @@ export class BusyWait {
       }
     }
   }
+}
+
+/** Waiting would not help a program that has opened one directory twice. */
+function isLockedByOther (error: unknown): error is CodedError {
+  return error instanceof Error && (error as CodedError).code === 'LEVEL_LOCKED' &&
+    !error.message.includes('already held by process')
 }

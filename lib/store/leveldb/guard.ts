@@ -45,7 +45,7 @@ export class LevelDbGuard implements StoreGuard {
     this.#location = dirname(directory)
     this.#damagedPath = join(directory, 'damaged')
     this.#host = host
-    this.#watermark = new Watermark(join(directory, 'watermark'))
+    this.#watermark = new Watermark(directory)
     this.#checker = new TableChecker(this.#location)
     this.#transfers = new CheckedTransfers(this.#checker)
   }
@@ -70,10 +70,17 @@ export class LevelDbGuard implements StoreGuard {
   assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void {
     const lost = this.#watermark.findLost(identity, records)
     if (lost === null) return
+    if (this.#watermark.isOfReplacedFiles) {
+      return this.#host.onWarning(`LevelDB's files in ${this.#location} were replaced by an older copy, which is used`)
+    }
     throw new ReplicatorError(
       codes.logCorrupt,
       `The state of the replicator is damaged: its record '${lost}' is missing, or older than it was. ${damageRemedy}`
     )
+  }
+
+  mayHavePeers (): Promise<boolean> {
+    return this.#watermark.mayHavePeers()
   }
 
   onStarted (identity: { id: string, start: number }, records: KeptRecords): void {

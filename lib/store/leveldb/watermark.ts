@@ -1,4 +1,5 @@
-import { readFile, unlink, writeFile } from 'node:fs/promises'
+import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { KeptRecords } from '../store-guard.ts'
 import { unless } from '../system-files.ts'
@@ -15,7 +16,16 @@ interface Identity {
   readonly start: number
 }
 
-type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>>
+/** Identifies files in the file system, so that a copy differs from its original. */
+interface Origin {
+  /** The node's directory. */
+  readonly directory: string
+  /** LevelDB's `LOCK`, which is created with the database and never written. */
+  readonly lock: string
+}
+
+/** Release 0.4.0 wrote neither `origin` nor `hasPeers`. */
+type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>> & { origin?: Origin | undefined, hasPeers?: boolean }
 
 /**
  * A file beside the store that says which state records the store has held. LevelDB can lose a record without any
@@ -23,17 +33,40 @@ type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>>
  * durable, and is not synced: it may say too little, but never too much.
  */
 export class Watermark {
+  /** LevelDB's files were replaced after the loaded mark was written, as by a restore: it does not describe them. */
+  isOfReplacedFiles = false
+  readonly #directory: string
   readonly #path: string
   #mark: Mark | null = null
+  #origin: Origin | undefined
 
-  constructor (path: string) {
-    this.#path = path
+  /** `directory`: the node's own, inside that of the database. */
+  constructor (directory: string) {
+    this.#directory = directory
+    this.#path = join(directory, 'watermark')
   }
 
-  /** A file that is missing or fails its checksum says nothing. */
+  /** Call it once the store is open. */
   async load (): Promise<void> {
-    const [json = '', checksum] = (await unless(['ENOENT'], readFile(this.#path, 'utf8')) ?? '').split('\n')
-    this.#mark = checksum === checksumOf(json) ? JSON.parse(json) as Mark : null
+    this.#mark = await this.#read()
+    const [directory, lock, file] = await Promise.all(
+      [this.#directory, join(dirname(this.#directory), 'LOCK'), this.#path]
+        .map(path => unless(['ENOENT'], stat(path, { bigint: true })))
+    )
+    this.isOfReplacedFiles = false
+    this.#origin = directory && lock &&
+      { directory: `${directory.ino}`, lock: `${lock.ino}:${lock.mtimeNs}:${lock.birthtimeNs}` }
+    if (lock === undefined || file === undefined) return
+    const marked = this.#mark?.origin
+    // A mark that was copied together with the store still describes it.
+    this.isOfReplacedFiles = marked === undefined
+      ? lock.ctimeNs > file.ctimeNs
+      : marked.directory === this.#origin?.directory && marked.lock !== this.#origin.lock
+  }
+
+  async mayHavePeers (): Promise<boolean> {
+    const mark = await this.#read()
+    return mark !== null && mark.hasPeers !== false
   }
 
   /** The name of a record that is missing from the store, or older than it was; null if there is none. */
@@ -46,7 +79,7 @@ export class Watermark {
   }
 
   begin ({ id, start }: Identity): void {
-    this.#mark = { id, start }
+    this.#mark = { id, start, origin: this.#origin, hasPeers: false }
   }
 
   /** Returns whether there is something to save. */
@@ -57,6 +90,7 @@ export class Watermark {
       const record = durable[name]
       if (record !== null) mark[name] = { cluster: record.cluster, epoch: record.epoch }
     }
+    if (durable.view !== null) mark.hasPeers = durable.view.members.length > 1
     return records.some(name => durable[name] !== null)
   }
 
@@ -68,6 +102,12 @@ export class Watermark {
   async remove (): Promise<void> {
     this.#mark = null
     await unless(['ENOENT'], unlink(this.#path))
+  }
+
+  /** A file that is missing or fails its checksum says nothing. */
+  async #read (): Promise<Mark | null> {
+    const [json = '', checksum] = (await unless(['ENOENT'], readFile(this.#path, 'utf8')) ?? '').split('\n')
+    return checksum === checksumOf(json) ? JSON.parse(json) as Mark : null
   }
 }
 

@@ -1,6 +1,7 @@
 /** One node on a real LevelDB directory, whose files are damaged before it starts or while it runs. */
-import { existsSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, existsSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -10,6 +11,7 @@ import { intercept } from '../../../../lib/database/intercept.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { readChunk } from '../../../../lib/store/copy.ts'
 import { acceptedKey, viewKey, vowKey } from '../../../../lib/store/layout.ts'
+import { crc32c } from '../../../../lib/wire/crc32c.ts'
 import { defer, errorCode, tempDirectory } from '../../../support/toolkit.ts'
 import { DelayingGate } from '../../database/delaying-gate.ts'
 import {
@@ -243,6 +245,42 @@ test('a damaged watermark, or that of an earlier database, stops nothing', { tim
   await first.db.close()
   await ClassicLevel.destroy(location)
   t.equal(await failureOf(start(t, location)), 'ready')
+})
+
+for (const release of ['this release', '0.4.0']) {
+  test(`a restored copy of LevelDB's files opens beside a watermark of ${release}`, { timeout }, async t => {
+    const [location, copy] = [await stopped(t, { log: 'store' }), await tempDirectory(t)]
+    cpSync(location, copy, { recursive: true, filter: path => basename(path) !== 'quorum-level' })
+    const later = start(t, location, { log: 'store' })
+    await later.db.put('k007', 'later')
+    await later.db.close()
+    if (release === '0.4.0') {
+      const path = join(location, 'quorum-level', 'watermark')
+      const { origin, hasPeers, ...mark } = JSON.parse(readFileSync(path, 'utf8').split('\n')[0] as string)
+      const json = JSON.stringify(mark)
+      writeFileSync(path, `${json}\n${crc32c(Buffer.from(json)).toString(16).padStart(8, '0')}\n`)
+      // The times of files are coarse.
+      await sleep(20)
+    }
+    await ClassicLevel.destroy(location)
+    cpSync(copy, location, { recursive: true, preserveTimestamps: true })
+    const restored = start(t, location, { log: 'store' })
+    t.equal(await restored.db.get('k007'), valueOf('k007'))
+    t.match(restored.warnings.join(), /replaced by an older copy/)
+    await restored.db.close()
+    truncateSync(filesIn(location, WRITE_AHEAD_LOG)[0] as string, 0)
+    t.match(await failureOf(start(t, location, { log: 'store' })), /^LEVEL_LOG_CORRUPT/, 'and is protected again')
+  })
+}
+
+test('a watermark that was copied with its store still protects it', { timeout }, async t => {
+  const [location, copy] = [await stopped(t), await tempDirectory(t)]
+  const { db, replicator } = start(t, location)
+  await replicator.ready()
+  await db.close()
+  cpSync(location, copy, { recursive: true })
+  truncateSync(filesIn(copy, WRITE_AHEAD_LOG)[0] as string, 0)
+  t.match(await failureOf(start(t, copy)), /^LEVEL_LOG_CORRUPT: .* record 'identity' is missing, or older/)
 })
 
 test("writes that LevelDB's log has lost are repeated, with a warning", { timeout }, async t => {
