@@ -28,9 +28,13 @@ const transactions = {
   'transaction, heap in use': /LEVEL_TOO_LARGE.*heap of 64 MiB/
 }
 
-test('with a heap of 256 MB, a limit is checked before the memory is spent', { timeout }, t => check(t, 256, cases))
+test('with a heap of 256 MB, a limit is checked before the memory is spent', { timeout }, async t => {
+  await check(t, 256, cases)
+})
 
-test('a transaction is refused only if it does not fit into the heap', { timeout }, t => check(t, 64, transactions))
+test('a transaction is refused only if it does not fit into the heap', { timeout }, async t => {
+  await check(t, 64, transactions)
+})
 
 async function check (t: Test, heapMib: number, cases: Record<string, RegExp>): Promise<void> {
   const script = join(bundle({ program: 'test/support/small-heap-process.ts' }), 'program.js')

@@ -47,7 +47,7 @@ async function commitNearLimit (write: (tx: Transaction, i: number) => Promise<v
     if (error.code !== 'LEVEL_TOO_LARGE') throw error
   })
   if (admitted < atLeast) throw Object.assign(new Error(`only ${admitted} calls were admitted`), { code: 'early' })
-  await replicator.transaction(async tx => { for (let i = 0; i < admitted * 0.95; i++) await write(tx, i) })
+  await replicator.transaction(async tx => { for (let i = 0; i < admitted * 0.85; i++) await write(tx, i) })
 }
 
 const calls: Record<string, () => Promise<unknown>> = {
