@@ -2,7 +2,7 @@
 import test from 'tape'
 import type { Test } from 'tape'
 import type { SyncProgress } from '../../index.ts'
-import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'
+import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../../lib/core/model/level.ts'
 import { version as thisVersion } from '../../lib/base/version.ts'
 import { Random } from '../support/check/random.ts'
 import { assertEqualDigests, audit } from '../support/cluster/audit.ts'
@@ -90,7 +90,9 @@ for (const release of releases) {
     t.deepEqual([await b.call('get', 'key'), (await a.call('stats')).level], ['value', release.level])
   })
 
-  test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout }, async (t) => {
+  // Where no level rises, CI takes only the newest release.
+  const skip = isRest && !rises && release !== releases.at(-1)
+  test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout, skip }, async (t) => {
     const { cluster, load } = await released(t, old)
     const [first, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
     for (const node of [first, second]) {
@@ -139,6 +141,7 @@ for (const release of releases) {
       t.equal(await a.call('get', observer.name), value, `${observer.name}: ${value}`)
     }
 
+    const bulks = [{ first: 0, count: 600, bytes: 4096 }]
     const newObserver = await observe('new-observer')
     await writeOn(newObserver, 'at old members')
     await copy(c, 0)
@@ -161,6 +164,15 @@ for (const release of releases) {
       await writeOn(oldObserver, 'at new members')
       const { level, heldBackBy } = await a.call('stats')
       t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: [] }, 'a plain upgrade changes no level')
+    }
+    // Without a higher level, nothing shuts this release out.
+    if (release.level === NEWEST_LEVEL) {
+      await load.stop()
+      assertOthersWentOn(t, load)
+      await audit(t, cluster, load, { bulks })
+      return
+    }
+    if (!rises) {
       await restart(b, old)
       b.config.replicator.level = release.level + 1
       await restart(b)
@@ -182,6 +194,6 @@ for (const release of releases) {
     await b.kill()
     await b.start()
     await cluster.whenLive(['b'], a)
-    await audit(t, cluster, load, { bulks: [{ first: 0, count: 600, bytes: 4096 }] })
+    await audit(t, cluster, load, { bulks })
   })
 }

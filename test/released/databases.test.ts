@@ -1,13 +1,17 @@
 /** Databases that the releases have left, killed in the middle of something. `test/support/make-released.ts` has made them. */
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { ExpiringFacts } from '../support/released-fixtures.ts'
 import { LONG_TTL_MS, unpack, whenGone } from '../support/released-fixtures.ts'
 import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'
+import { viewKey } from '../../lib/store/layout.ts'
 import type { Release } from '../support/releases.ts'
 import { releases } from '../support/releases.ts'
 import type { Scene, SceneNode } from '../support/scene.ts'
+import { errorCode } from '../support/toolkit.ts'
 
 const timeout = 120_000
 
@@ -118,5 +122,25 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
         t.equal(await node.db.get('stock'), 'second', 'a transaction that is called again has no effect')
       }
     }, settle)
+  })
+}
+
+for (const release of releases.filter(({ level }) => level >= 4)) {
+  test(`databases of ${release.name}: a scrub compares the members, and finds no damage`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'archiving')
+    const [a] = await scene.startAll() as [SceneNode]
+    const { complete, keys, damagedKeys, disputedKeys } = await a.scrub()
+    t.deepEqual([complete, keys > 0, damagedKeys, disputedKeys], [true, true, 0, 0])
+  })
+
+  test(`databases of ${release.name}: the watermark shows that the store has lost a record`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'adapters')
+    const db = new ClassicLevel<Uint8Array, Uint8Array>(join(scene.directory, 'a'), { keyEncoding: 'view' })
+    await db.del(viewKey)
+    await db.close()
+    const a = scene.start('a')
+    a.on('error', () => {})
+    t.equal(await errorCode(a.ready()), 'LEVEL_LOG_CORRUPT')
+    t.match(String(a.stats().lastError), /its record 'view' is missing/)
   })
 }

@@ -5,10 +5,11 @@ import type { Test } from 'tape'
 import { Replicator } from '../../index.ts'
 import { exchange } from '../../lib/add-ons/exchange/index.ts'
 import type { ConflictFacts } from '../support/released-add-ons.ts'
-import { conflictsOf, exchangeOf, flushInTurn, startExchanges } from '../support/released-add-ons.ts'
+import { conflictsOf, exchangeOf, flushInTurn, startExchanges, typesOf } from '../support/released-add-ons.ts'
 import { archives, LONG_TTL_MS, unpack } from '../support/released-fixtures.ts'
 import { releases } from '../support/releases.ts'
 import type { Database, SceneNode } from '../support/scene.ts'
+import { errorCode } from '../support/toolkit.ts'
 
 const timeout = 120_000
 const inFolder = { adopted: 'lisbon', both: 'oslo', lasting: 'lisbon', unread: 'lisbon' }
@@ -62,5 +63,31 @@ for (const release of releases.filter(({ level }) => level >= 3)) {
       t.deepEqual(await node.db.iterator().all(), [['both', 'f'], ...written], `${name} has the writes of both`)
       t.deepEqual([await conflictsOf(exchangeOf(node))], facts.conflicts, 'and the conflict')
     }
+  })
+}
+
+for (const release of releases.filter(({ level }) => level >= 4)) {
+  test(`counters and sets of ${release.name}: they go on where they were killed`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'counting')
+    const read = async (node: SceneNode): Promise<unknown> => {
+      const { likes, tags } = typesOf(node)
+      return [await likes.get('größer'), await tags.values('größer')]
+    }
+    const [e] = await scene.startAll(['e']) as [SceneNode]
+    t.deepEqual(await read(e), [3, ['deleted later', 'kept']], 'what had arrived')
+
+    const [f] = await scene.startAll(['f']) as [SceneNode]
+    await typesOf(e).likes.increment('größer', 100)
+    await typesOf(e).tags.add('größer', 'new')
+    await flushInTurn([exchangeOf(f)], [exchangeOf(e)])
+    for (const [name, node] of scene.nodes) t.deepEqual(await read(node), [113, ['kept', 'new', 'unsent']], `${name} has all`)
+  })
+
+  test(`eventual nodes of ${release.name}: what was confirmed stays confirmed`, { timeout }, async (t) => {
+    const { scene } = unpack(t, release, 'counting')
+    const [e] = await scene.startAll(['e']) as [SceneNode]
+    await exchangeOf(e).flush()
+    await e.db.put('new', 'e')
+    t.equal(await errorCode(exchangeOf(e).flush({ timeoutMs: 300 })), 'LEVEL_TIMEOUT', 'only a new write needs another node')
   })
 }

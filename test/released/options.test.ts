@@ -1,16 +1,18 @@
-import { readFileSync } from 'node:fs'
 import { mock } from 'node:test'
 import { inspect } from 'node:util'
 import test from 'tape'
 import type { Outcomes } from '../support/option-outcomes.ts'
 import { ARGUMENT, optionCalls, outcomesOf, probes } from '../support/option-outcomes.ts'
+import { readFixture } from '../support/released-fixtures.ts'
+import { releases } from '../support/releases.ts'
 
 const timeout = 180_000
 
-/** Recorded with the code of 0.3.0. */
-const released = JSON.parse(readFileSync('test/fixtures/option-outcomes.json', 'utf8')) as Outcomes
+/** Oldest first, each recorded with the code of its release. */
+const recorded = releases.filter(({ level }) => level >= 3)
+  .map(release => ({ release, released: readFixture<Outcomes>(release, 'options') }))
 
-test('each option accepts the values of 0.3.0, and refuses others with the same class', { timeout }, async (t) => {
+test('each option accepts the values of the releases, and refuses others with the same class', { timeout }, async (t) => {
   const warn = mock.method(console, 'warn', () => {})
   const { calls, close } = await optionCalls('.')
   t.teardown(async () => {
@@ -18,13 +20,16 @@ test('each option accepts the values of 0.3.0, and refuses others with the same 
     await close()
   })
   const outcomes = await outcomesOf(calls)
-  const differences = Object.entries(released).flatMap(([call, rows]) =>
-    Object.entries(rows).flatMap(([name, row]) => probes.flatMap((probe, i) => {
-      const now = outcomes[call]?.[name]?.[i]
-      return now === row[i] ? [] : [`${call}, ${name}: ${inspect(probe)} was ${row[i]}, is ${now}`]
-    })))
-  // An empty array has no wrong option in it, and most calls have always taken it.
-  t.deepEqual(differences, ['task', 'removePeer', 'release'].map(call => `${call}, ${ARGUMENT}: [] was T, is .`))
+  for (const { release, released } of recorded) {
+    const differences = Object.entries(released).flatMap(([call, rows]) =>
+      Object.entries(rows).flatMap(([name, row]) => probes.flatMap((probe, i) => {
+        const now = outcomes[call]?.[name]?.[i]
+        return now === row[i] ? [] : [`${call}, ${name}: ${inspect(probe)} was ${row[i]}, is ${now}`]
+      })))
+    // An empty array has no wrong option in it, and most calls have always taken it.
+    const widened = release.name === '0.3.0' ? ['task', 'removePeer', 'release'] : []
+    t.deepEqual(differences, widened.map(call => `${call}, ${ARGUMENT}: [] was T, is .`), release.name)
+  }
 })
 
 test('each call names the option that a misspelt one resembles', { timeout }, async (t) => {
@@ -49,7 +54,7 @@ test('each call names the option that a misspelt one resembles', { timeout }, as
     } catch (error) {
       if (error instanceof TypeError) thrown = error.message
     }
-    const wasIgnored = released[call]?.['unknown']?.startsWith('.') === true
+    const wasIgnored = recorded.some(({ released }) => released[call]?.['unknown']?.startsWith('.'))
     t.equal(thrown === '', wasIgnored, `${call} ${wasIgnored ? 'warns' : 'throws'}`)
     t.match(wasIgnored ? warnings.join() : thrown, new RegExp(`'${misspelt}'.*: did you mean '${meant}'\\?`), call)
   }

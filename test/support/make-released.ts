@@ -14,6 +14,7 @@ import { ClassicLevel } from 'classic-level'
 import { listDeclared } from './declared-surface.ts'
 import { importEntry } from './entry-points.ts'
 import { observeSurface } from './observed-surface.ts'
+import { optionCalls, outcomesOf } from './option-outcomes.ts'
 import { releasedSource } from './released.ts'
 import { scenes, scenesOf } from './released-scenes.ts'
 import type { Release } from './releases.ts'
@@ -43,7 +44,7 @@ async function makeScene (release: Release, name: SceneName): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'quorum-level-'))
   const { signal } = spawnSync(process.execPath, ['--import', 'tsx', import.meta.filename, release.name, name, directory], { stdio: 'inherit' })
   if (signal !== 'SIGKILL') throw new Error(`${name}: it should have been killed`)
-  const found = await look(release, directory, name === 'sublevel' ? [] : Object.keys(casts[name]))
+  const found = await look(release, directory, name === 'sublevel' || name === 'autopilot' ? [] : Object.keys(casts[name]))
   console.log([`${release.name} ${name}`, ...found].join('\n  '))
   if (name === 'joining' && !found.some((line) => line.endsWith('accepted a view of 4, installed one of 3'))) {
     rmSync(directory, { recursive: true })
@@ -69,6 +70,11 @@ async function makeMissing (release: Release): Promise<void> {
   for (const name of scenesOf(release)) if (lacks(name)) await makeScene(release, name)
   if (lacks('declared')) writeJson(fixturePath(release, 'declared.json'), listDeclared(root))
   if (lacks('observed')) writeJson(fixturePath(release, 'observed.json'), await observeSurface(root))
+  if (release.level >= 3 && lacks('options')) {
+    const { calls, close } = await optionCalls(root)
+    writeJson(fixturePath(release, 'options.json'), await outcomesOf(calls))
+    await close()
+  }
 }
 
 // With arguments, this is the child process that runs one scene.

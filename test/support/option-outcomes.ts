@@ -1,12 +1,7 @@
-/**
- * Gives every option of the public calls a series of values, and notes which are accepted. To record a source tree:
- *
- *     node --import tsx test/support/option-outcomes.ts <root> > outcomes.json
- */
+/** Gives every option of the public calls a series of values, and notes which are accepted. `make-released.ts` records that. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { MemoryLevel } from 'memory-level'
 import { importEntry } from './entry-points.ts'
 
@@ -61,8 +56,13 @@ export async function optionCalls (
       names: 'host port peers minConsensus consistency failAfter transport secret durability reads writeTimeoutMs ' +
         'readTimeoutMs drainTimeoutMs failureTimeoutMs queueMax queueBytesMax writeBytesMax keyBytesMax ' +
         'valueBytesMax logBytesMax log observersMax traceMax name role sublevel cluster founders overwrite replaces ' +
-        'coordinator level schema logger',
+        'coordinator level schema logger autopilot busyTimeoutMs demotion scrubIntervalMs scrubBytesPerSecond',
       run: options => api.Replicator(new MemoryLevel(), options).close()
+    },
+    autopilot: {
+      names: 'members deadAfterMs',
+      required: { members: 3 },
+      run: autopilot => api.Replicator(new MemoryLevel(), { name: 'a', host: 'a', port: 3000, autopilot }).close()
     },
     put: { names: writeNames, run: options => db.put('w', 'v', options) },
     del: { names: writeNames, run: options => db.del('w', options) },
@@ -76,6 +76,7 @@ export async function optionCalls (
     timeLeft: { names: 'db sublevel', run: options => replicator.timeLeft('k', options) },
     changes: { names: 'live signal', run: options => replicator.changes(options).return() },
     task: { names: 'readOnly', run: options => replicator.task(() => {}, options) },
+    scrub: { names: 'signal', run: options => replicator.scrub(options) },
     removePeer: { names: 'force', run: options => replicator.removePeer('nobody', options) },
     release: { names: 'purge force', run: options => withNode(node => node.release(options))() },
     lock: { names: 'queue signal', run: async options => (await api.acquire(replicator, 'l', options)).release() },
@@ -124,12 +125,12 @@ export async function optionCalls (
       run: options => api.live(replicator, options).close()
     },
     monitor: { names: 'path others archive registry database adminToken', run: options => api.monitor(replicator, options) },
-    KeyvStore: { names: 'name', run: options => new api.KeyvStore(replicator, options) },
+    KeyvStore: { names: 'name failFastAfterMs', run: options => new api.KeyvStore(replicator, options) },
     SessionStore: {
-      names: 'session name ttlMs touchAfterMs timeoutMs',
+      names: 'session name ttlMs touchAfterMs timeoutMs failFastAfterMs',
       run: options => new api.SessionStore(replicator, options)
     },
-    RateLimitStore: { names: 'name timeoutMs', run: options => new api.RateLimitStore(replicator, options) },
+    RateLimitStore: { names: 'name timeoutMs failFastAfterMs', run: options => new api.RateLimitStore(replicator, options) },
     webSocketTransport: { names: 'url WebSocket', required: { WebSocket: class {} }, run: api.webSocketTransport }
   }
   return {
@@ -159,10 +160,4 @@ export async function outcomesOf (calls: Record<string, OptionCall>): Promise<Ou
     }
   }
   return outcomes
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { calls, close } = await optionCalls(process.argv[2] ?? '.')
-  console.log(JSON.stringify(await outcomesOf(calls), null, 1))
-  await close()
 }

@@ -38,6 +38,14 @@ export function exchangeOf (node: SceneNode): Exchange<string, string> {
   return (node as SceneNode & { exchange: Exchange<string, string> }).exchange
 }
 
+type Site = Exchange<string, string>
+
+/** The counters and sets of an eventual node. */
+export function typesOf (node: SceneNode): { likes: ReturnType<Site['counters']>, tags: ReturnType<Site['sets']> } {
+  const site = exchangeOf(node)
+  return { likes: site.counters(node.db.sublevel('likes')), tags: site.sets(node.db.sublevel('tags')) }
+}
+
 export async function flushInTurn (...sites: Array<Array<Pick<Exchange<string, string>, 'flush'>>>): Promise<void> {
   for (const exchanges of sites) await Promise.all(exchanges.map((one) => one.flush()))
 }

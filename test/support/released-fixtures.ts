@@ -21,6 +21,13 @@ export interface ExpiringFacts {
   tokens: Record<string, number>
 }
 
+export interface AutopilotFacts {
+  /** The id that each node had last. */
+  ids: Record<string, string>
+  /** The `autopilot/state.json` of each node. */
+  states: Record<string, { cluster: string, id: string, repairedAt: number | null, expulsions: object[] }>
+}
+
 export interface FeedRange { sublevel?: string, gte?: string, lt?: string }
 export type FeedItem = Changed<string, string> | Piece<string, string>
 

@@ -1,5 +1,6 @@
 /** What a release does to leave its fixtures. Each scene ends with SIGKILL, in the middle of something. */
 import assert from 'node:assert/strict'
+import fs from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { format } from 'node:util'
@@ -11,10 +12,12 @@ import { importEntry } from './entry-points.ts'
 import type { Package } from './packages.ts'
 import type { ConflictFacts, MirroringFacts } from './released-add-ons.ts'
 import {
-  adapterKeys, conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror
+  adapterKeys, conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror, typesOf
 } from './released-add-ons.ts'
-import type { ArchivingFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
+import type { ArchivingFacts, AutopilotFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
 import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
+import type { DownloadingFacts, UploadingFacts } from './released-transfers.ts'
+import { countRecords, limitedFolder, LimitedLink, PIECES, startSite, whenStored, writeLarge } from './released-transfers.ts'
 import type { Release } from './releases.ts'
 import type { Scene, SceneName, SceneNode } from './scene.ts'
 
@@ -258,6 +261,94 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     await sessions.set('destroyed', { cookie: { path: '/' } })
     await sessions.destroy('destroyed')
     scene.die(a)
+  },
+
+  /** An operator has removed d, and c has replaced its damaged data. b is in the middle of moving its own aside. */
+  async autopilot (scene) {
+    const [a] = await scene.startAll(['a', 'b', 'c']) as [SceneNode]
+    const [d] = await scene.startAll(['d']) as [SceneNode]
+    const read = (name: string): AutopilotFacts['states'][string] => {
+      return JSON.parse(fs.readFileSync(join(scene.directory, name, 'autopilot/state.json'), 'utf8'))
+    }
+    const damage = async (name: string): Promise<void> => {
+      await scene.close(name)
+      fs.writeFileSync(join(scene.directory, name, 'CURRENT'), 'damaged')
+    }
+    await scene.write('d', d, 10)
+    await a.removePeer('d')
+    while (read('d').expulsions.length === 0) await delay(20)
+    await damage('c')
+    const [c] = await scene.startAll(['c']) as [SceneNode]
+    await scene.write('c', c, 10)
+    const ids = Object.fromEntries([...scene.nodes].map(([name, node]) => [name, node.stats().id]))
+
+    await damage('b')
+    const { rename } = fs.promises
+    fs.promises.rename = async (from, to) => {
+      await rename(from, to)
+      if (!String(to).includes('damaged.partial')) return
+      const states = Object.fromEntries(Object.keys(ids).map((name) => [name, read(name)]))
+      scene.die(a, { ids, states } satisfies AutopilotFacts)
+    }
+    scene.start('b')
+  },
+
+  /** Two eventual nodes share a counter and a set. All that e wrote is confirmed; f has changed both since. */
+  async counting (scene) {
+    const [e, f] = await scene.startAll() as [SceneNode, SceneNode]
+    const [one, other] = [typesOf(e), typesOf(f)]
+    await one.likes.increment('größer', 5)
+    await other.likes.increment('größer', -2)
+    for (const element of ['kept', 'deleted', 'deleted later']) await one.tags.add('größer', element)
+    await exchangeOf(e).flush()
+    await other.tags.delete('größer', 'deleted')
+    await flushInTurn([exchangeOf(f)], [exchangeOf(e)])
+    await whenStored(e, 'c', 2)
+    scene.wires.hold()
+    await other.likes.increment('größer', 10)
+    await other.tags.delete('größer', 'deleted later')
+    await other.tags.add('größer', 'unsent')
+    scene.die(e)
+  },
+
+  /** The upload of a large delta was interrupted twice, so the second attempt has copied it to the spool. */
+  async uploading (scene, root) {
+    const released = await importEntry<Package>(root, 'quorum-level/exchange')
+    const [x] = await scene.startAll() as [SceneNode]
+    const upload = async (): Promise<string[]> => {
+      const { folder, created } = limitedFolder(scene, 2)
+      const errors: Error[] = []
+      const site = startSite(released, x, { folder, intervalMs: 100, onError: (error) => { errors.push(error) } })
+      while (errors.length === 0) await delay(20)
+      await site.close()
+      return created
+    }
+    await writeLarge(x, 'x')
+    await upload()
+    const pieces = await upload()
+    assert.equal(await countRecords(x, 'u'), PIECES + 1, 'the spool has the pieces and their header')
+    scene.die(x, { pieces } satisfies UploadingFacts)
+  },
+
+  /** x has parked two pieces of a delta of y. Its inbox has four pieces of a delta of z, in two segments. */
+  async downloading (scene, root) {
+    const released = await importEntry<Package>(root, 'quorum-level/exchange')
+    const [x, y, z] = await scene.startAll() as [SceneNode, SceneNode, SceneNode]
+    for (const [name, node] of Object.entries({ y, z })) await writeLarge(node, name)
+    // The links fail on purpose.
+    const onError = (): void => {}
+    for (const [i, node] of [y, z, z].entries()) {
+      await node.db.put(`${node.stats().name}-note`, String(i))
+      const sender = startSite(released, node, { onError })
+      const link = new LimitedLink(sender, 2)
+      const receiver = startSite(released, x, { ...link.options, direction: 'pull', failureTimeoutMs: 60_000, onError })
+      await whenStored(x, 'p', 2 * (i + 1))
+      await Promise.all([sender.close(), receiver.close()])
+      // Another delta takes the inbox only after a pause.
+      if (node === y) await delay(7000)
+    }
+    assert.deepEqual([await countRecords(x, 'p'), await countRecords(x, 'g')], [6, 2], 'pieces, and headers of segments')
+    scene.die(x, { time: Date.now() } satisfies DownloadingFacts)
   }
 }
 
@@ -265,7 +356,8 @@ export function scenesOf ({ level }: Release): SceneName[] {
   const byLevel: SceneName[][] = [
     ['writing', 'copying', 'joining', 'sublevel'],
     ['expiring', 'following', 'archiving'],
-    ['exchanging', 'eventual', 'mirroring', 'adapters']
+    ['exchanging', 'eventual', 'mirroring', 'adapters'],
+    ['autopilot', 'counting', 'uploading', 'downloading']
   ]
   return byLevel.slice(0, level).flat()
 }

@@ -7,7 +7,8 @@ export interface Release {
   readonly version: string
   /**
    * Its newest protocol level. Level 2 came with transactions, TTL and ephemeral keys, locks, change feeds and
-   * archives; level 3 with exchanges, eventual nodes, live copies, the adapters and the admin commands.
+   * archives; level 3 with exchanges, eventual nodes, live copies, the adapters and the admin commands; level 4 with scrubs,
+   * autopilot, the watermark, counters and sets, and deltas that continue after a restart.
    */
   readonly level: number
 }
@@ -16,7 +17,8 @@ export interface Release {
 export const releases: readonly Release[] = [
   { name: '0.1.0', commit: '5ec66da2bba9668de270c83db647dc68eea58399', version: '0.1.0', level: 1 },
   { name: '0.2.0', commit: '9eaaaaf573b87b822430d5d255b72309ab4cf3c0', version: '0.1.0', level: 2 },
-  { name: '0.3.0', commit: '4a8b79d5aa5ec4f7925053ccf3830d6d8cc3faf6', version: '0.3.0', level: 3 }
+  { name: '0.3.0', commit: '4a8b79d5aa5ec4f7925053ccf3830d6d8cc3faf6', version: '0.3.0', level: 3 },
+  { name: '0.4.0', commit: '950fe5000bd102d212ff70e53fbce250e8317c9c', version: '0.4.0', level: 4 }
 ]
 
 export function releaseNamed (name: string): Release {

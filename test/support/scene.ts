@@ -28,6 +28,8 @@ const keepsLittle = { ...member, logBytesMax: 65_536 }
 /** One node with its log in files, and one with its log in the store. */
 const pair = { a: { ...patience, peers: peersOf('b') }, b: { ...patience, peers: peersOf('a'), log: 'store' } } satisfies Cast
 const trio = { a: member, b: { ...member, log: 'store' }, c: member } satisfies Cast
+const eventual = { e: { consistency: 'eventual' }, f: { consistency: 'eventual', peers: peersOf('e') } } satisfies Cast
+const piloted = { ...patience, failureTimeoutMs: 5000, peers: member.peers, autopilot: { members: 3 } }
 
 export const casts = {
   writing: {
@@ -45,9 +47,14 @@ export const casts = {
   archiving: trio,
   /** Two sites: the pair, and x alone. */
   exchanging: { ...pair, x: patience },
-  eventual: { e: { consistency: 'eventual' }, f: { consistency: 'eventual', peers: peersOf('e') } },
+  eventual,
   mirroring: pair,
-  adapters: pair
+  adapters: pair,
+  autopilot: { a: piloted, b: piloted, c: piloted, d: piloted },
+  counting: eventual,
+  uploading: { x: patience },
+  /** Three sites. */
+  downloading: { x: patience, y: patience, z: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -10,9 +11,10 @@ import { serve } from '../../support/observed-surface.ts'
 import type { Package } from '../../support/packages.ts'
 import { currentPackage, releasedCommand, releasedPackage } from '../../support/packages.ts'
 import {
-  conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror
+  conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror, typesOf
 } from '../../support/released-add-ons.ts'
 import { archives, userEntries } from '../../support/released-fixtures.ts'
+import { countRecords, largeEntries, LimitedLink, PIECES, startSite, whenStored, writeLarge } from '../../support/released-transfers.ts'
 import type { Release } from '../../support/releases.ts'
 import { releases } from '../../support/releases.ts'
 import { runCommand } from '../../support/run-command.ts'
@@ -183,6 +185,66 @@ for (const release of releases.filter(({ level }) => level >= 3)) {
       await lock.release()
     }
   })
+}
+
+for (const release of releases.filter(({ level }) => level >= 4)) {
+  test(`beside ${release.name}: counters and sets converge`, { timeout }, async (t) => {
+    const { sides } = await start(t, release, casts.eventual, ['e'])
+    const flush = (): Promise<void> => flushInTurn(...sides.map(({ node }) => [exchangeOf(node)]))
+    for (const { name, node } of sides) {
+      await typesOf(node).likes.increment('n', 2)
+      for (const element of [name, `not ${name}`]) await typesOf(node).tags.add('set', element)
+    }
+    await flush()
+    for (const [i, { node }] of sides.entries()) await typesOf(node).tags.delete('set', `not ${sides[1 - i]?.name}`)
+    await flush()
+    for (const { name, node } of sides) {
+      const { likes, tags } = typesOf(node)
+      t.deepEqual([await likes.get('n'), await tags.values('set')], [4, [release.name, 'this version']], name)
+    }
+  })
+
+  for (const old of ['x', 'y']) {
+    test(`beside ${release.name} on ${old}: a large delta continues after both sites have restarted`, { timeout }, async (t) => {
+      const { sides } = await start(t, release, { x: casts.downloading.x, y: casts.downloading.y }, [old])
+      const [x, y] = sides as [Side, Side]
+      await writeLarge(y.node, 'y')
+      for (const piecesMax of [2, Infinity]) {
+        // The first link fails on purpose.
+        const onError = piecesMax === Infinity ? t.error : (): void => {}
+        const sender = startSite(y.lib, y.node, { onError: () => {} })
+        const link = new LimitedLink(sender, piecesMax)
+        const receiver = startSite(x.lib, x.node, { ...link.options, onError })
+        await (piecesMax === Infinity ? receiver.flush() : whenStored(x.node, 'p', piecesMax))
+        t.equal(link.pieces, Math.min(piecesMax, PIECES - 2), 'each piece is sent once')
+        await receiver.close()
+        await sender.close()
+      }
+      t.ok(isDeepStrictEqual(await x.node.db.iterator().all(), largeEntries('y')), 'all has arrived')
+      t.equal(await countRecords(x.node, 'p'), 0, 'the inbox is empty')
+    })
+  }
+
+  for (const old of [['a', 'b'], ['c']]) {
+    test(`beside ${release.name} on ${old.join(' and ')}: scrubs and autopilot work across versions`, { timeout }, async (t) => {
+      const { a, b, c } = casts.autopilot
+      const { scene, sides } = await start(t, release, { a, b, c }, old)
+      const [first, , third] = sides as [Side, Side, Side]
+      await scene.write('a', first.node, 10)
+      for (const { name, node } of [first, third]) {
+        const { complete, keys, damagedKeys, disputedKeys } = await node.scrub()
+        t.deepEqual([complete, keys, damagedKeys, disputedKeys], [true, 10, 0, 0], `a scrub by ${name}`)
+      }
+
+      await scene.close('c')
+      writeFileSync(join(scene.directory, 'c/CURRENT'), 'damaged')
+      const repaired = scene.start('c', {}, third.lib.Replicator)
+      await repaired.ready()
+      const { autopilot, members } = repaired.stats()
+      t.deepEqual([autopilot?.actions['set-aside'], members.length], [1, 3], `a node of ${third.name} replaces its damaged data`)
+      t.equal(await repaired.db.get('a-9'), 'a-9')
+    })
+  }
 }
 
 test('a site of 0.3.0 relays counters, sets and revocations, and takes large deltas', { timeout }, async (t) => {

@@ -8,6 +8,7 @@ import { pauseAfter, underFailingMinority } from '../../sim/harness/failover.ts'
 import { pauseBound } from '../../sim/checkers/pauses.ts'
 import { releasedSource } from '../../support/released.ts'
 import { releases } from '../../support/releases.ts'
+import { isRest } from '../../support/tier.ts'
 
 interface Module { DatabaseReplicator: typeof DatabaseReplicator }
 
@@ -32,6 +33,8 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
 
   test(`with ${release.name}: under a failing minority, write pauses are bounded`, { timeout }, async (t) => {
     for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+      // CI takes one size of cluster for each release, in turn.
+      if (isRest && seed % 2 !== releases.indexOf(release) % 2) continue
       t.equal(await underFailingMinority({ seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs, downgrade }), null, `seed ${seed}`)
     }
   })
