@@ -17,7 +17,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/prompt': 100,
   'cluster/service': 60,
   'cluster/tour': 30,
-  'cluster/upgrade': 220,
+  'cluster/upgrade': 260,
   fuzz: 10,
   interop: 5,
   'interop/prometheus': 45,

@@ -21,7 +21,7 @@ for (const release of releases.filter(({ level }) => level >= 4)) {
     const moved = [...list('b'), ...list('b/autopilot/damaged.partial')].filter((name) => /^(CURRENT|MANIFEST|\d)/.test(name))
 
     const [a, b, c] = await scene.startAll(['a', 'b', 'c']) as [SceneNode, SceneNode, SceneNode]
-    t.deepEqual([a, b, c].map((node) => node.stats().cluster), [facts.cluster, facts.cluster, facts.cluster], 'the same cluster')
+    t.deepEqual([a, b, c].map((node) => node.stats().cluster), Array(3).fill(scene.facts.cluster), 'the same cluster')
     t.deepEqual([a.stats().id, b.stats().id === facts.ids.b, c.stats().id], [facts.ids.a, false, facts.ids.c], 'only b is a new node')
     t.deepEqual(await b.db.getMany(['c-9', 'd-9']), ['c-9', 'd-9'], 'it has a new copy')
     t.deepEqual(moved.filter((name) => !list('b/autopilot/damaged').includes(name)), [], `all its ${moved.length} old files are set aside`)

@@ -17,9 +17,12 @@ const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 2)
 const FROM = Number(process.env.FAILOVER_FROM ?? 1)
 const failureTimeoutMs = 1000
 
-for (const release of releases.filter(({ level }) => level >= 2)) {
-  const source = releasedSource(release)
-  const released = await import(pathToFileURL(join(source, 'lib/replicator.ts')).href) as Module
+// All are loaded first: tape ends as soon as the tests that it knows have ended.
+const loaded = await Promise.all(releases.filter(({ level }) => level >= 2).map(async (release) => {
+  return { release, released: await import(pathToFileURL(join(releasedSource(release), 'lib/replicator.ts')).href) as Module }
+}))
+
+for (const { release, released } of loaded) {
   const downgrade = (machine: SimMachine): void => { machine.program = released.DatabaseReplicator }
 
   test(`with ${release.name}: the others go on after a kill`, { timeout }, async (t) => {
