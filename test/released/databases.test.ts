@@ -1,4 +1,5 @@
 /** Databases that the releases have left, killed in the middle of something. `test/support/make-released.ts` has made them. */
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
@@ -138,6 +139,9 @@ for (const release of releases.filter(({ level }) => level >= 4)) {
     const db = new ClassicLevel<Uint8Array, Uint8Array>(join(scene.directory, 'a'), { keyEncoding: 'view' })
     await db.del(viewKey)
     await db.close()
+    // Fixtures have no LOCK. One that is newer than the watermark would mean that the store was restored from a copy.
+    const watermark = join(scene.directory, 'a/quorum-level/watermark')
+    writeFileSync(watermark, readFileSync(watermark))
     const a = scene.start('a')
     a.on('error', () => {})
     t.equal(await errorCode(a.ready()), 'LEVEL_LOG_CORRUPT')
