@@ -4,6 +4,7 @@ import type * as discovery from '../net/links/discovery.ts'
 /** Finds no peers: pages cannot look up names. */
 export class Discovery implements Pick<discovery.Discovery, keyof discovery.Discovery> {
   readonly missing: string[] = []
+  readonly unanswered = 0
   readonly start: () => void
 
   constructor (...[,, names, { onError }]: ConstructorParameters<typeof discovery.Discovery>) {

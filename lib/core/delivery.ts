@@ -55,7 +55,7 @@ export class Delivery {
         agreement.onRise(from, message.level)
         break
       case 'autopilot':
-        agreement.autopilot?.onAutopilot(from, message)
+        agreement.onAutopilot(from, message)
         break
       case 'propose':
         agreement.acceptor.onPropose(from, message)

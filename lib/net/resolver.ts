@@ -48,7 +48,9 @@ export async function findServices (
       // A server refuses what is in none of its zones, as search domains often are.
       const isUncertain = code === 'ESERVFAIL' || code === 'EREFUSED'
       if (code !== 'ENOTFOUND' && code !== 'ENODATA' && !isUncertain) throw error
-      if (candidate === name || isUncertain) failure ??= error
+      // The name may be in the domain whose server has failed, whatever was said of the others.
+      if (code === 'ESERVFAIL') failure = error
+      else if (candidate === name || isUncertain) failure ??= error
     }
   }
   throw failure

@@ -6,11 +6,12 @@ import test from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
-import { DEAD_AFTER_MS, Fleet } from './harness/fleet.ts'
+import { DEAD_AFTER_MS, dnsFailures, Fleet } from './harness/fleet.ts'
 
 const STEPS = 3
-/** Without faults, no step but a full shutdown pauses writes for longer. */
+/** Without faults, no step pauses writes for longer, except those that stop or cut off nodes. */
 const PAUSE_MS = 1500
+const pausingSteps = ['stopAll', 'namesake']
 
 type Step = (fleet: Fleet, random: Random, settle: () => Promise<void>) => Promise<void>
 type Fault = (fleet: Fleet, random: Random) => void
@@ -20,6 +21,20 @@ type Check = (fleet: Fleet) => Promise<string | null> | string | null
 function pickUnrepaired (fleet: Fleet, random: Random): SimMachine | null {
   const machines = fleet.deployed.filter(({ disk }) => disk.autopilot.state?.repairedAt == null)
   return machines.length === 0 ? null : random.pick(machines)
+}
+
+/** When each name of a fleet may fail again. */
+const dnsQuietUntil = new WeakMap<Fleet, Map<string, number>>()
+
+/** A name fails for some seconds, and then works long enough for each node to notice: longer denials are believed. */
+function breakName (fleet: Fleet, random: Random, name: string): void {
+  const { world } = fleet.cluster
+  const quietUntil = dnsQuietUntil.get(fleet) ?? new Map<string, number>()
+  if (world.now < (quietUntil.get(name) ?? 0)) return
+  const ms = random.skewed(500, 12_000)
+  dnsQuietUntil.set(fleet, quietUntil.set(name, world.now + ms + 31_000))
+  fleet.failDns(name, random.pick(dnsFailures))
+  world.schedule(ms, 'resolves again', () => { fleet.failDns(name, null) })
 }
 
 /** Each begins in a settled cluster. */
@@ -48,6 +63,11 @@ const steps: Record<string, Step> = {
   },
   async blueGreen (fleet, random, settle) {
     const blue = fleet.deployed
+    if (random.chance(0.7)) {
+      // Green has a name of its own, and blue's fails just then.
+      breakName(fleet, random, fleet.dnsNames.at(-1) as string)
+      fleet.dnsNames.push(`service${fleet.dnsNames.length}`)
+    }
     // The network may let the new machines in only a moment later.
     fleet.separate(fleet.add(fleet.members), blue)
     await fleet.wait(random.below(1000))
@@ -81,18 +101,39 @@ const steps: Record<string, Step> = {
     machine.restore(image)
     fleet.start(machine)
   },
-  async scale (fleet, _, settle) {
+  async scale (fleet, random, settle) {
     const old = fleet.deployed
     fleet.members = fleet.members === 3 ? 5 : 3
     if (fleet.members === 5) fleet.add(2)
-    for (const machine of old.slice(0, 3)) {
-      await settle()
-      await fleet.terminate([machine])
-      fleet.start(machine)
-    }
-    await settle()
+    await fleet.roll(random.chance(0.5) ? old : old.slice(0, 3), settle)
     fleet.undeploy(...old.slice(3))
     await fleet.terminate(old.slice(3))
+  },
+  /** A scheduler takes a machine that is cut off for dead, and starts an empty one with its name. */
+  async namesake (fleet, random, settle) {
+    const { members, deployed } = fleet
+    // In the last two, each write needs every member: the cluster is about to grow, or has no autopilot yet.
+    const phase = random.pick(['steady', 'growing', 'manual'])
+    if (phase === 'growing') fleet.members = 2 * members - 1
+    if (phase === 'manual') fleet.manual = deployed
+    if (phase !== 'steady') await fleet.roll(deployed, settle)
+    const old = random.pick(deployed)
+    fleet.separate([old], deployed.filter(machine => machine !== old))
+    await fleet.wait(random.below(3000))
+    const [twin] = fleet.add(1, { name: old.options.name ?? old.name }) as [SimMachine]
+    fleet.undeploy(twin)
+    fleet.separate([old], [twin])
+    await fleet.wait(2000 + random.below(6000))
+    fleet.cluster.heal()
+    const hasWon = (): boolean => twin.replicator.status === 'ready'
+    if (!await fleet.until(() => hasWon() || fleet.isSettled, 300_000)) throw new Error(fleet.describe())
+    const loser = hasWon() ? old : twin
+    fleet.deploy([...deployed, twin].filter(machine => machine !== loser))
+    loser.kill()
+    loser.wipe()
+    fleet.members = members
+    fleet.manual = []
+    if (phase !== 'steady') await fleet.roll(fleet.deployed, settle)
   },
   async stopAll (fleet, random) {
     await fleet.terminate(fleet.deployed)
@@ -111,6 +152,9 @@ const faults: Record<string, Fault> = {
     fleet.separate(side, machines.filter(machine => !side.includes(machine)))
     world.schedule(random.skewed(100, 2 * DEAD_AFTER_MS), 'heals', () => { cluster.heal() })
   },
+  dns (fleet, random) {
+    breakName(fleet, random, random.pick(fleet.dnsNames))
+  },
   crash (fleet, random) {
     const machine = random.pick(fleet.deployed)
     if (!machine.up) return
@@ -126,6 +170,7 @@ const faults: Record<string, Fault> = {
 const checks: readonly Check[] = [
   fleet => fleet.deployed.length === fleet.members && fleet.isSettled ? null : fleet.describe(),
   fleet => fleet.clusterIds.size === 1 ? null : `${fleet.clusterIds.size} clusters`,
+  ({ reads: { stale, answered } }) => stale.length === 0 && answered > 0 ? null : `stale reads: ${stale.slice(0, 3).join()}`,
   fleet => fleet.fewestMembers >= 3 ? null : `a view had ${fleet.fewestMembers} members`,
   async fleet => {
     const lost = await fleet.lost()
@@ -154,6 +199,7 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
   const random = new Random(seed)
   const hasFaults = seed % 4 !== 0
   const [fleet] = await Fleet.founded(seed)
+  fleet.startReads()
   const problems: string[] = []
   let stopFaults = (): void => {}
 
@@ -185,11 +231,13 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
       await fleet.wait(300)
       await settle()
     } catch (error) {
-      return [`${name}: ${(error as Error).message}`]
+      return [`${name}: ${(error as Error).message} (${fleet.clusterIds.size} clusters)`]
     }
     for (const machine of fleet.cluster.machines) if (!fleet.deployed.includes(machine)) machine.wipe()
     const pauseMs = fleet.takePause()
-    if (!hasFaults && name !== 'stopAll' && pauseMs > PAUSE_MS) problems.push(`${name} paused writes for ${pauseMs} ms`)
+    if (!hasFaults && !pausingSteps.includes(name) && pauseMs > PAUSE_MS) {
+      problems.push(`${name} paused writes for ${pauseMs} ms`)
+    }
   }
 
   fleet.cluster.heal()

@@ -90,6 +90,9 @@ export class OwnViews {
     return this.#config.witness ? ALL_OTHERS : this.#config.minConsensus ?? ALL_OTHERS
   }
 
+  /** Autopilot replaces members that do not answer, which is safe only if their reads end with their leases. */
+  get keepsLeases (): boolean { return this.#config.autopilot != null }
+
   get newestAccepted (): View | null {
     const views = [this.acceptedView, this.installedView, this.knownView]
     return views.reduce((a, b) => (b?.epoch ?? 0) > (a?.epoch ?? 0) ? b : a)
@@ -119,6 +122,8 @@ export class OwnViews {
     }
     const { name, witness, replaces, autopilot } = this.#config
     if (autopilot != null) {
+      // In a lease-free view, `replaces` declares a member dead. Only an operator can know that.
+      if (knownView.leaseFree) return { name, witness, replaces: '' }
       return { name, witness, replaces: holders(knownView).find(id => nameOf(knownView, id) === name) ?? '' }
     }
     // A node that has followed survivors has a view without itself, and they may have left the member that it replaces.

@@ -15,7 +15,7 @@ import type { Schema } from '../model/level.ts'
 import { AUTOMATIC_LEVEL, firstSchema } from '../model/level.ts'
 import type { Log } from '../log/log.ts'
 import { Membership } from './membership.ts'
-import type { StatusMessage } from '../model/messages.ts'
+import type { AutopilotMessage, StatusMessage } from '../model/messages.ts'
 import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
@@ -179,6 +179,11 @@ export class Agreement {
   }
 
   onSchema (from: MemberId, schema: Schema): void { this.#peers.onSchema(from, schema) }
+
+  onAutopilot (from: MemberId, message: AutopilotMessage): void {
+    this.#membership.onAutopilot(from)
+    this.autopilot?.onAutopilot(from, message)
+  }
 
   /** This node needs a level. It asks for it until it stops. */
   ask (level: number): void {

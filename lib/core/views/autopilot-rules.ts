@@ -49,7 +49,10 @@ export function leavingMembers (members: readonly MemberState[]): MemberId[] {
   // In a full shutdown, the members stay what they are.
   if (target === 0 || running.length <= target / 2) return []
   const holders = members.filter(member => !member.isWitness)
-  const closing = holders.filter(member => member.isClosing && member.isReachable)
+  // One that wants more members, and leaves a surplus running, is the last to restart with the lower number.
+  const isSurplus = holders.filter(member => member.isReachable && !member.isClosing).length > target
+  const closing = holders
+    .filter(member => member.isClosing && member.isReachable && !(isSurplus && member.wanted > target))
   return closing.slice(0, Math.max(0, holders.length - target)).map(({ id }) => id)
 }
 

@@ -72,17 +72,23 @@ export class CoreAutopilot {
   get waitingFor (): string {
     const { ownViews: { knownView, joining }, peers } = this.#parts
     if (knownView === null) return ''
-    if (joining !== null && peers.isUp(joining.replaces)) {
+    const namesake = joining === null ? null : namesakeOf(knownView, this.#name, this.#host.self)
+    if (namesake !== null && this.#isSeen(knownView, namesake)) {
       return 'another node with this name is a member, and answers: this node takes its place when it has stopped'
     }
-    if (joining?.replaces === '' && knownView.members.length >= MEMBERS_MAX) {
+    if (joining !== null && namesake === null && knownView.members.length >= MEMBERS_MAX) {
       return 'the cluster has as many members as it can have'
     }
     const joiners = [joining, ...peers.joiners(knownView).map(([, status]) => status.joining)]
     const lost = knownView.members.filter(id => id !== this.#host.self && !peers.isUp(id) &&
-      joiners.some(joiner => joiner?.replaces === id))
+      joiners.some(joiner => joiner?.replaces === id || (joiner?.name || null) === nameOf(knownView, id)))
     const left = knownView.members.filter(id => !lost.includes(id))
-    if (left.length >= majority(knownView.members)) return ''
+    if (left.length >= majority(knownView.members)) {
+      return namesake === null || !knownView.leaseFree
+        ? ''
+        : 'the member with this name does not answer, but may still serve reads, since this cluster uses no leases: ' +
+          'if it is down for good, remove it with force'
+    }
     const names = (ids: MemberId[]): string => ids.map(id => nameOf(knownView, id) || id).sort().join(', ')
     return `the data of ${names(lost)} are lost, and the other members are no majority: ` +
       `bring one of these disks back, or call recover() on ${names(left)}`
@@ -124,15 +130,13 @@ export class CoreAutopilot {
 
   /** An outage counts against nobody: absences grow only while this node `isReady`. */
   onTick (isReady: boolean): void {
-    const { ownViews: { knownView }, peers } = this.#parts
-    const { self, awake } = this.#host
+    const { knownView } = this.#parts.ownViews
+    const { awake } = this.#host
     const elapsedMs = isReady ? awake - this.#lastTick : 0
     this.#lastTick = awake
     if (knownView === null) return
     for (const id of knownView.members) {
-      const isSeen = id === self || peers.isUp(id) ||
-        knownView.members.some(other => peers.status(other)?.connected.includes(id))
-      if (isSeen) this.#absentMs.delete(id)
+      if (this.#isSeen(knownView, id)) this.#absentMs.delete(id)
       else this.#absentMs.set(id, (this.#absentMs.get(id) ?? 0) + elapsedMs)
     }
     const waitingFor = isReady ? '' : this.waitingFor
@@ -159,6 +163,13 @@ export class CoreAutopilot {
     const replaced = namesakeOf(before, this.#name, self)
     if (replaced === null) this.#report('join')
     else this.#report('replace', replaced)
+  }
+
+  /** This node, or a member that it hears, has a session with that one. */
+  #isSeen (view: View, id: MemberId): boolean {
+    const { peers } = this.#parts
+    return id === this.#host.self || peers.isUp(id) ||
+      view.members.some(other => peers.status(other)?.connected.includes(id))
   }
 
   #statesOf (view: View): MemberState[] {

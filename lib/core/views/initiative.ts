@@ -16,7 +16,7 @@ import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
 import type { Submissions } from '../client/submissions.ts'
 import type { Change } from './succession.ts'
-import { isAnyLeaving, isSurvivor, risen, wantedLevel } from './succession.ts'
+import { isAnyLeaving, isStrict, isSurvivor, risen, wantedLevel } from './succession.ts'
 import type { View } from '../model/view.ts'
 import { holders, isEverybody, isLive, isQuorum, majority, sameMembers, sameRoles, since } from '../model/view.ts'
 
@@ -407,7 +407,8 @@ export class Initiative {
     if (this.#change(knownView, knownView.epoch) !== null) return true
     if (barred.length === 0 && this.#canRise(knownView)) return true
     const data = holders(knownView)
-    const strict = knownView.witnesses.length === 0 && data.every(id => this.#minConsensusOf(id) >= data.length - 1)
+    const strict = knownView.witnesses.length === 0 &&
+      isStrict(data.map(id => this.#minConsensusOf(id)), this.#ownViews.keepsLeases)
     const wantsMove =
       preferred !== null &&
       preferred !== self &&

@@ -27,6 +27,8 @@ export class Membership {
   readonly #since = new Map<MemberId, number>()
   /** What was denied to each node since it asked: each is sent once. */
   readonly #denied = new Map<MemberId, Set<string>>()
+  /** The peers with autopilot. Their `replaces` says that they have a member's name, not that the member is dead. */
+  readonly #automatic = new Set<MemberId>()
 
   constructor (
     host: Host,
@@ -45,11 +47,18 @@ export class Membership {
   onUp (peer: MemberId): void {
     this.#since.set(peer, this.#host.awake)
     this.#denied.delete(peer)
+    this.#automatic.delete(peer)
   }
 
   forget (peer: MemberId): void {
     this.#since.delete(peer)
     this.#denied.delete(peer)
+    this.#automatic.delete(peer)
+  }
+
+  /** The peer has autopilot. It says so before its first status. */
+  onAutopilot (peer: MemberId): void {
+    this.#automatic.add(peer)
   }
 
   /** It may ask for something else now. */
@@ -83,11 +92,24 @@ export class Membership {
     const others = this.#peers.statuses.filter(([peer]) => view.members.includes(peer)).map(([, status]) => status)
     const removals = [this.#ownViews, ...others].flatMap(({ removing }) => removing)
     const said = removals.filter(({ force }) => force).map(({ id }) => id)
-    const replaced = this.#peers.joiners(view).map(([, { joining }]) => memberOf(view, joining.replaces))
+    const replaced = this.#joiners(view).map(([, { joining }]) => memberOf(view, joining.replaces))
     const forced = view.live
       .map(({ id }) => id)
       .filter(id => !this.#isUp(id) && (said.includes(id) || replaced.includes(id)))
     return forced.length === 0 ? null : { of: 0, add: [], remove: [], forced }
+  }
+
+  /**
+   * The nodes that ask to join, without the namesakes that have to wait: a member keeps its place while it answers to
+   * any member or to its namesake, and in a lease-free view, where it may be reading unseen.
+   */
+  #joiners (view: View): ReturnType<Peers['joiners']> {
+    return this.#peers.joiners(view).filter(([id, { joining }]) => {
+      const replaced = memberOf(view, joining.replaces)
+      if (replaced === '' || !this.#automatic.has(id)) return true
+      const answers = [id, ...view.members].some(peer => this.#peers.status(peer)?.connected.includes(replaced))
+      return !answers && !view.leaseFree
+    })
   }
 
   /** The members to remove, and whether a person says that they are down. */
@@ -212,7 +234,7 @@ export class Membership {
     const add: Array<Change['add'][number]> = []
     const replacedHere = new Set<MemberId>()
     // A joiner need not reach members that go at the same time.
-    const joiners = this.#peers.joiners(knownView)
+    const joiners = this.#joiners(knownView)
     const replacedNow = joiners.map(([, { joining }]) => memberOf(knownView, joining.replaces))
     const leaving = [...removals.keys(), ...replacedNow.filter(id => id !== '' && !this.#peers.isUp(id))]
     for (const [id, { joining, caughtUp, connected, view }] of joiners) {

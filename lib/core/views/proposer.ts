@@ -178,6 +178,7 @@ export class Proposer {
       preferred: this.#preference.member,
       without: proposal.without,
       liveMin: proposal.liveMin ?? 0,
+      keepsLeases: this.#ownViews.keepsLeases,
       promises: proposal.promises,
       starts: proposal.starts,
       areConnected: (a, b) => this.#peers.areConnected(a, b, this.#host.self),

@@ -39,6 +39,8 @@ export interface Candidacy {
   readonly without: readonly MemberId[]
   /** A view with fewer live members is worse than waiting for a slow one. Default: 0. */
   readonly liveMin?: number
+  /** As in `isStrict()`. Default: false. */
+  readonly keepsLeases?: boolean
   readonly promises: ReadonlyMap<MemberId, PromiseMessage>
   /** The start of each node that was asked. */
   readonly starts: ReadonlyMap<MemberId, number>
@@ -110,7 +112,7 @@ export function succeed (candidacy: Candidacy): Succession {
   } else if (!all) return none('waiting for members to connect')
 
   const data = holders(next)
-  const strict = data.every(id => (promises.get(id)?.minConsensus ?? data.length) >= data.length - 1)
+  const strict = isStrict(data.map(id => promises.get(id)?.minConsensus ?? data.length), candidacy.keepsLeases)
   const complete = data.filter(id => promises.get(id)?.complete === true)
   const eligible = complete.filter(id => !candidacy.without.includes(id))
   const mayBeLive = (id: MemberId): boolean =>
@@ -170,6 +172,14 @@ export function succeed (candidacy: Candidacy): Succession {
       leaseFree: strict && all && next.witnesses.length === 0 && live.length === next.members.length
     }
   }
+}
+
+/**
+ * Whether holders with these values of `minConsensus` exclude nobody, and so need no leases. `keepsLeases` rules that
+ * out wherever the others are a majority without one of them.
+ */
+export function isStrict (minConsensus: readonly number[], keepsLeases = false): boolean {
+  return !(keepsLeases && minConsensus.length > 2) && minConsensus.every(m => m >= minConsensus.length - 1)
 }
 
 /**

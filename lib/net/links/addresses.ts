@@ -35,7 +35,7 @@ export class Addresses {
   readonly #events: LinkEvents
   readonly #discovery: Discovery
   readonly #isObserver: boolean
-  /** A founder also waits for every address behind the names: any of them may be a member of a cluster. */
+  /** A founder also waits for every name, and every address behind it: any of them may be a member of a cluster. */
   readonly #requiresDns: boolean
   #own: Address | null
   #configured: readonly Address[] = []
@@ -301,7 +301,7 @@ export class Addresses {
   #tellPeers (): void {
     const found = this.#requiresDns ? without(this.#dns, [this.#own]) : []
     const ids = [...this.#configured, ...found].map(address => this.#resultOf(address).id)
-    const unanswered = this.#requiresDns && this.#dns.length === 0 ? 1 : 0
+    const unanswered = this.#requiresDns ? this.#discovery.unanswered : 0
     const required = [...new Set(ids.filter(id => id !== null))].filter(id => id !== this.#owner.id).sort()
     this.#events.onInput({ type: 'peers', required, unresolved: ids.filter(id => id === null).length + unanswered })
   }

@@ -22,12 +22,18 @@ export interface DiscoveryEvents {
 const REFRESH_MS = 30_000
 /** Not more often than that, whatever happens. After failures in a row, the time doubles. */
 const RETRY_MS = 1_000
+/** A name counts as unused when DNS has denied it for this long: a restarting server, or a cache, may deny any name. */
+const DENIAL_MS = 30_000
+/** The codes with which DNS answers that a name has no records. Every other failure is no answer. */
+const denialCodes: readonly unknown[] = ['ENOTFOUND', 'ENODATA']
 
 interface Source {
   readonly name: PeerName
   addresses: readonly Address[]
   /** Why it could not be resolved the last time; empty if it could. */
   error: string
+  /** When the first and the last of an unbroken series of denials and empty answers came; null outside one. */
+  denials: { readonly first: number, readonly last: number } | null
   /** Ends the look-up that is under way. */
   asking: AbortController
 }
@@ -54,7 +60,7 @@ export class Discovery {
     this.#env = env
     this.#resolver = resolver
     this.#events = events
-    this.#sources = names.map(name => ({ name, addresses: [], error: '', asking: new AbortController() }))
+    this.#sources = names.map(name => ({ name, addresses: [], error: '', denials: null, asking: new AbortController() }))
   }
 
   /** The names that lead nowhere, and why. */
@@ -62,6 +68,16 @@ export class Discovery {
     return this.#sources
       .filter(({ addresses }) => addresses.length === 0)
       .map(({ name, error }) => (error === '' ? textOf(name) : `${textOf(name)} (${error})`))
+  }
+
+  /**
+   * How many names may hide a cluster: they have no addresses, and are not known to be unused. A DNS that knows none
+   * of the names may be the wrong one, so its denials do not count.
+   */
+  get unanswered (): number {
+    const empty = this.#sources.filter(({ addresses }) => addresses.length === 0)
+    if (empty.length === this.#sources.length) return empty.length
+    return empty.filter(({ denials }) => denials === null || denials.last - denials.first < DENIAL_MS).length
   }
 
   start (): void {
@@ -121,9 +137,11 @@ export class Discovery {
       const addresses = (await this.#addressesOf(source)).filter(address => address.port > 0 && isAddress(address))
       source.addresses = addresses
       source.error = ''
+      this.#noteAnswer(source, addresses.length === 0)
       return true
     } catch (error) {
       source.error = error instanceof Error ? explainFailure(error) : String(error)
+      this.#noteAnswer(source, denialCodes.includes((error as { code?: unknown } | null)?.code))
       if (!this.#stopped) {
         this.#events.onError(
           new ReplicatorError(
@@ -135,6 +153,11 @@ export class Discovery {
       }
       return false
     }
+  }
+
+  #noteAnswer (source: Source, isDenial: boolean): void {
+    const now = this.#env.now()
+    source.denials = isDenial ? { first: source.denials?.first ?? now, last: now } : null
   }
 
   async #addressesOf (source: Source): Promise<Address[]> {

@@ -16,7 +16,7 @@ export class SimDns {
 
   resolverOf (process: SimProcess): Resolver {
     const addresses = async (name: string): Promise<string[]> => {
-      const record = this.records.get(name) ?? new Error('ENOTFOUND')
+      const record = this.records.get(name) ?? Object.assign(new Error('ENOTFOUND'), { code: 'ENOTFOUND' })
       await new Promise<void>(resolve => { process.schedule(this.delayMs, 'resolves', resolve) })
       if (record instanceof Error) throw record
       return [...record]

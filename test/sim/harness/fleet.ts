@@ -1,4 +1,4 @@
-/** Machines with autopilot behind one DNS name, a client that writes all the time, and the steps of deployments. */
+/** Machines with autopilot behind DNS names, clients that write and read all the time, and the steps of deployments. */
 import type { AutopilotEvent } from '../../../index.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
@@ -9,6 +9,10 @@ export const FAILURE_MS = 1000
 export const DEAD_AFTER_MS = 8000
 const WRITE_MS = 200
 
+/** The ways in which the lookup of a name fails. `'empty'` is an answer without addresses. */
+export const dnsFailures = ['ENOTFOUND', 'ENODATA', 'ESERVFAIL', 'EAI_AGAIN', 'ETIMEOUT', 'empty'] as const
+export type DnsFailure = typeof dnsFailures[number]
+
 const ignore = (): void => {}
 const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore }
 
@@ -18,6 +22,12 @@ export class Fleet {
   deployed: SimMachine[] = []
   /** The option `members` of the next start. */
   members = 3
+  /** These machines have neither `autopilot` nor `minConsensus` at their next start. */
+  manual: readonly SimMachine[] = []
+  /** A new machine is behind the last of these names, and lists all. A name without machines does not exist. */
+  readonly dnsNames = ['service']
+  /** The consistent reads that missed an acknowledged write, and how many were answered in all. */
+  readonly reads = { stale: [] as string[], answered: 0 }
   readonly events: Array<AutopilotEvent & { machine: string }> = []
   readonly clusterIds = new Set<string>()
   readonly acknowledged: string[] = []
@@ -27,6 +37,8 @@ export class Fleet {
   #lastAcknowledged = 0
   #longestPauseMs = 0
   #machines = 0
+  readonly #dnsNameOf = new Map<SimMachine, string>()
+  readonly #failingNames = new Map<string, DnsFailure>()
 
   constructor (seed: number) {
     this.cluster = new SimCluster({ seed, names: [] })
@@ -46,9 +58,10 @@ export class Fleet {
   /** Deploys and starts new machines. */
   add (count: number, options: MachineOptions = {}): SimMachine[] {
     const added = Array.from({ length: count }, () => this.cluster.addMachine(`m${++this.#machines}`, [], options))
+    for (const machine of added) this.#dnsNameOf.set(machine, this.dnsNames.at(-1) as string)
     this.deploy([...this.deployed, ...added])
     for (const machine of added) {
-      machine.discovery = [{ dns: 'service', port: 1 }]
+      machine.discovery = this.dnsNames.map((name, i) => i % 2 === 0 ? { dns: name, port: 1 } : { srv: name })
       this.start(machine)
     }
     return added
@@ -56,7 +69,20 @@ export class Fleet {
 
   deploy (machines: SimMachine[]): void {
     this.deployed = machines
-    this.cluster.dns.records.set('service', machines.map(({ name }) => name))
+    for (const name of this.dnsNames) {
+      const hosts = machines.filter(machine => (this.#dnsNameOf.get(machine) ?? this.dnsNames[0]) === name)
+      const code = this.#failingNames.get(name) ?? (hosts.length === 0 ? 'ENOTFOUND' : null)
+      const failure = code === 'empty' ? [] : Object.assign(new Error(`lookup of ${name}`), { code })
+      this.cluster.dns.records.set(name, code === null ? hosts.map(({ name }) => name) : failure)
+    }
+  }
+
+  /** Lookups of this name fail from now on; with null, they work again. */
+  failDns (name: string, failure: DnsFailure | null): void {
+    this.cluster.world.say(`the name ${name} ${failure === null ? 'works' : `fails: ${failure}`}`)
+    if (failure === null) this.#failingNames.delete(name)
+    else this.#failingNames.set(name, failure)
+    this.deploy(this.deployed)
   }
 
   undeploy (...machines: SimMachine[]): void {
@@ -65,7 +91,7 @@ export class Fleet {
 
   start (machine: SimMachine): void {
     if (machine.up) return
-    const autopilot = { members: this.members, deadAfterMs: DEAD_AFTER_MS }
+    const autopilot = this.manual.includes(machine) ? undefined : { members: this.members, deadAfterMs: DEAD_AFTER_MS }
     machine.options = { ...machine.options, autopilot, logger, failureTimeoutMs: FAILURE_MS, writeTimeoutMs: 3000 }
     machine.start()
     const { replicator } = machine
@@ -89,6 +115,16 @@ export class Fleet {
       return process
     })
     if (!await this.cluster.run(() => processes.every(({ alive }) => !alive))) throw new Error('A shutdown hangs')
+  }
+
+  /** Restarts these one after the other, with the present options. */
+  async roll (machines: readonly SimMachine[], settle: () => Promise<unknown> = () => this.settle()): Promise<void> {
+    for (const machine of machines) {
+      await settle()
+      await this.terminate([machine])
+      this.start(machine)
+    }
+    await settle()
   }
 
   /** Nothing gets from one side to the other, until `cluster.heal()`. */
@@ -155,6 +191,19 @@ export class Fleet {
       const { status, waitingFor, live, members } = machine.replicator.stats()
       return `${machine.name} is ${status}, ${live.length} of ${members.length} live (${waitingFor})`
     }).join('; ')
+  }
+
+  /** From now on, reads the newest acknowledged key on any running machine, also one that is cut off or removed. */
+  startReads (): void {
+    const { world, machines } = this.cluster
+    world.schedule(WRITE_MS, 'reads', () => { this.startReads() })
+    const [key, running] = [this.acknowledged.at(-1), machines.filter(({ up }) => up)]
+    if (key === undefined || running.length === 0) return
+    const { db, name } = world.random.pick(running)
+    db.get(key).then(value => {
+      this.reads.answered++
+      if (value === undefined) this.reads.stale.push(`${key} on ${name}`)
+    }, () => { /* A read that was rejected claims nothing. */ })
   }
 
   /** Like clients behind a load balancer: each write goes to some node that is ready. */

@@ -3,6 +3,9 @@ import type { Mutant } from './index.ts'
 const rules = 'lib/core/views/autopilot-rules.ts'
 const rejoin = 'lib/replicator/autopilot/rejoin-rules.ts'
 const [directed, random] = ['test/sim/autopilot.test.ts', 'test/sim/deployments.test.ts']
+const evidence = 'test/sim/evidence.test.ts'
+const [discovery, ownViews] = ['lib/net/links/discovery.ts', 'lib/core/members/own-views.ts']
+const membership = 'lib/core/views/membership.ts'
 
 const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
   {
@@ -21,10 +24,39 @@ const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
   },
   {
     name: 'autopilot joins beside the member with its name',
-    file: 'lib/core/members/own-views.ts',
+    file: ownViews,
     find: "holders(knownView).find(id => nameOf(knownView, id) === name) ?? ''",
     replace: "''",
     test: random
+  },
+  {
+    name: 'autopilot founds while one of two names fails',
+    file: 'lib/net/links/addresses.ts',
+    find: 'this.#requiresDns ? this.#discovery.unanswered : 0',
+    replace: 'this.#requiresDns && this.#dns.length === 0 ? 1 : 0',
+    test: random
+  },
+  {
+    name: 'autopilot takes a failed lookup for a denial',
+    file: discovery,
+    find: 'source.denials = isDenial ?',
+    replace: 'source.denials = source.addresses.length === 0 ?',
+    test: evidence
+  },
+  {
+    name: 'a namesake declares a member dead',
+    file: membership,
+    find: '!answers && !view.leaseFree',
+    replace: '!answers',
+    with: [{ file: ownViews, find: "if (knownView.leaseFree) return { name, witness, replaces: '' }", replace: '' }],
+    test: random
+  },
+  {
+    name: 'a namesake displaces a member that answers to others',
+    file: membership,
+    find: '!answers && !view.leaseFree',
+    replace: '!view.leaseFree',
+    test: evidence
   },
   {
     name: 'autopilot never leaves',

@@ -103,19 +103,20 @@ test('resolver: the search domains of the system', { timeout }, async (t) => {
 
 test('resolver: services are looked up in the search domains', { timeout }, async (t) => {
   /** What is asked for, and what comes out, where the names lead to these errors; any other name is there. */
-  const ask = async (errors: Record<string, string>): Promise<[string[], string]> => {
+  const ask = async (errors: Record<string, string>, dots = 1): Promise<[string[], string]> => {
     const asked: string[] = []
     const resolveSrv = async (name: string): Promise<never[]> => {
       asked.push(name)
       if (errors[name] !== undefined) throw Object.assign(new Error(`${name} ${errors[name]}`), { code: errors[name] })
       return []
     }
-    return [asked, await findServices('db', { domains: ['a', 'b'], dots: 1 }, { resolveSrv }).then(() => 'found', ({ message }: Error) => message)]
+    return [asked, await findServices('db', { domains: ['a', 'b'], dots }, { resolveSrv }).then(() => 'found', ({ message }: Error) => message)]
   }
   t.deepEqual(await ask({ 'db.a': 'ENOTFOUND' }), [['db.a', 'db.b'], 'found'])
   t.deepEqual(await ask({ 'db.a': 'ENODATA', 'db.b': 'ESERVFAIL' }), [['db.a', 'db.b', 'db'], 'found'])
   t.deepEqual(await ask({ 'db.a': 'ENOTFOUND', 'db.b': 'ENOTFOUND', db: 'ENOTFOUND' }), [['db.a', 'db.b', 'db'], 'db ENOTFOUND'])
   t.deepEqual(await ask({ 'db.a': 'ESERVFAIL', 'db.b': 'ENOTFOUND', db: 'ENOTFOUND' }), [['db.a', 'db.b', 'db'], 'db.a ESERVFAIL'], 'it may be there')
+  t.deepEqual(await ask({ db: 'ENOTFOUND', 'db.a': 'ESERVFAIL', 'db.b': 'ENOTFOUND' }, 0), [['db', 'db.a', 'db.b'], 'db.a ESERVFAIL'], 'also after a denial')
   t.deepEqual(await ask({ 'db.a': 'EREFUSED', 'db.b': 'EREFUSED' }), [['db.a', 'db.b', 'db'], 'found'], 'servers that serve other domains')
   t.deepEqual(await ask({ 'db.a': 'ETIMEOUT' }), [['db.a'], 'db.a ETIMEOUT'], 'no server answers')
 })
