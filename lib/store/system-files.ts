@@ -218,6 +218,22 @@ export async function makeDirectory (directory: string): Promise<void> {
   }
 }
 
+/**
+ * Writes a file and syncs its content, but not its name. Deno ignores the option `flush` of `writeFile()`, so this
+ * calls `sync()` itself.
+ */
+export async function writeSynced (file: string, chunks: Iterable<string> | AsyncIterable<Uint8Array>): Promise<void> {
+  const handle = await untilFree(() => fs.promises.open(file, 'w'))
+  try {
+    for await (const chunk of chunks) await handle.writeFile(chunk)
+    await handle.sync()
+  } catch (error) {
+    throw named(error, file)
+  } finally {
+    await handle.close()
+  }
+}
+
 /** Windows opens no directories, and journals what changes in them. */
 export async function syncDirectory (directory: string): Promise<void> {
   if (process.platform === 'win32') return

@@ -2,21 +2,29 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
 import { EXPULSIONS_MAX } from '../../core/model/autopilot.ts'
-import { makeDirectory, syncDirectory, unless, untilFree } from '../../store/system-files.ts'
+import { GUARD_FILES } from '../../store/leveldb/guard.ts'
+import { restoreInfoLog } from '../../store/leveldb/lock.ts'
+import { parseName } from '../../store/segment.ts'
+import { makeDirectory, syncDirectory, unless, untilFree, writeSynced } from '../../store/system-files.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** The files of LevelDB, but for its lock. Whatever else is in the directory belongs to the user. */
 const STORE_FILE = /^(CURRENT|IDENTITY|LOG(\.old)?|(MANIFEST|OPTIONS)-\d+|\d+\.(log|ldb|sst|dbtmp))$/
-/** The directory of the replicator's log. It may be a link or a mount point, so only its files move. */
+/** The directory of the replicator's log. It may be a link or a mount point, so only the node's files move. */
 const LOG_DIRECTORY = 'quorum-level'
 const ID = /^[0-9a-f]{32}$/
 
-type StoreClass = new (location: string) => AnyLevel
+type StoreClass = new (location: string, options?: object) => AnyLevel
+
+const isNodeFile = (name: string): boolean => parseName(name) !== null || GUARD_FILES.includes(name)
 
 /** The directory of a LevelDB. Autopilot's files are in a subdirectory, since it may be a mount point. */
 export class DirectoryVolume implements Volume {
   readonly #location: string
+  /** As the program wrote it: classic-level knows a shared database by this text. */
+  readonly #given: string
   readonly #own: string
   readonly #Store: StoreClass
   /** An empty database. LevelDB's is the only lock that Node.js can have the system release when a process dies. */
@@ -24,6 +32,7 @@ export class DirectoryVolume implements Volume {
 
   constructor (db: AnyLevel, location: string) {
     this.#location = path.resolve(location)
+    this.#given = location
     this.#own = path.join(this.#location, 'autopilot')
     this.#Store = storeClassOf(db)
   }
@@ -58,7 +67,7 @@ export class DirectoryVolume implements Volume {
     if (state === null) await fs.promises.rm(this.#stateFile, { force: true })
     else {
       const temporary = `${this.#stateFile}.new`
-      await fs.promises.writeFile(temporary, `${JSON.stringify(state)}\n`, { flush: true })
+      await writeSynced(temporary, [`${JSON.stringify(state)}\n`])
       await untilFree(() => fs.promises.rename(temporary, this.#stateFile))
     }
     await syncDirectory(this.#own)
@@ -69,23 +78,51 @@ export class DirectoryVolume implements Volume {
     return (['damaged', 'removed'] as const).find(kind => names.includes(`${kind}.partial`)) ?? null
   }
 
+  /**
+   * classic-level does not tell how many share a database, and the close of one frees a cache that the others use. So
+   * a database that is open with `multithreading` is never closed for a set-aside.
+   */
+  async assertClosable (): Promise<void> {
+    if (await this.#probe() === 'shared') throw sharedError()
+  }
+
   /** Can be repeated after a crash at any point: the partial directory is there until all files are in it. */
   async setAside (kind: AsideKind): Promise<string> {
+    const user = await this.#probe()
+    if (user !== null) throw user === 'shared' ? sharedError() : user
     const [partial, whole] = [path.join(this.#own, `${kind}.partial`), path.join(this.#own, kind)]
     await makeDirectory(path.join(partial, LOG_DIRECTORY))
     // CURRENT goes last: LevelDB deletes the tables of a directory without it.
     await moveFiles(this.#location, partial, name => STORE_FILE.test(name) && name !== 'CURRENT')
-    await moveFiles(
-      path.join(this.#location, LOG_DIRECTORY), path.join(partial, LOG_DIRECTORY), name => !name.endsWith('.run')
-    )
+    await moveFiles(path.join(this.#location, LOG_DIRECTORY), path.join(partial, LOG_DIRECTORY), isNodeFile)
     await moveFiles(this.#location, partial, name => name === 'CURRENT')
-    await fs.promises.rm(whole, { recursive: true, force: true })
+    await dropOlder(whole, partial, name => STORE_FILE.test(name) || name === 'LOCK')
     await untilFree(() => fs.promises.rename(partial, whole))
     await syncDirectory(this.#own)
     return whole
   }
 
   get #stateFile (): string { return path.join(this.#own, 'state.json') }
+
+  /**
+   * Who has the database open: threads that share it, a holder of its lock (the error), or nobody. With these options
+   * LevelDB takes the lock and then refuses to open, so it touches no data; a shared database ignores them. A refusal
+   * drops this process's own POSIX lock, so call this only before the store is closed, or after.
+   */
+  async #probe (): Promise<'shared' | Error | null> {
+    const probe = new this.#Store(this.#given, { multithreading: true, createIfMissing: false, errorIfExists: true })
+    try {
+      await probe.open()
+    } catch (error) {
+      const cause = ((error as Error).cause ?? error) as Error & { code?: unknown }
+      await restoreInfoLog(path.join(this.#location, 'LOCK'))
+      if (cause.code === 'LEVEL_LOCKED') return cause
+      if (/\((error_if_exists is true|create_if_missing is false)\)/.test(cause.message)) return null
+      throw cause
+    }
+    await probe.close()
+    return 'shared'
+  }
 
   async #open (location: string): Promise<AnyLevel> {
     const lock = new this.#Store(location)
@@ -108,13 +145,35 @@ async function moveFiles (from: string, to: string, isWanted: (name: string) => 
     const [source, target] = [path.join(from, name), path.join(to, name)]
     await untilFree(() => fs.promises.rename(source, target)).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EXDEV') throw error
-      await fs.promises.writeFile(target, fs.createReadStream(source), { flush: true })
+      await writeSynced(target, fs.createReadStream(source))
       await syncDirectory(to)
       await fs.promises.unlink(source)
     })
   }
   await syncDirectory(to)
   await syncDirectory(from)
+}
+
+/** Deletes an older set-aside. What is not ours in it moves to the newer one. A link is deleted, and not followed. */
+async function dropOlder (older: string, newer: string, isOurs: (name: string) => boolean): Promise<void> {
+  const found = await unless(['ENOENT'], fs.promises.lstat(older))
+  if (found === undefined) return
+  if (!found.isDirectory()) return await fs.promises.unlink(older)
+  for (const entry of await fs.promises.readdir(older, { withFileTypes: true })) {
+    const [source, target] = [path.join(older, entry.name), path.join(newer, entry.name)]
+    if (entry.name === LOG_DIRECTORY && isOurs !== isNodeFile) await dropOlder(source, target, isNodeFile)
+    else if (!entry.isDirectory() && isOurs(entry.name)) await untilFree(() => fs.promises.unlink(source))
+    else await untilFree(() => fs.promises.rename(source, target))
+  }
+  await syncDirectory(newer)
+  await untilFree(() => fs.promises.rmdir(older))
+}
+
+function sharedError (): ReplicatorError {
+  return new ReplicatorError(
+    codes.notSupported,
+    'The database is open with the option multithreading, so its files cannot be moved: start once without it'
+  )
 }
 
 /** A damaged file still shows that this node has known a cluster. The database tells the rest again. */

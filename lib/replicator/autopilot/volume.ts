@@ -25,6 +25,8 @@ export interface Volume {
   writeState (state: AutopilotState | null): Promise<void>
   /** The kind of a `setAside()` that has begun and not ended; null if there is none. */
   interrupted (): Promise<AsideKind | null>
+  /** While the store is open: rejects if others may share it, so that closing it is not safe. */
+  assertClosable? (): Promise<void>
   /** While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. */
   setAside (kind: AsideKind): Promise<string | null>
 }

@@ -1,14 +1,14 @@
-import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { dirname } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { DataChunk } from '../copy.ts'
 import type { Store } from '../store.ts'
 import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
 import type { KeptRecords, Pace, StoreGuard, TableCheck } from '../store-guard.ts'
-import { unless } from '../system-files.ts'
 import { TableChecker } from './checker.ts'
+import { DamageMarker } from './damage-marker.ts'
 import { Damage } from './format.ts'
+import type { Opening } from './info-log.ts'
 import { readOpening } from './info-log.ts'
 import type { Table } from './manifest.ts'
 import { CheckedTransfers, overlaps, rootKey } from './transfers.ts'
@@ -21,6 +21,9 @@ const AFTER_CRASH_MS = 5000
 /** The MANIFEST of a database that this opening has created. */
 const FIRST_MANIFEST = 'MANIFEST-000002'
 
+/** The guard's files in the node's directory. */
+export const GUARD_FILES: readonly string[] = ['damaged', 'watermark']
+
 export interface GuardHost {
   /** Whether the last node on this database died soon after its start. */
   crashedEarly (): boolean
@@ -32,7 +35,7 @@ export interface GuardHost {
 /** The guard of a LevelDB database. It keeps two files in the node's directory: `watermark` and `damaged`. */
 export class LevelDbGuard implements StoreGuard {
   readonly #location: string
-  readonly #damagedPath: string
+  readonly #marker: DamageMarker
   readonly #host: GuardHost
   readonly #watermark: Watermark
   #checker: TableChecker
@@ -43,7 +46,7 @@ export class LevelDbGuard implements StoreGuard {
   /** `directory`: the node's own, inside that of the database. */
   constructor (directory: string, host: GuardHost) {
     this.#location = dirname(directory)
-    this.#damagedPath = join(directory, 'damaged')
+    this.#marker = new DamageMarker(directory)
     this.#host = host
     this.#watermark = new Watermark(directory)
     this.#checker = new TableChecker(this.#location)
@@ -56,8 +59,8 @@ export class LevelDbGuard implements StoreGuard {
     this.#transfers = new CheckedTransfers(this.#checker)
     const wasInspected = isOpen && this.#isInspected
     this.#isInspected = false
-    await this.#assertNotMarked()
     await this.#judge(async () => {
+      await this.#assertNotMarked(isOpen)
       const tables = await this.#checker.survey()
       if (tables === null) return
       if (isOpen) await this.#reviewOpening(wasInspected)
@@ -115,10 +118,7 @@ export class LevelDbGuard implements StoreGuard {
 
   markDamaged (error: Error): void {
     const reason = error.cause instanceof Error ? error.cause.message : error.message
-    this.#write('The damage of the store could not be noted', async () => {
-      // The first finding stays.
-      await unless(['EEXIST'], writeFile(this.#damagedPath, `${reason}\n`, { flag: 'wx', flush: true }))
-    })
+    this.#write('The damage of the store could not be noted', () => this.#marker.write(reason))
   }
 
   async forget (): Promise<void> {
@@ -131,21 +131,25 @@ export class LevelDbGuard implements StoreGuard {
     return this.#writing
   }
 
-  async #assertNotMarked (): Promise<void> {
-    const marked = await unless(['ENOENT'], stat(this.#damagedPath))
-    if (marked === undefined) return
-    // LevelDB creates LOCK with the database, and `destroy()` deletes it but leaves the node's directory.
-    const lock = await unless(['ENOENT'], stat(join(this.#location, 'LOCK')))
-    if (lock === undefined || lock.mtimeMs > marked.mtimeMs) return await unlink(this.#damagedPath)
-    const reason = (await readFile(this.#damagedPath, 'utf8')).trim()
-    throw corruptionError(new Damage(`${reason} (found earlier, and noted in ${this.#damagedPath})`))
+  async #assertNotMarked (isOpen: boolean): Promise<void> {
+    const reason = await this.#marker.read(async () => {
+      const opening = isOpen ? await this.#readOpening() : null
+      return opening !== null && opening.isNew && !opening.deletedOlderTables
+    })
+    if (reason !== null) throw new Damage(`${reason} (found earlier, and noted in ${this.#marker.path})`)
+  }
+
+  async #readOpening (): Promise<Opening & { readonly isNew: boolean }> {
+    await this.#checker.tables()
+    const name = this.#checker.manifestName
+    const opening = await readOpening(this.#location, Number(name.slice('MANIFEST-'.length)))
+    // The database may have been opened again meanwhile, and is not new then.
+    await this.#checker.tables()
+    return { ...opening, isNew: this.#checker.manifestName === FIRST_MANIFEST }
   }
 
   async #reviewOpening (wasInspected: boolean): Promise<void> {
-    const { deletedOlderTables, lostTables, droppedBytes } = await readOpening(this.#location)
-    // The database may have been opened again since the survey, and is not new then.
-    await this.#checker.tables()
-    const isNew = this.#checker.manifestName === FIRST_MANIFEST
+    const { isNew, deletedOlderTables, lostTables, droppedBytes } = await this.#readOpening()
     if (!wasInspected && (isNew ? deletedOlderTables : lostTables)) {
       const what = isNew
         ? 'CURRENT was missing, so LevelDB has made a new database and deleted the old tables'

@@ -16,8 +16,11 @@ export interface Opening {
   readonly droppedBytes: number
 }
 
-/** Reads LevelDB's text file `LOG`, which each opening begins anew, and its predecessor `LOG.old`. */
-export async function readOpening (location: string): Promise<Opening> {
+/**
+ * Reads LevelDB's text file `LOG`, which each opening begins anew, and its predecessor `LOG.old`. `manifest`: the
+ * number of this opening's MANIFEST, which is the first file number that the one before had not recorded as used.
+ */
+export async function readOpening (location: string, manifest: number): Promise<Opening> {
   const log = await readPart(join(location, 'LOG'), 'beginning')
   const oldLog = await readPart(join(location, 'LOG.old'), 'end')
   // Any attempt to open the database, by any process, renames LOG to LOG.old: then the two do not belong together.
@@ -26,7 +29,8 @@ export async function readOpening (location: string): Promise<Opening> {
   const [text = ''] = log.split(' Compacting ', 1)
   const written = numbersIn(text, / Level-0 table #(\d+): started/g)
   const deleted = numbersIn(text, / Delete type=2 #(\d+)\r?\n/g)
-  const kept = isSameOpening ? keptTables(oldLog) : []
+  // LOG is never synced, so it may lack the compaction that replaced a table. The MANIFEST knew that table's number.
+  const kept = isSameOpening ? keptTables(oldLog).filter(table => table >= manifest) : []
   return {
     deletedOlderTables: deleted.some(table => !written.includes(table)),
     lostTables: kept.some(table => deleted.includes(table) || written.includes(table)),

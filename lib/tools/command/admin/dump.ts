@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { open, realpath, rename, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { syncDirectory, unless } from '../../../store/system-files.ts'
 import { size } from '../../../add-ons/monitor/format.ts'
 import type { Given } from '../command.ts'
 import { command, UsageError } from '../command.ts'
@@ -88,6 +90,8 @@ async function intoFile (path: string, exportTo: Exporter): Promise<Dumped> {
       await file.close()
     }
     await rename(partial, path)
+    // A directory that may be written but not read cannot be synced.
+    await unless(['EACCES'], syncDirectory(dirname(path)))
     return dumped
   })
 }

@@ -173,6 +173,53 @@ test('damage stays known after a compaction has given it a valid checksum', { ti
   t.equal(await failureOf(await startLate(t, location)), 'ready', 'a new database in that place starts')
 })
 
+test('damage stays known without the old LOCK, until another database takes the place', { timeout }, async t => {
+  const { db, location } = await filled(t)
+  spoilBlock(location, 'k150')
+  t.equal(await errorCode(db.get('k150')), 'LEVEL_CORRUPTION')
+  await db.close()
+  const isMarked = async (node: Running): Promise<boolean> => {
+    const failure = await failureOf(node)
+    await node.replicator.close()
+    await node.db.close()
+    return failure.includes('found earlier')
+  }
+  rmSync(join(location, 'LOCK'))
+  t.ok(await isMarked(start(t, location)), 'LOCK is missing')
+  t.ok(await isMarked(await startLate(t, location)), 'LOCK is new')
+
+  const copy = join(await tempDirectory(t), 'copy')
+  cpSync(location, copy, { recursive: true, filter: path => basename(path) !== 'LOCK' })
+  t.ok(await isMarked(await startLate(t, copy)), 'a copy')
+  await ClassicLevel.destroy(copy)
+  t.equal(await failureOf(start(t, copy)), 'ready', 'no database')
+
+  await ClassicLevel.destroy(location)
+  const restored = new ClassicLevel(location)
+  await restored.put('k', 'restored')
+  await restored.close()
+  t.equal(await failureOf(start(t, location)), 'ready', 'a younger database')
+})
+
+test('a power cut that takes the end of the info log is no damage', { timeout }, async t => {
+  const { db, location } = await filled(t)
+  // The iterator keeps the inputs of the compaction, so the next opening deletes them.
+  await db.put('k007', 'newer')
+  await flush(db)
+  await db.iterator().next()
+  await db.compactRange('a', 'z')
+  await db.close()
+  const log = readFileSync(join(location, 'LOG'), 'latin1')
+  for (const line of [' Compacted ', ' Compacting ']) {
+    const copy = join(await tempDirectory(t), 'copy')
+    cpSync(location, copy, { recursive: true })
+    truncateSync(join(copy, 'LOG'), log.indexOf(line))
+    const node = await startLate(t, copy)
+    t.match(readFileSync(join(copy, 'LOG'), 'latin1'), / Delete type=2 /)
+    t.equal(await failureOf(node), 'ready', `LOG ends before${line}`)
+  }
+})
+
 test('the manual has a way to start on a file that was put back', { timeout }, async t => {
   const { db, location, replicator } = await filled(t)
   const [path = ''] = filesIn(location, TABLE)

@@ -1,0 +1,21 @@
+import test from 'tape'
+import ts from 'typescript'
+import { at, listFiles, readSource, walk } from './source.ts'
+
+const timeout = 30_000
+
+test('no file write relies on the option flush, which Deno ignores', { timeout }, async t => {
+  const found: string[] = []
+  let calls = 0
+  for (const path of [...listFiles('lib'), ...listFiles('bin')].filter(path => path.endsWith('.ts'))) {
+    const source = readSource(path)
+    walk(source.tree, node => {
+      if (!ts.isCallExpression(node)) return
+      if (!/\b(writeFile|appendFile|createWriteStream)(Sync)?$/.test(node.expression.getText())) return
+      calls++
+      if (node.arguments.some(argument => /\bflush\b/.test(argument.getText()))) found.push(at(source, node))
+    })
+  }
+  t.ok(calls > 0, 'there are writes')
+  t.deepEqual(found, [], 'use writeSynced() of lib/store/system-files.ts')
+})
