@@ -30,7 +30,7 @@ export interface Gate {
    * of every read looks at nothing else.
    */
   readonly passes: boolean
-  /** Throws while the data are half of a copy: for what cannot wait until they are whole. */
+  /** Throws while the data are not trusted, as during a copy or a repair: for a read that cannot wait. */
   assertComplete (): void
   /** For a read that cannot wait: the groups that it has to see on top of the storage. */
   unapplied (): readonly Group[]

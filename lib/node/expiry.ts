@@ -39,6 +39,8 @@ export class Expiry {
     this.#age = age
     const wait = core.leads ? 0 : OTHERS_MS
     if (this.#looking || age < this.#going.soonest + wait || !core.complete) return null
+    // A wrong expiry record on an outvoted coordinator would delete a good key on every node.
+    if (core.isDamaged) return null
     this.#looking = true
     return this.#look(core, age).finally(() => { this.#looking = false })
   }
@@ -60,7 +62,7 @@ export class Expiry {
         return at <= settled
       }
     )
-    if (keys.length > 0) this.#input({ type: 'due', position, keys })
+    if (keys.length > 0) this.#report(core, position, keys)
     else if (!tidies) this.#searched = { swept, stored, to: Math.max(searched, age + 1) }
     const { ends } = this.#going
     if (this.#going.ownersEnd && !await this.#sweep(core) && ends === this.#going.ends) this.#going.ownersEnd = false
@@ -91,7 +93,12 @@ export class Expiry {
       )
       if (keys.length === 0) continue
       isLeft = true
-      this.#input({ type: 'due', position, keys })
+      this.#report(core, position, keys)
     }
+  }
+
+  /** The node may have been outvoted during the search. Keys that are left out are found again by the next one. */
+  #report (core: Core, position: number, keys: readonly Uint8Array[]): void {
+    if (!core.isDamaged) this.#input({ type: 'due', position, keys })
   }
 }

@@ -7,7 +7,7 @@ import { ignoredOptionWarning } from '../database/write-options.ts'
 import { LevelQueue } from '../node/level-queue.ts'
 import type { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
-import { whyNoState } from '../node/state-error.ts'
+import type { Trust } from '../node/trust.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { isClosed } from './life/life.ts'
 import type { Lifecycle } from './life/lifecycle.ts'
@@ -16,6 +16,7 @@ export interface GateHost {
   readonly settings: Settings
   readonly env: Environment
   readonly lifecycle: Lifecycle
+  readonly trust: Trust
   /** The current node. Unlike `lifecycle.run.node`, this first starts it if the database has opened unnoticed. */
   readonly node: () => Node
   readonly transact: Gate['transact']
@@ -30,6 +31,7 @@ export class NodeGate implements Gate {
   readonly transact: Gate['transact']
   readonly #host: GateHost
   readonly #lifecycle: Lifecycle
+  readonly #trust: Trust
   readonly #writes: LevelQueue
   readonly #hasLocalReads: boolean
 
@@ -37,6 +39,7 @@ export class NodeGate implements Gate {
     this.transact = host.transact
     this.#host = host
     this.#lifecycle = host.lifecycle
+    this.#trust = host.trust
     this.#writes = new LevelQueue(host.settings, host.env)
     this.#hasLocalReads = host.settings.reads === 'local'
   }
@@ -57,7 +60,7 @@ export class NodeGate implements Gate {
   get passes (): boolean {
     // This runs before each read. Only a read that has to wait checks whether the database has opened.
     const { node } = this.#lifecycle.run
-    return (this.readsLocally && node.started && whyNoState(node) === null) || node.standing.passes
+    return (this.readsLocally && node.started && this.#trust.refusal === null) || node.standing.passes
   }
 
   /** Reads do not wait for the cluster: the option `reads` says so, or the replicator is closed. */
@@ -68,8 +71,9 @@ export class NodeGate implements Gate {
   get age (): number { return this.#host.node().core?.clock.age ?? 0 }
 
   assertComplete (): void {
-    const why = whyNoState(this.#host.node())
-    if (why !== null) throw why
+    // If the database has opened unnoticed, this starts its node.
+    this.#host.node()
+    this.#trust.assert()
   }
 
   unapplied (): readonly Group[] { return this.#lifecycle.run.node.core?.unapplied ?? [] }
@@ -108,8 +112,8 @@ export class NodeGate implements Gate {
       // If the database was open before it was wrapped, `starting` is set only after this turn: so await it twice.
       return node.starting.then(() => this.#host.node().starting).then(() => { this.assertComplete() })
     }
-    const why = whyNoState(node)
-    return why === null ? null : refuse(this.#host.env, why)
+    const { refusal } = this.#trust
+    return refusal === null ? null : refuse(this.#host.env, refusal)
   }
 
   // Opening and closing.

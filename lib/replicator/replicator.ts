@@ -249,6 +249,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       this.#runner.interception.store,
       this.#internals.env,
       this.#settings,
+      this.#runner.trust,
       () => this.#runner.node,
       () => this.#lifecycle.until('feed'),
       this.#internals.feedBytes
@@ -289,6 +290,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
     await this.#lifecycle.until('node')
     await this.#syncForRead()
+    this.#runner.trust.assert()
     return await this.#runner.node.standing.timeLeft(bytes)
   }
 

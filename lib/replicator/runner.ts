@@ -25,6 +25,7 @@ import type { Directory } from '../store/files.ts'
 import { fileLog } from '../store/open-log.ts'
 import { purge } from '../store/survey.ts'
 import { Trace } from '../node/trace.ts'
+import { Trust } from '../node/trust.ts'
 import { sameAddress } from '../wire/identity.ts'
 
 /** The key under which an unfinished `restore()` records its progress. */
@@ -35,6 +36,7 @@ const RESTORING = new TextEncoder().encode('!quorum-level-archive!restoring')
  *
  * - `gate` hands the reads and writes of the database to the current node;
  * - `lifecycle` starts a node whenever the database opens, and stops it when the database closes;
+ * - `trust` says whether the data in the store may be served;
  * - `reporter` turns what the node does into events for the program.
  */
 export class Runner {
@@ -42,6 +44,7 @@ export class Runner {
   readonly notices: Notices
   readonly gate: NodeGate
   readonly lifecycle: Lifecycle
+  readonly trust = new Trust()
   readonly reporter: Reporter
   /** One trace for all nodes, so that it still shows what happened before the database was reopened. */
   readonly trace: Trace
@@ -98,6 +101,7 @@ export class Runner {
       settings: this.#settings,
       env: this.#env,
       lifecycle: this.lifecycle,
+      trust: this.trust,
       node: () => this.node,
       transact: program.transact,
       warn: message => { this.notices.warn(message) }
@@ -237,6 +241,7 @@ export class Runner {
       env: this.#env,
       internals: this.#internals,
       addedPeers: this.#addedPeers,
+      trust: this.trust,
       interception: () => this.interception,
       directorySettled: () => this.directory?.guard?.settled(),
       onAction: event => {
@@ -266,6 +271,7 @@ export class Runner {
         const events = this.reporter.nodeEvents()
         const node = new Node(store, directory, network, this.#settings, env, context, trace, events, life, resolver)
         for (const address of this.#addedPeers) node.addPeer(address)
+        this.trust.handOver(node)
         return node
       },
       onChange: () => { this.lifecycle.onChange() },

@@ -1,7 +1,9 @@
 /** Each rule of spec/autopilot.md, with the failure that it prevents. */
 import test from 'tape'
 import { runOnOne } from '../../lib/add-ons/lock/index.ts'
+import { codes, ReplicatorError } from '../../lib/base/errors.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { nodeOf } from '../support/hidden.ts'
 import { errorCode } from '../support/toolkit.ts'
 import { DEAD_AFTER_MS, FAILURE_MS, Fleet } from './harness/fleet.ts'
 import { stutters } from './harness/slowdowns.ts'
@@ -19,6 +21,22 @@ async function grown (seed: number, added: number): Promise<[Fleet, ...SimMachin
   fleet.takeActions()
   return [fleet, ...fleet.deployed]
 }
+
+test('no read sees the empty store of a set-aside', { timeout }, async t => {
+  const [fleet, a] = await Fleet.founded(1)
+  await fleet.cluster.until(a.db.put('k', 'v'))
+  nodeOf(a.replicator).fail(new ReplicatorError(codes.corruption, 'Damaged by a test'))
+  const seen = new Set<unknown>()
+  t.ok(await fleet.cluster.run(() => {
+    try {
+      seen.add(a.db.getSync('k'))
+    } catch (error) {
+      seen.add((error as ReplicatorError).code)
+    }
+    return a.replicator.status === 'ready'
+  }))
+  t.deepEqual([...seen], ['LEVEL_INCOMPLETE', 'v'])
+})
 
 test('a dead member stays until enough others are live', { timeout }, async t => {
   const [fleet, a, , c] = await Fleet.founded(1)

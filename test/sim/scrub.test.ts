@@ -107,6 +107,75 @@ tape('a member that has lost most of its data, or has gained much, is repaired',
   }
 })
 
+/** Lets a scrub outvote a machine, and holds its repair until the returned function is called. */
+async function outvote (cluster: SimCluster, machine: SimMachine): Promise<() => Promise<unknown>> {
+  let resume = (): void => {}
+  const { db, replicator } = machine
+  const compactRange = db.compactRange.bind(db)
+  db.compactRange = () => new Promise<void>(resolve => { resume = resolve }).then(compactRange)
+  const scrubbing = replicator.scrub()
+  if (!await cluster.run(() => replicator.stats().scrub.repairing)) throw new Error('It was not outvoted')
+  return () => {
+    db.compactRange = compactRange
+    resume()
+    return cluster.until(scrubbing)
+  }
+}
+
+tape('an outvoted coordinator lets no key expire', { timeout }, async t => {
+  const { cluster, until, pass } = await scene(manual)
+  const coordinator = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator) as SimMachine
+  const other = cluster.machines.find(machine => machine !== coordinator) as SimMachine
+  await until(other.db.put('ttl', 'x', { ttlMs: 2000 }))
+  damage(coordinator, 'flip', 'k001')
+  const repair = await outvote(cluster, coordinator)
+  await pass(3000)
+  t.equal(await until(other.db.get('ttl')), 'x')
+  await repair()
+  await pass(1000)
+  t.equal(await until(other.db.get('ttl')), undefined, 'it goes after the repair')
+})
+
+tape("a feed's first state waits for a repair, and begins again", { timeout }, async t => {
+  const { cluster, c, until, pass, value } = await scene(manual, { keys: 100, valueBytes: 6000 })
+  damage(c, 'flip', 'k001')
+  damage(c, 'lose', 'k099')
+  const feed = c.replicator.changes({ live: false })
+  const state = new Map((await until(feed.next())).value.entries)
+  t.ok(state.size < 100 && state.get('k001') !== value, 'the first piece has the damage')
+  const repair = await outvote(cluster, c)
+  let pieces = 0
+  const reading = (async () => {
+    for await (const { entries = [] } of feed) {
+      pieces++
+      for (const [key, found] of entries) state.set(key, found)
+    }
+  })()
+  await pass(500)
+  t.equal(pieces, 0)
+  await repair()
+  await until(reading)
+  t.same([state.size, [...state.values()].every(found => found === value)], [100, true])
+})
+
+tape('an outvoted node is not the source of a copy', { timeout }, async t => {
+  for (const victimName of 'abc') {
+    const { cluster, a, value } = await scene({ ...manual, logBytesMax: 65_536 }, { keys: 100, valueBytes: 600 })
+    for (let i = 0; i < 12; i++) await cluster.until(a.db.put('filler', 'x'.repeat(20_000)))
+    const victim = cluster.machine(victimName)
+    damage(victim, 'flip', 'k001')
+    await outvote(cluster, victim)
+    const joiner = cluster.addMachine('d', ['a', 'b', 'c'], { ...manual, role: 'observer' })
+    joiner.start()
+    const copied: string[] = []
+    joiner.disk.onBatch = changes => {
+      for (const change of changes) if (change.key === 'k001' && change.value !== null) copied.push(decoder.decode(change.value))
+    }
+    t.ok(await cluster.run(() => joiner.replicator.status === 'ready', 60_000), `${victimName} is outvoted`)
+    t.same(copied.map(found => found === value), [true])
+  }
+})
+
 tape('an outvoted node serves nothing until it is repaired, and a write meanwhile wins', { timeout }, async t => {
   const { cluster, a, c, until, pass, value } = await scene(manual)
   damage(c, 'flip', 'k001')

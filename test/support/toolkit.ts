@@ -68,7 +68,7 @@ export interface TestCluster {
    * Starts a node that knows a, b and c, and does not wait for it. With a name that was used before, it takes that
    * address and that directory: close the earlier database first.
    */
-  start (name: string, options?: ReplicatorOptions): TestNode
+  start (name: string, options?: ReplicatorOptions, storeOptions?: object): TestNode
 }
 
 /** Three ready members in this process, which close after the test. */
@@ -82,12 +82,12 @@ export async function cluster (t: Test, { store = 'memory', ...shared }: Cluster
     await db.close()
   })))
 
-  function start (name: string, options: ReplicatorOptions = {}): TestNode {
+  function start (name: string, options: ReplicatorOptions = {}, storeOptions: object = {}): TestNode {
     if (!names.includes(name)) names.push(name)
     const port = names.indexOf(name) + 1
     const address = addressOf(port)
     const directory = root === null ? null : join(root, name)
-    const db = (directory === null ? new MemoryLevel() : new ClassicLevel(directory)) as Database
+    const db = (directory === null ? new MemoryLevel() : new ClassicLevel(directory, storeOptions)) as Database
     const peers = [1, 2, 3].filter(other => other !== port).map(addressOf)
     const replicator = Replicator(db, { name, ...address, peers, transport: board.transport(port), ...shared, ...options })
     board.add({ db, replicator, address })

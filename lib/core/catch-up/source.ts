@@ -129,6 +129,8 @@ export class Source {
     this.#unpark()
     for (const [peer, request] of this.#waiting) {
       if (!this.#copying.atRest || this.#application.applied < request.applied || this.#reading.has(peer)) continue
+      // An outvoted node gives no data. It still gives digests: its repair may need the vote of the node that asks.
+      if (request.type === 'copy' && this.#host.isDamaged === true) continue
       this.#waiting.delete(peer)
       if (request.type === 'verify') {
         this.#verify(peer)

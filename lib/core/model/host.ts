@@ -4,6 +4,8 @@ import type { Message } from './messages.ts'
 
 /** What the core offers to all of its parts; else they know one another. */
 export interface Host {
+  /** A scrub has outvoted this node, and has not yet repaired it. */
+  readonly isDamaged?: boolean
   readonly self: MemberId
   readonly start: number
   /** This node's clock, and the one on the wall, in milliseconds. */

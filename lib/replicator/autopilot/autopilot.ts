@@ -12,6 +12,7 @@ import type { Internals } from '../internals.ts'
 import type { Restarter, Run } from '../life/run.ts'
 import type { Address } from '../../net/network.ts'
 import type { Node } from '../../node/node.ts'
+import type { Trust } from '../../node/trust.ts'
 import type { Settings } from '../../config/options.ts'
 import type { AutopilotStats } from '../stats.ts'
 import { neglectError, storeError } from '../../store/store-error.ts'
@@ -35,6 +36,7 @@ export interface AutopilotHost {
   readonly internals: Internals
   /** Those of `addPeer()`. */
   readonly addedPeers: readonly Address[]
+  readonly trust: Trust
   interception (): Interception
   /** Resolves when no file of the node's directory is being written. */
   directorySettled (): Promise<void> | undefined
@@ -100,7 +102,7 @@ export class Autopilot implements Restarter {
   async openStore (open: () => Promise<void>): Promise<boolean> {
     await this.#load()
     const kind = await this.#volume.interrupted()
-    if (kind !== null) await this.#volume.setAside(kind)
+    if (kind !== null) await this.#setAside(kind)
     try {
       await open()
       return true
@@ -133,6 +135,8 @@ export class Autopilot implements Restarter {
     this.remember(node)
     const state = this.#state
     if (kind === null || !state?.cluster || state.expulsions.some(({ id }) => id === state.id)) return null
+    // If the restart fails, its error takes the place of this one.
+    if (error.code === codes.corruption) this.#host.trust.revoke()
     this.#describeWait = () => 'autopilot is restarting this node'
     this.#restarting = this.#restart(run, kind, error)
       .catch(async (cause: unknown) => {
@@ -272,11 +276,17 @@ export class Autopilot implements Restarter {
 
   async #replaceStore (kind: AsideKind): Promise<string | null> {
     const interception = this.#host.interception()
+    if (!interception.isDetached) await this.#volume.assertClosable?.()
     await interception.detach(() => this.#guard.closeResources())
     await this.#host.directorySettled()
-    const path = await this.#volume.setAside(kind)
+    const path = await this.#setAside(kind)
     await interception.attach()
     return path
+  }
+
+  #setAside (kind: AsideKind): Promise<string | null> {
+    this.#host.trust.revoke()
+    return this.#volume.setAside(kind)
   }
 
   #report (event: AutopilotEvent): void {

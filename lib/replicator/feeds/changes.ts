@@ -10,6 +10,7 @@ import type { Environment } from '../../base/env.ts'
 import { abortable, onAbort, retry } from '../../base/wait.ts'
 import type { Node } from '../../node/node.ts'
 import { reachLevel } from '../../node/reach-level.ts'
+import type { Trust } from '../../node/trust.ts'
 import { bounds, optionsOf, signal, sublevelOptions, unchecked } from '../../base/options.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Store } from '../../store/store.ts'
@@ -112,6 +113,7 @@ export class Changes {
   readonly #env: Environment
   readonly #part: Settings['part']
   readonly #logBytesMax: number
+  readonly #trust: Trust
   readonly #nodeOf: () => Node
   readonly #opened: () => Promise<void>
   readonly #pieceBytes: number
@@ -123,6 +125,7 @@ export class Changes {
     store: Store,
     env: Environment,
     { part, logBytesMax }: Settings,
+    trust: Trust,
     nodeOf: () => Node,
     opened: () => Promise<void>,
     pieceBytes = PIECE_BYTES
@@ -132,6 +135,7 @@ export class Changes {
     this.#env = env
     this.#part = part
     this.#logBytesMax = logBytesMax
+    this.#trust = trust
     this.#nodeOf = nodeOf
     this.#opened = opened
     this.#pieceBytes = pieceBytes
@@ -256,6 +260,10 @@ export class Changes {
       hub: this.hubOf(node),
       store: this.#store,
       pieceBytes: this.#pieceBytes,
+      watchTrust: () => {
+        const wasRepaired = this.#trust.watchRepairs()
+        return () => this.#trust.refusal === null && !wasRepaired()
+      },
       sync: () => insist(() => node.requests.sync()),
       lineAt: (position: number) => node.core === null ? null : lineAt(node.core.lineageApplied, position),
       lastingIn: (range: KeyRange) => node.standing.lastingIn(range)

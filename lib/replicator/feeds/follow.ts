@@ -25,6 +25,8 @@ export interface Followed {
   readonly store: Store
   /** About how much of the state comes at once. */
   readonly pieceBytes: number
+  /** Returns a function that tells whether the data are trusted, and were not repaired since this call. */
+  watchTrust (): () => boolean
   /** Resolves when everything is applied that was acknowledged anywhere before. */
   sync (): Promise<void>
   /** The name that the log has at an applied position; null if that is not known. */
@@ -39,7 +41,7 @@ export interface Followed {
  * `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
-  { hub, store, pieceBytes, sync, lineAt, lastingIn }: Followed,
+  { hub, store, pieceBytes, watchTrust, sync, lineAt, lastingIn }: Followed,
   range: KeyRange,
   since: Place | null,
   stop: AbortSignal,
@@ -69,12 +71,18 @@ export async function * follow (
     }
     for (;;) {
       resets = hub.resets
+      const isTrusted = watchTrust()
       try {
         place ??= at(hub.applied + 1, 0, range[0])
         /** Others may write faster than the consumer reads. */
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
           const piece: Piece = await readPiece(hub, store, lastingIn, [place.next, range[1]], pieceBytes)
+          if (!isTrusted()) {
+            // Earlier pieces may be wrong too, and no repair is in the log: the state begins again.
+            place = null
+            throw new GapError()
+          }
           for await (const news of writesUpTo(piece.high, [range[0], place.next])) yield news
           const from: Uint8Array = place.next
           place = at(piece.high + 1, 0, piece.next)

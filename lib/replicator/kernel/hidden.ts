@@ -90,6 +90,7 @@ export class HiddenSpace {
 
   /** The keys of a range that are applied on this node, some at a time. */
   keys ([gte, lt]: KeyRange): AsyncIterable<Uint8Array[]> {
+    this.#parts.runner.trust.assert()
     return this.#parts.runner.interception.store.keys({ gte, lt })
   }
 

@@ -110,11 +110,9 @@ export class Kernel {
 
   /** Returns a function that throws LEVEL_DAMAGED if a scrub has outvoted this node since: what was read is suspect. */
   watchDamage (): () => void {
-    const { scrubber } = this.#runner.node
-    const before = scrubber.stats.repairedKeys
+    const wasRepaired = this.#runner.trust.watchRepairs()
     return () => {
-      const { repairing, repairedKeys } = scrubber.stats
-      if (!repairing && repairedKeys === before) return
+      if (!wasRepaired()) return
       throw new ReplicatorError(codes.damaged, 'The data were repaired while they were read, and are read again')
     }
   }

@@ -187,6 +187,43 @@ test('a node that cannot move its data fails, and keeps them', { timeout }, asyn
   t.ok(existsSync(join(a.directory as string, 'CURRENT')))
 })
 
+test('a set-aside moves and deletes only the files of the node', { timeout }, async t => {
+  const { a } = await cluster(t, { store: 'disk', ...pilot() })
+  const at = (path: string): string => join(a.directory as string, path)
+  await mkdir(at('autopilot/damaged/quorum-level'), { recursive: true })
+  const foreign = ['quorum-level/notes.log', 'autopilot/damaged/report.txt', 'autopilot/damaged/quorum-level/notes']
+  const older = ['autopilot/damaged/999999.ldb', 'autopilot/damaged/quorum-level/00000000000000ff.log']
+  for (const path of [...foreign, ...older]) await writeFile(at(path), '')
+  failAsDamaged(a)
+  await a.replicator.ready()
+  t.deepEqual([...foreign, ...older].filter(path => existsSync(at(path))), foreign)
+  t.ok(existsSync(at('autopilot/damaged/quorum-level/damaged')), 'the marker goes with its data')
+})
+
+test('the files of a shared LevelDB stay until nobody has it open', { timeout }, async t => {
+  const { directory, start } = await withClosedNode(t)
+  const reader = new ClassicLevel(directory, { multithreading: true })
+  defer(t, () => reader.close())
+  await reader.open()
+  // The first node is damaged while it shares the database. The second finds the marker, and does not open it.
+  for (const isFirst of [true, false]) {
+    const a = start('a', {}, { multithreading: true })
+    const { db, replicator } = a
+    replicator.on('error', () => {})
+    if (isFirst) {
+      await replicator.ready()
+      failAsDamaged(a)
+    }
+    await eventually(() => replicator.status === 'failed')
+    t.match(replicator.stats().waitingFor, /multithreading, so its files cannot be moved/)
+    t.equal(await errorCode(() => db.getSync('key')), 'LEVEL_STORE_FAILED', 'the damaged data are not served')
+    t.equal(await reader.get('key'), 'value')
+    await db.close()
+  }
+  await reader.close()
+  t.equal(await start('a').db.get('key'), 'value')
+})
+
 test('a database in memory is emptied', { timeout }, async t => {
   const { a, b } = await cluster(t, pilot())
   const events = eventsOf(a)

@@ -43,6 +43,7 @@ class Replaceable {
       hub: new Hub(node as unknown as Node, realEnvironment, 0, 1e9),
       store: { entries } as unknown as Store,
       pieceBytes: 1e6,
+      watchTrust: () => () => true,
       sync: async () => {},
       lineAt: position => lineAt(this.#core.lineageApplied, position),
       lastingIn: async () => new Map()

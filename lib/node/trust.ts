@@ -1,0 +1,75 @@
+import { codes, ReplicatorError } from '../base/errors.ts'
+import type { Core } from '../core/core.ts'
+import { witnessError } from './changes.ts'
+import { REPAIRING } from './describe.ts'
+import type { Node } from './node.ts'
+
+/**
+ * Whether the data in the store are a state of the database, and so may be served. A replicator has one `Trust` for all
+ * its nodes. Only a node that has recovered from the store can open it; until then, the verdict of the node before
+ * holds. See `spec/trust.md`.
+ */
+export class Trust {
+  #node: Node | null = null
+  /** The verdict while no node has recovered from the present store. */
+  #inherited: ReplicatorError | null = needsCopyError()
+  /** The core of a store that was set aside: what it knows says nothing about the present one. */
+  #revoked: Core | null = null
+
+  /** Why the data may not be served; null if they may. Local reads call this, so an open state allocates nothing. */
+  get refusal (): ReplicatorError | null {
+    const node = this.#node
+    if (node === null) return this.#inherited
+    const { standing, failure } = node
+    const { core } = standing
+    if (standing.isWitness) return witnessError()
+    if (node.isRestarting || standing.lacksCopy) return needsCopyError()
+    if (core === null || core === this.#revoked) return failure ?? this.#inherited
+    if (failure?.code === codes.corruption) return failure
+    if (core.isDamaged) return new ReplicatorError(codes.incomplete, `This node cannot be read: ${REPAIRING}`)
+    return standing.complete ? null : copyingError()
+  }
+
+  assert (): void {
+    const { refusal } = this
+    if (refusal !== null) throw refusal
+  }
+
+  /**
+   * A new node takes over. Before the first has started, the data are as the program handed them over: it can read
+   * them in that time only if the database has opened past the replicator, or the replicator is closed.
+   */
+  handOver (node: Node): void {
+    this.#inherited = this.#node === null ? null : this.refusal
+    this.#node = node
+    this.#revoked = null
+  }
+
+  /** The store is damaged, or about to be emptied. Closes the state until another node has recovered from the store. */
+  revoke (): void {
+    this.#inherited = needsCopyError()
+    this.#revoked = this.#node?.core ?? null
+  }
+
+  /** For a read in several steps. Returns a function that tells whether a scrub has outvoted this node since. */
+  watchRepairs (): () => boolean {
+    const { scrubber } = this.#node as Node
+    const before = scrubber.stats.repairedKeys
+    return () => {
+      const { repairing, repairedKeys } = scrubber.stats
+      return repairing || repairedKeys !== before
+    }
+  }
+}
+
+function needsCopyError (): ReplicatorError {
+  return new ReplicatorError(codes.incomplete, 'This node has to get a new copy of the data: wait for ready()')
+}
+
+function copyingError (): ReplicatorError {
+  return new ReplicatorError(
+    codes.incomplete,
+    'This node is getting a copy of the data, and cannot be read yet: wait until stats().sync is null, ' +
+      'or read on another node'
+  )
+}
