@@ -4,7 +4,9 @@ import type { Scrubber as Full } from '../node/scrub/scrubber.ts'
 
 /** Takes the place of the scrubber: a page checks nothing, and declines the requests of other members. */
 export class Scrubber implements Pick<Full, keyof Full> {
-  readonly stats = { last: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+  readonly stats =
+    { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+
   readonly onMessage: Full['onMessage']
 
   constructor (host: ScrubHost) {
@@ -18,6 +20,8 @@ export class Scrubber implements Pick<Full, keyof Full> {
   observe (): void {}
   async end (): Promise<void> {}
   async confirm (): Promise<void> {}
+
+  async * overwritten (): ReturnType<Full['overwritten']> { return { dropped: 0, unreadable: 0 } }
 
   async scrub (): Promise<never> {
     throw new ReplicatorError(codes.notSupported, 'A browser has no scrubber: call scrub() on a server')

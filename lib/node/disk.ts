@@ -166,6 +166,8 @@ export class Disk {
   /** Whether the ephemeral keys of an ended owner are waiting to be deleted. */
   get sweeps (): boolean { return this.#going.ownersEnd }
 
+  get hasExpiringKeys (): boolean { return this.#going.some }
+
   /** Called when the core can take inputs. */
   begin (): void {
     this.#learnGoing()
@@ -229,18 +231,21 @@ export class Disk {
       // The new values must not survive a power cut that takes the applies of their writes.
       if (this.#sync && this.#store.flushes) await this.#store.flush()
       if (this.#ending) return
-      const writing = this.#store.batch(operations(), { sync: true })
-      // The filter of expiring keys lacks the keys whose records are being restored.
-      this.#going.forget()
+      const batch = operations()
+      const hasExpiries = this.#going.addRepaired(batch)
+      const writing = this.#store.batch(batch, { sync: true })
       this.#repairing = Promise.allSettled([writing])
       await writing.finally(() => { this.#repairing = null })
-      if (!this.#ending) this.#learnGoing()
+      if (hasExpiries) this.#going.onIndexed()
     } catch (cause) {
       const error = storeError('Damaged entries could not be repaired', cause)
       this.#host.fail(error)
       throw error
     }
   }
+
+  /** A scrub has restored entries of the expiry index. */
+  onIndexed (): void { this.#going.onIndexed() }
 
   onTick (core: Core): void {
     const looking = this.#expiry.look(core)

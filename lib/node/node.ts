@@ -223,7 +223,7 @@ export class Node {
 
     disk.begin()
     this.#links.start(found)
-    this.scrubber.start()
+    this.scrubber.start(found.scrub)
   }
 
   /**
@@ -325,7 +325,7 @@ export class Node {
   }
 
   async #release (): Promise<void> {
-    const scrubbing = this.scrubber.end(this.stopError)
+    const scrubbing = this.scrubber.end(this.stopError, this.#failure === null)
     await this.#network.close()
     await Promise.all([scrubbing, this.#seeding.ended, this.#notes.stop()])
     await this.standing.disk?.end(this.#failure === null)

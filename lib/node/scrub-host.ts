@@ -26,6 +26,8 @@ export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Pa
     send: (to, message) => { links.sendScrub(to, message) },
     checkTables: options => node.integrity.checkTables(options),
     repair: operations => (standing.disk as Disk).repair(operations),
+    hasExpiringKeys: () => standing.disk?.hasExpiringKeys === true,
+    onIndexed: () => { standing.disk?.onIndexed() },
     isDamaged,
     setDamaged (isOn) {
       if (isOn === isDamaged()) return

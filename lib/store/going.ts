@@ -12,6 +12,7 @@ import {
   goingEnd,
   goingKey,
   goingStart,
+  isGoing,
   readSoonKey,
   soonKey,
   soonRange,
@@ -44,6 +45,8 @@ export class GoingKeys {
   #later = 0
   /** There may be others in the store. */
   #isWhole = true
+  /** How often it was told so. */
+  #forgotten = 0
   /**
    * The age of the log at which the first key expires, of those stored since this was set. The search for them begins
    * then, or before.
@@ -92,19 +95,35 @@ export class GoingKeys {
   forget (): void {
     this.#isWhole = false
     // What is being learnt may not be all.
+    this.#forgotten++
     this.swept = { to: 0 }
     this.settled = 0
+  }
+
+  /** Takes in the keys whose records a repair is about to write. Returns whether there are any. */
+  addRepaired (operations: readonly Operation[]): boolean {
+    const records = operations.filter(({ type, key }) => type === 'put' && isGoing(key))
+    for (const { key } of records) this.#add(userKeyOf(key))
+    return records.length > 0
+  }
+
+  /** The index has got entries past the log, which may be due already: the search begins anew. */
+  onIndexed (): void {
+    this.swept = { to: 0 }
+    this.ends++
+    this.ownersEnd = true
+    this.soonest = 0
   }
 
   /** Takes in those that are stored, unless it `isStopping`. Writes may go on meanwhile. */
   async learn (store: Store, isStopping: () => boolean): Promise<void> {
     this.forget()
-    const { swept } = this
+    const forgotten = this.#forgotten
     for await (const chunk of store.keys({ gte: goingStart, lt: goingEnd })) {
       if (isStopping()) return
       for (const key of chunk) this.#add(userKeyOf(key))
     }
-    if (swept === this.swept) this.#isWhole = true
+    if (forgotten === this.#forgotten) this.#isWhole = true
     this.#first += this.#later
     this.#later = 0
   }
@@ -116,7 +135,7 @@ export class GoingKeys {
 
   /** Makes the filter anew, from what is stored, unless it `isStopping`. When it begins, no apply may be under way. */
   async renew (store: Store, isStopping: () => boolean): Promise<void> {
-    const { swept } = this
+    const forgotten = this.#forgotten
     const fresh = this.#fresh = new Int32Array(2 ** (FILTER_BITS - 5))
     let found = 0
     try {
@@ -126,7 +145,7 @@ export class GoingKeys {
         found += chunk.length
       }
       // Others may have come with a copy.
-      if (swept !== this.swept) return
+      if (forgotten !== this.#forgotten) return
       this.#bits = fresh
       this.#first = found
       this.#later = 0

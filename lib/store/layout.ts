@@ -82,6 +82,19 @@ export const goingStart = key(kinds.going)
 export const goingEnd = key(kinds.going + 1)
 export const reservedEnd = key(kinds.hidden + 1)
 
+export const localKinds = { repair: 0x70, progress: 0x71, overwritten: 0x72 } as const
+
+/**
+ * The key of a record that belongs to this node alone, and that releases before 0.5.0 never read: it lies behind the
+ * expiry index of the highest possible owner. They would refuse to start on a new kind.
+ */
+export function localKey (kind: number): Uint8Array {
+  return Uint8Array.of(...key(kinds.goingByOwner), 0xff, kind)
+}
+
+export const repairKey = localKey(localKinds.repair)
+export const progressKey = localKey(localKinds.progress)
+
 /** The record of when this key of the user expires. */
 export function goingKey (userKey: Uint8Array): Uint8Array {
   return concatBytes(goingStart, userKey)
@@ -98,7 +111,7 @@ export function soonKey ({ by, at }: Going, userKey: Uint8Array = new Uint8Array
 }
 
 /** All keys that `soonKey` makes. */
-export const soonRange = [key(kinds.goingByTime), key(kinds.goingByOwner + 1)] as const
+export const soonRange = [key(kinds.goingByTime), localKey(0)] as const
 
 /** The inverse. */
 export function readSoonKey (key: Uint8Array): { readonly going: Going, readonly userKey: Uint8Array } {
@@ -396,7 +409,7 @@ export function decodeMark (record: Uint8Array): void {
 }
 
 /** `format`: the level that gave this record its form. */
-function encodeState (write: (writer: ByteWriter) => void, format = 1): Uint8Array {
+export function encodeState (write: (writer: ByteWriter) => void, format = 1): Uint8Array {
   const writer = new ByteWriter(64, scratchSlab)
   writer.u8(format)
   writer.u32(0)
@@ -407,7 +420,7 @@ function encodeState (write: (writer: ByteWriter) => void, format = 1): Uint8Arr
 }
 
 /** `newest`: the newest format that this record can have. */
-function decodeState<T> (record: Uint8Array, read: (reader: ByteReader, format: number) => T, newest = 1): T {
+export function decodeState<T> (record: Uint8Array, read: (reader: ByteReader, format: number) => T, newest = 1): T {
   const reader = new ByteReader(record)
   const format = reader.u8()
   if (format > newest) throw new FormatError(`state format ${format} is newer than ${newest}`)

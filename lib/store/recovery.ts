@@ -56,6 +56,8 @@ import {
   originsStart,
   partKey,
   peerOf,
+  progressKey,
+  repairKey,
   reservedEnd,
   sightingsEnd,
   sightingsStart,
@@ -84,6 +86,8 @@ export interface RecoveredDisk {
   readonly again: readonly Group[]
   /** The log is in files. */
   readonly inFiles: boolean
+  /** The records of the scrubber, which decodes them. */
+  readonly scrub: { readonly repair: Uint8Array | undefined, readonly progress: Uint8Array | undefined }
 }
 
 interface State {
@@ -166,6 +170,7 @@ export async function recover (
     )
   }
 
+  const [repair, progress] = state.identity === null ? [] : await store.getMany([repairKey, progressKey])
   const { vow, view, accepted, applied, copy, rows, keys } = state
   return {
     identity: state.identity,
@@ -176,6 +181,7 @@ export async function recover (
     applied,
     again,
     inFiles: state.logFile !== '',
+    scrub: { repair, progress },
     recovered: {
       vow,
       view,

@@ -41,6 +41,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/readiness',
   'sim/readme',
   'sim/scrub',
+  'sim/scrub-restarts',
   'sim/scrub-seeds',
   'sim/slow-lines',
   'sim/slow-members',

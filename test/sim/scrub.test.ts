@@ -1,38 +1,14 @@
 import tape from 'tape'
-import { SimCluster } from '../../lib/tools/sim/index.ts'
-import type { MachineOptions, SimMachine } from '../../lib/tools/sim/index.ts'
+import { progressKey } from '../../lib/store/layout.ts'
+import { toText } from '../../lib/tools/sim/disk.ts'
+import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { errorCode } from '../support/toolkit.ts'
 import { damage, replicaOf } from './harness/damage.ts'
+import { keyAt, scene } from './harness/scrub-scene.ts'
 
 const timeout = 120_000
 const manual = { scrubIntervalMs: Infinity }
 const decoder = new TextDecoder()
-
-/** A ready cluster with the keys k000, k001 …, and the codes of the errors that each machine has emitted. */
-async function scene (
-  options: MachineOptions,
-  { names = 'abc', keys = 20, valueBytes = 10, own = {} as Record<string, MachineOptions>, seed = 1 } = {}
-) {
-  const replicator = { consistency: 'strong', minConsensus: Math.floor((names.length - 1) / 2), ...options } as const
-  const cluster = new SimCluster({ seed, names: [...names], replicator, replicators: own })
-  const errors: string[] = []
-  const watch = (machine: SimMachine): void => {
-    machine.onError = ({ code }: Error & { code?: string }) => {
-      if (/DAMAGED|MAJORITY|DIVERGED|INTERNAL|STORE/.test(String(code))) errors.push(`${machine.name} ${code}`)
-    }
-  }
-  cluster.machines.forEach(watch)
-  if (!await cluster.start().run(() => cluster.ready)) throw new Error('The cluster has not formed')
-  const [a, b, c] = cluster.machines as [SimMachine, SimMachine, SimMachine]
-  const until = <T>(promise: Promise<T>): Promise<T> => cluster.until(promise)
-  const pass = (ms: number): Promise<boolean> => cluster.run(() => false, ms)
-  const value = 'v'.repeat(valueBytes)
-  await until(a.db.batch(Array.from({ length: keys }, (_, i) => ({ type: 'put', key: keyAt(i), value }))))
-  await pass(400)
-  return { cluster, a, b, c, errors, watch, until, pass, value }
-}
-
-function keyAt (i: number): string { return `k${String(i).padStart(3, '0')}` }
 
 tape('scrub() repairs values, TTLs and owners of any member, and nothing enters the log', { timeout }, async t => {
   for (const victimName of 'abc') {
@@ -256,7 +232,7 @@ tape('two of five members are no majority, and a member that returns decides a d
   t.same([replicaOf(b), a.replicator.stats().scrub.disputedKeys], [replicaOf(a), 0])
 })
 
-tape('a scrub runs within seconds of a start, and then at each interval; an idle cluster writes nothing', { timeout }, async t => {
+tape('a scrub runs within seconds of a start, and then at each interval; an idle cluster stores only that', { timeout }, async t => {
   const { cluster, a, b, c, errors, until, pass } =
     await scene({ scrubIntervalMs: 10_000 }, { keys: 300, valueBytes: 10_000 })
   await pass(5000)
@@ -271,14 +247,16 @@ tape('a scrub runs within seconds of a start, and then at each interval; an idle
   t.same([errors, replicaOf(b), replicaOf(c)], [['c LEVEL_DAMAGED', 'b LEVEL_DAMAGED'], replicaOf(a), replicaOf(a)])
 
   await pass(3000)
-  const written = (): number[] => cluster.machines.map(({ disk }) => disk.written + disk.files.written)
-  const before = written()
+  const written = new Set<string>()
+  for (const { disk } of cluster.machines) disk.onBatch = changes => { for (const { key } of changes) written.add(key) }
+  const logged = (): number[] => cluster.machines.map(({ disk }) => disk.files.written)
+  const before = logged()
   const leaders = new Set<string>()
   for (let i = 0; i < 40; i++) {
     await pass(500)
     for (const { name, replicator } of cluster.machines) if (replicator.stats().scrub.running) leaders.add(name)
   }
-  t.same(written(), before)
+  t.same([logged(), [...written]], [before, [toText(progressKey)]])
   t.equal(leaders.size, 1, 'one member leads the comparison for all')
   for (const { replicator } of cluster.machines) {
     const { last, overdue } = replicator.stats().scrub

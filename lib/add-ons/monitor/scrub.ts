@@ -26,7 +26,7 @@ interface ScrubbedNode {
 }
 
 export const noScrub: ScrubStats =
-  { last: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+  { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
 
 export function describeScrub (
   { last, overdue, repairedKeys, disputedKeys }: ScrubStats, onlyFiles = false

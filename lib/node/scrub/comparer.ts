@@ -17,6 +17,7 @@ import type { Calls } from './calls.ts'
 import type { Outvoted, Verdict } from './entries.ts'
 import { align, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
 import type { ScrubHost } from './host.ts'
+import type { Journal } from './journal.ts'
 import { RangeHistory } from './range-history.ts'
 
 /** The cost of the entries of one step. A peer reads up to twice as much, in case it has entries that we lack. */
@@ -60,6 +61,7 @@ const unanimous: Verdict = { outvoted: [], disputed: [] }
 export class Comparer {
   readonly #host: ScrubHost
   readonly #calls: Calls
+  readonly #journal: Journal
   readonly #ended: AbortSignal
   readonly #histories = new Set<RangeHistory>()
   readonly #recorded: Conditions
@@ -67,9 +69,10 @@ export class Comparer {
   #last: Promise<unknown> = Promise.resolve()
 
   /** `ended` aborts when the node stops. */
-  constructor (host: ScrubHost, calls: Calls, ended: AbortSignal) {
+  constructor (host: ScrubHost, calls: Calls, journal: Journal, ended: AbortSignal) {
     this.#host = host
     this.#calls = calls
+    this.#journal = journal
     this.#ended = ended
     this.#recorded = new Conditions(host.env)
   }
@@ -96,9 +99,22 @@ export class Comparer {
 
   /** Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. */
   step (range: KeyRange, peers: readonly MemberId[], timeoutMs: number): Promise<Step | null> {
-    const step = this.#last.then(() => this.#read(range, STEP_BYTES, own => this.#compare(own, peers, timeoutMs)))
-    this.#last = Promise.allSettled([step])
-    return step
+    return this.#inTurn(() => this.#read(range, STEP_BYTES, own => this.#compare(own, peers, timeoutMs)))
+  }
+
+  /** Lets the node serve its data again. A step of another pass that is repairing entries ends first. */
+  endRepair (): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.#host.isDamaged()) return
+      await this.#journal.finish()
+      this.#host.setDamaged(false)
+    })
+  }
+
+  #inTurn<Result> (job: () => Promise<Result>): Promise<Result> {
+    const result = this.#last.then(job)
+    this.#last = Promise.allSettled([result])
+    return result
   }
 
   /** The answer to a peer's request. */
@@ -137,7 +153,7 @@ export class Comparer {
     const verdict = isEqual ? unanimous : vote(replicas, majority(members))
 
     const wrong = verdict.outvoted.filter(({ members }) => members.includes(self))
-    if (wrong.length > 0) await this.#repair(history, wrong)
+    if (wrong.length > 0 && !await this.#repair(history, entries, wrong)) return null
     const hasMajority = digests.length + 1 >= majority(members)
     return { ...verdict, end, entries, compared: digests.map(([peer]) => peer), late: answers.late, hasMajority }
   }
@@ -168,12 +184,20 @@ export class Comparer {
     return true
   }
 
-  async #repair (history: RangeHistory, wrong: readonly Outvoted[]): Promise<void> {
+  /** Resolves with false if the step became void before the entries were written. */
+  async #repair (history: RangeHistory, own: readonly DataEntry[], wrong: readonly Outvoted[]): Promise<boolean> {
     this.#host.setDamaged(true)
+    const corrections = wrong.map(({ key, value }) => [key, value] as const)
+    const overwritten: DataEntry[] = []
+    align([corrections, own], (key, [correction, entry]) => {
+      if (correction !== undefined && entry?.[1] !== undefined) overwritten.push([key, entry[1]])
+    })
+    await this.#journal.begin(history.range[0], overwritten)
+    let isWritten = false
     await this.#host.repair(() => {
       const operations: Operation[] = []
       if (!history.isValid) return operations
-      const corrections = wrong.map(({ key, value }) => [key, value] as const)
+      isWritten = true
       // A key that was written since the vote is right already, and newer.
       const written = history.changesUpTo(this.#core.applying).map(([key, value]) => [key, value] as const)
       align([corrections, written], (key, [correction, write]) => {
@@ -181,6 +205,7 @@ export class Comparer {
       })
       return operations
     })
+    return isWritten
   }
 
   /** Reads the first entries of a range, and records their changes for as long as `use` runs. */

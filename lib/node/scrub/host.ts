@@ -27,7 +27,11 @@ export interface ScrubHost {
   checkTables (options: { signal: AbortSignal, pace: Pace }): Promise<TableCount | null>
   /** Writes past the log, durably. `operations` is called in the turn from which on applies wait for the write. */
   repair (operations: () => readonly Operation[]): Promise<void>
-  /** True from when the node is outvoted until a step finds it right. It must not serve its data meanwhile. */
+  /** False if no key has a TTL or an owner. */
+  hasExpiringKeys (): boolean
+  /** Entries of the expiry index were restored. */
+  onIndexed (): void
+  /** True from when the node is outvoted until all its data are repaired. It must not serve its data meanwhile. */
   isDamaged (): boolean
   setDamaged (isDamaged: boolean): void
   /** Tells the program of damage. */

@@ -1,3 +1,4 @@
+import type { Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { sleep } from '../../base/wait.ts'
 import type { MemberId } from '../../core/model/entry.ts'
@@ -11,6 +12,8 @@ import type { Comparer, Step } from './comparer.ts'
 import { costOf } from './entries.ts'
 import type { Pace, ScrubHost } from './host.ts'
 import type { Jobs } from './jobs.ts'
+import type { Journal } from './journal.ts'
+import { JOURNAL_BYTES } from './journal.ts'
 import { fullSpeed } from './pace.ts'
 import { Tally } from './tally.ts'
 
@@ -22,6 +25,9 @@ const RETRY_MAX_MS = 10_000
 const TIMEOUT_FACTOR_MAX = 64
 /** A step without a majority for some key is repeated this often while a member that could decide it is connected. */
 const DISPUTE_RETRIES = 3
+/** A repair that could not finish goes on after this pause. Disputed ranges take at most a tenth of the time. */
+const REPAIR_PAUSE_MS = 1000
+const DISPUTE_PAUSE_FACTOR = 10
 
 export interface PassOptions {
   readonly ranges: readonly KeyRange[]
@@ -31,6 +37,8 @@ export interface PassOptions {
   readonly patienceMs: number
   readonly pace: Pace
   readonly signal: AbortSignal
+  /** Called after each step that counts, with its first key. */
+  readonly onCounted?: (from: Uint8Array, step: Step) => void
 }
 
 export interface PassResult {
@@ -50,14 +58,19 @@ export class Passes {
   readonly #comparer: Comparer
   readonly #calls: Calls
   readonly #jobs: Jobs
+  readonly #journal: Journal
   #repair: Promise<boolean> | null = null
+  /** What the current repair has yet to compare, if its last attempt could not finish. */
+  #unrepaired: KeyRange[] = []
+  #retry: Timer | null = null
   #reportedKeys = 0
 
-  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: Calls, jobs: Jobs }) {
+  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: Calls, jobs: Jobs, journal: Journal }) {
     this.#host = host
     this.#comparer = parts.comparer
     this.#calls = parts.calls
     this.#jobs = parts.jobs
+    this.#journal = parts.journal
   }
 
   /** The members that compare their data, this node included. Empty if it has nobody to compare with. */
@@ -100,39 +113,85 @@ export class Passes {
 
   /**
    * Compares all of this node's data at full speed, from the key where damage was seen. Resolves with false if no
-   * majority was there to finish it. The node then tries again by itself.
+   * majority was there to finish it, or to decide a key of a damaged node. The node then goes on by itself.
    */
   repair (from: Uint8Array): Promise<boolean> {
+    if (this.#repair === null) this.#unrepaired = []
+    return this.#continueRepair(from)
+  }
+
+  #continueRepair (from: Uint8Array): Promise<boolean> {
     this.#repair ??= this.#jobs.run(() => this.#repairAll(from)).finally(() => { this.#repair = null })
     return this.#repair
   }
 
   async #repairAll (from: Uint8Array): Promise<boolean> {
-    const { self } = this.#host.core() ?? { self: '' }
-    const { signal, timers } = this.#jobs
+    const host = this.#host
+    const { self } = host.core() ?? { self: '' }
     const start = compareBytes(from, ALL_DATA[1]) < 0 ? from : ALL_DATA[0]
-    const ranges: KeyRange[] = [[start, ALL_DATA[1]], [ALL_DATA[0], start]]
-    const patienceMs = this.#host.settings.readTimeoutMs
+    const all: KeyRange[] = [[start, ALL_DATA[1]], [ALL_DATA[0], start]]
+    const ranges = this.#unrepaired.length > 0 ? this.#unrepaired : all.filter(range => compareBytes(...range) < 0)
+    const [left, disputed]: [KeyRange[], KeyRange[]] = [[...ranges], []]
     const told = new Set([self])
-    const options = { ranges, needs: 'majority', patienceMs, pace: fullSpeed, signal } as const
-    const outcome = await this.#sweep(options, new Tally([]), (from, outvoted, step) => {
-      if (step.hasMajority && !outvoted.has(self)) this.#host.setDamaged(false)
-      for (const peer of outvoted) {
-        if (!told.has(peer)) this.#host.send(peer, { type: 'check', id: 0, repairFrom: from })
-        told.add(peer)
+    const beganAt = host.env.now()
+    let pauseMs = REPAIR_PAUSE_MS
+    try {
+      const outcome = await this.#sweep({
+        ranges,
+        needs: 'majority',
+        patienceMs: host.settings.readTimeoutMs,
+        pace: fullSpeed,
+        signal: this.#jobs.signal,
+        onCounted (from, { end, disputed: keys }) {
+          const [, to] = left.shift() as KeyRange
+          if (compareBytes(end, to) < 0) left.unshift([end, to])
+          if (keys.length > 0) append(disputed, [from, end])
+        }
+      }, new Tally([]), (from, outvoted) => {
+        for (const peer of outvoted) {
+          if (!told.has(peer)) host.send(peer, { type: 'check', id: 0, repairFrom: from })
+          told.add(peer)
+        }
+      })
+      if (outcome === 'done') pauseMs = Math.max(pauseMs, DISPUTE_PAUSE_FACTOR * (host.env.now() - beganAt))
+      if (outcome === 'alone' && (!host.isDamaged() || this.#isOnlyHolder)) {
+        if (host.isDamaged()) host.report(new ReplicatorError(codes.damaged, UNFINISHED_REPAIR))
+        left.length = disputed.length = 0
       }
-    })
-    if (outcome !== 'stalled') this.#host.setDamaged(false)
-    else void this.#jobs.background(() => sleep(timers, RETRY_MAX_MS / 10, signal).then(() => this.repair(from)))
+    } finally {
+      // On a disputed key, a node that is known to be damaged is probably the one that is wrong.
+      this.#unrepaired = host.isDamaged() ? [...left, ...disputed] : left
+      this.#retry?.cancel()
+      this.#retry = null
+      if (this.#unrepaired.length > 0) this.#repairLater(from, pauseMs)
+    }
+    const isDone = this.#unrepaired.length === 0
+    if (isDone) await this.#comparer.endRepair()
     this.#reportRepairs()
-    return outcome !== 'stalled'
+    return isDone
+  }
+
+  #repairLater (from: Uint8Array, ms: number): void {
+    if (this.#jobs.signal.aborted) return
+    this.#retry ??= this.#jobs.timers.setTimer(() => {
+      this.#retry = null
+      void this.#jobs.background(() => this.#continueRepair(from))
+    }, ms)
+  }
+
+  /** Call it when the node stops. */
+  end (): void { this.#retry?.cancel() }
+
+  get #isOnlyHolder (): boolean {
+    const core = this.#host.core()
+    return core?.knownView != null && core.hasCopy && holders(core.knownView).every(id => id === core.self)
   }
 
   /** `onStep` gets the first key of each step, and the members that it has outvoted. */
   async #sweep (
-    { ranges, needs, patienceMs, pace, signal }: PassOptions,
+    { ranges, needs, patienceMs, pace, signal, onCounted }: PassOptions,
     tally: Tally,
-    onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>, step: Step) => Promise<void> | void
+    onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>) => Promise<void> | void
   ): Promise<PassResult['outcome']> {
     const { env, settings } = this.#host
     // A peer that misses a step is not waited for again, unless the pass cannot go on without it.
@@ -150,14 +209,17 @@ export class Passes {
         const timeoutMs = settings.failureTimeoutMs * Math.min(2 ** (failures + 1), TIMEOUT_FACTOR_MAX)
         const step = isPossible ? await this.#comparer.step([from, to], peers, timeoutMs) : null
         cost = costOf(step?.entries ?? [])
+        // A step that became void may have found this node outvoted.
+        if (step === null && this.#host.isDamaged() && this.#repair === null) this.#repairLater(from, 0)
         if (step !== null) {
           const hasAskedAll = step.late.length === 0 && connected.every(peer => peers.includes(peer))
           if (needs === 'anybody' && step.compared.length === 0 && hasAskedAll) return 'alone'
           const counts =
             (needs === 'majority' ? step.hasMajority : step.compared.length > 0) &&
             (step.disputed.length === 0 || hasAskedAll || failures >= DISPUTE_RETRIES)
-          await onStep(from, this.#record(step, counts, tally), step)
+          await onStep(from, this.#record(step, counts, tally))
           if (counts) {
+            onCounted?.(from, step)
             from = step.end
             peers = step.compared
             failures = 0
@@ -192,13 +254,28 @@ export class Passes {
     const count = this.repairedKeys - this.#reportedKeys
     this.#reportedKeys = this.repairedKeys
     if (count === 0) return
+    const { droppedKeys } = this.#journal
+    const dropped = droppedKeys === 0
+      ? ''
+      : `, except for the ${droppedKeys} oldest since its start, which did not fit into ${JOURNAL_BYTES / 2 ** 20} MiB`
     this.#host.report(new ReplicatorError(
       codes.damaged,
       `${count} ${count === 1 ? 'entry' : 'entries'} of this node differed from the majority of the members, and ` +
         `${count === 1 ? 'was' : 'were'} repaired. Check its disk, and that nothing writes to its database past ` +
-        'the replicator'
+        `the replicator. "quorum-level scrub --overwritten" shows the entries that it had${dropped}`
     ))
   }
+}
+
+const UNFINISHED_REPAIR =
+  'The repair of this node cannot be finished, because no other member holds data any more. It serves the data that ' +
+  'it has, and some may be wrong or missing'
+
+/** Adds a range to a list, as part of the last one if it follows that. */
+function append (ranges: KeyRange[], [from, to]: KeyRange): void {
+  const last = ranges.at(-1)
+  if (last !== undefined && compareBytes(last[1], from) === 0) ranges[ranges.length - 1] = [last[0], to]
+  else ranges.push([from, to])
 }
 
 export function noMajorityError (): ReplicatorError {

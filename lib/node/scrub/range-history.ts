@@ -13,6 +13,10 @@ import { align, inRange } from './entries.ts'
 /** The value is undefined for a deletion. */
 type Change = readonly [key: Uint8Array, value: Uint8Array | undefined, position: number]
 
+/** A history that would hold more than this gives up, and its step is repeated. The largest write has 28 MiB. */
+export const HISTORY_BYTES_MAX = 64 * 2 ** 20
+const CHANGE_OVERHEAD = 128
+
 /**
  * Records what the committed log does to one range of stored keys, from the applied position at its creation on.
  * Entries that any member has read since then, with these changes on top, are its data at a position of our choice.
@@ -21,11 +25,12 @@ type Change = readonly [key: Uint8Array, value: Uint8Array | undefined, position
 export class RangeHistory {
   /** Set it to a narrower range once that is known. */
   range: KeyRange
-  /** False once the data were replaced by a snapshot transfer: the record then means nothing. */
+  /** False once a snapshot transfer has replaced the data, or there were too many changes: the record is then void. */
   isValid = true
   readonly #core: Core
   readonly #changes: Change[] = []
   #position: number
+  #bytes = 0
 
   constructor (core: Core, range: KeyRange) {
     this.#core = core
@@ -46,8 +51,11 @@ export class RangeHistory {
       if (lastPosition(group) > committed) return false
       this.#record(group)
       this.#position = lastPosition(group)
-      return true
+      return this.#bytes <= HISTORY_BYTES_MAX
     })
+    if (this.#bytes <= HISTORY_BYTES_MAX) return
+    this.isValid = false
+    this.#changes.length = 0
   }
 
   /** The entries before `end` as they are at `position`, which must be no older than any state that was read. */
@@ -77,6 +85,7 @@ export class RangeHistory {
     const hasExpiryRecords = compareBytes(range[0], goingEnd) < 0 && compareBytes(goingStart, range[1]) < 0
     for (const [i, entry] of entries.entries()) {
       if (entry.kind !== 'write') continue
+      const before = this.#changes.length
       for (const operations = new Operations(entry.body); operations.next();) {
         const { key, isPut } = operations
         if (inRange(range, key)) this.#changes.push([key, isPut ? operations.value : undefined, first + i])
@@ -87,6 +96,9 @@ export class RangeHistory {
         const expiry = lasts === undefined ? undefined : encodeGoing(endOf(lasts, entry.origin, stamp?.age ?? 0))
         this.#changes.push([record, expiry, first + i])
       }
+      // A change is a view of its entry, and keeps all of that in memory.
+      const count = this.#changes.length - before
+      if (count > 0) this.#bytes += entry.body.length + CHANGE_OVERHEAD * count
     }
   }
 }

@@ -48,11 +48,13 @@ export interface ScrubReport extends ScrubSummary {
 export interface ScrubStats {
   /** The last complete scrub that covered this node, whichever member ran it; null if none has since the start. */
   last: ScrubSummary | null
+  /** When the last complete scrub of this node began, also if that was before a restart; null if there was none. */
+  checkedAt: number | null
   /** This node checks its tables, or leads a comparison. */
   running: boolean
-  /** This node was outvoted, and answers no reads until it is repaired. */
+  /** This node was outvoted, and answers no reads until all its data are repaired, also after a restart. */
   repairing: boolean
-  /** Some of this node's data have not been checked for twice `scrubIntervalMs`. */
+  /** Some of this node's data have not been checked for twice `scrubIntervalMs`. A restart does not reset it. */
   overdue: boolean
   /** The entries that were repaired on this node since its start. */
   repairedKeys: number

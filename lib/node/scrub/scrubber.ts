@@ -6,14 +6,20 @@ import type { MemberId } from '../../core/model/entry.ts'
 import { SCRUB_LEVEL } from '../../core/model/level.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { holders, majority, nameOf } from '../../core/model/view.ts'
+import type { RecoveredDisk } from '../../store/recovery.ts'
+import { decodeRepair } from '../../store/scrub-records.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
 import { Calls } from './calls.ts'
 import { Comparer, STEP_BYTES } from './comparer.ts'
+import { checkExpiryIndex } from './expiry-index.ts'
 import type { Pace, ScrubHost, TableCount } from './host.ts'
 import { Jobs } from './jobs.ts'
+import { Journal } from './journal.ts'
 import { fullSpeed, paceOf } from './pace.ts'
 import type { PassOptions, PassResult } from './passes.ts'
 import { ALL_DATA, noMajorityError, Passes } from './passes.ts'
+import type { Instant } from './progress.ts'
+import { Progress } from './progress.ts'
 import type { ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
 import { Responder } from './responder.ts'
 
@@ -36,9 +42,7 @@ const SHARE_WHILE_WRITING = 1 / 3
 type Urgency = 'background' | 'requested' | 'urgent'
 
 /** A part of a scrub that is done: when it began by the monotonic clock, and its period by the wall clock. */
-interface Completed<Result> {
-  readonly at: number
-  readonly startedAt: number
+interface Completed<Result> extends Instant {
   readonly endedAt: number
   readonly result: Result
 }
@@ -53,19 +57,26 @@ export class Scrubber {
   readonly #comparer: Comparer
   readonly #passes: Passes
   readonly #responder: Responder
+  readonly #journal: Journal
+  readonly #progress: Progress
   #startedAt = Infinity
   #tables: Completed<TableCount> | null = null
   #comparison: Completed<Findings> | null = null
   /** The table check that runs in the background, or for a peer's first request. */
   #tableCheck: Promise<unknown> | null = null
+  #indexCheck: Promise<unknown> | null = null
+  /** Calls of `scrub()` that wait for it. */
+  #indexWaiters = 0
   #running = 0
 
   constructor (host: ScrubHost) {
     this.#host = host
     const jobs = this.#jobs = new Jobs(host)
     const calls = this.#calls = new Calls(host, jobs.signal)
-    const comparer = this.#comparer = new Comparer(host, calls, jobs.signal)
-    this.#passes = new Passes(host, { comparer, calls, jobs })
+    const journal = this.#journal = new Journal(host)
+    this.#progress = new Progress(host, jobs)
+    const comparer = this.#comparer = new Comparer(host, calls, journal, jobs.signal)
+    this.#passes = new Passes(host, { comparer, calls, jobs, journal })
     this.#responder = new Responder(host, jobs, {
       digest: async request => {
         // LevelDB may abort the process when it reads a damaged block.
@@ -76,14 +87,26 @@ export class Scrubber {
     })
   }
 
-  /** Call it once the node has read its disk. */
-  start (): void {
+  /** Call it in the turn in which the node has read its disk: one that was under repair must not serve a read. */
+  start ({ repair, progress }: RecoveredDisk['scrub']): void {
     this.#startedAt = this.#host.env.now()
+    this.#progress.start(progress)
+    if (repair !== undefined) {
+      this.#host.setDamaged(true)
+      void this.#jobs.background(() => this.#resumeRepair(decodeRepair(repair)))
+    }
     if (this.#host.settings.scrubIntervalMs !== Infinity) void this.#jobs.background(() => this.#schedule())
   }
 
-  /** Rejects all callers with `error`. Resolves when the store is not used any more. */
-  end (error: ReplicatorError): Promise<void> { return this.#jobs.end(error) }
+  /** Rejects all callers with `error`. Resolves when the store is not used any more. `isOrderly`: it has not failed. */
+  async end (error: ReplicatorError, isOrderly: boolean): Promise<void> {
+    this.#passes.end()
+    await this.#jobs.end(error)
+    await this.#progress.end(isOrderly)
+  }
+
+  /** The entries that repairs have overwritten on this node, oldest first. */
+  overwritten (): ReturnType<Journal['entries']> { return this.#journal.entries() }
 
   /** Call it after each step of the core. */
   observe (): void {
@@ -100,12 +123,13 @@ export class Scrubber {
 
   get stats (): ScrubStats {
     const [tables, comparison] = [this.#tables, this.#comparison]
-    const oldest = Math.min(tables?.at ?? this.#startedAt, comparison?.at ?? this.#startedAt)
+    const { checkedAt, tablesAgeMs, comparisonAgeMs } = this.#progress
     return {
       last: tables === null || comparison === null ? null : summaryOf(tables, comparison),
+      checkedAt,
       running: this.#running > 0,
       repairing: this.#host.isDamaged(),
-      overdue: this.#host.env.now() - oldest > 2 * this.#host.settings.scrubIntervalMs,
+      overdue: Math.max(tablesAgeMs, comparisonAgeMs) > 2 * this.#host.settings.scrubIntervalMs,
       repairedKeys: this.#passes.repairedKeys,
       disputedKeys: this.#passes.disputedKeys
     }
@@ -129,6 +153,9 @@ export class Scrubber {
       const pace = this.#pace(1, 'requested', signal)
       const { outcome, tally } =
         await this.#compareAll({ needs: 'anybody', patienceMs: settings.readTimeoutMs, pace, signal })
+      this.#indexWaiters++
+      await this.#indexCheck
+      this.#indexWaiters--
       const view = this.#host.core()?.knownView ?? null
       const members = passes.members.map((id): ScrubbedMember => ({
         id,
@@ -186,20 +213,61 @@ export class Scrubber {
       const waitMs = Math.min(tablesDue(), comparisonDue()) - env.now()
       await this.#pause(Math.max(Math.min(waitMs, DISPUTE_INTERVAL_MS), START_DELAY_MS), signal)
       const isDone = await this.#jobs.background(async () => {
+        this.#progress.onDue()
         if (env.now() >= tablesDue()) await this.#checkTablesInBackground()
         if (env.now() < comparisonDue() || !await this.#isOwnTurn() || env.now() < comparisonDue()) return
-        const pace = this.#pace(1, 'background', signal)
-        await this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace, signal })
+        await this.#compareInBackground()
       })
       if (!isDone) await this.#pause(ERROR_PAUSE_MS, signal)
     }
   }
 
-  /** False while this node is not in its cluster yet, or another member leads a comparison. */
+  /** Goes on with the pass that a restart has interrupted, or else begins one. */
+  async #compareInBackground (): Promise<void> {
+    const { env } = this.#host
+    const { signal } = this.#jobs
+    const progress = this.#progress
+    const { pass } = progress
+    const began = pass?.began ?? { at: env.now(), startedAt: env.wall() }
+    const options: Omit<PassOptions, 'ranges'> = {
+      needs: 'majority',
+      patienceMs: Infinity,
+      pace: this.#pace(1, 'background', signal),
+      signal,
+      onCounted: (_, { end }) => { progress.onStep(began, end) }
+    }
+    this.#running++
+    try {
+      if (pass === null) {
+        await this.#compareAll(options)
+      } else {
+        // Its counts are of a part, and the peers may have missed the rest. So it counts only as this node's progress.
+        const { tally, repairs } = await this.#passes.run({ ...options, ranges: [[pass.next, ALL_DATA[1]]] })
+        await abortable(repairs, signal)
+        this.#checkExpiryIndex(tally.findings)
+      }
+      progress.onCompared(began)
+    } finally {
+      this.#running--
+    }
+  }
+
+  async #resumeRepair (from: Uint8Array): Promise<void> {
+    // LevelDB may abort the process when it reads a damaged block.
+    while (!await this.#jobs.background(() => this.#checkTablesInBackground())) {
+      await this.#pause(START_DELAY_MS, this.#jobs.signal)
+    }
+    await this.#passes.repair(from)
+  }
+
+  /** False while this node is not in its cluster yet, or can leave the comparison to a member that leads one. */
   async #isOwnTurn (): Promise<boolean> {
     const { env, settings } = this.#host
     const core = this.#host.core()
     if (core?.knownView == null || (!core.observes && !core.knownView.members.includes(core.self))) return false
+    // Another member's pass counts only if this node takes part in all of it, which frequent restarts prevent.
+    const isBehind = this.#comparison === null && this.#progress.comparisonAgeMs > settings.scrubIntervalMs
+    if (isBehind || this.#progress.pass !== null) return true
     const rank = this.#passes.members.indexOf(core.self)
     if (rank > 0) await this.#pause(rank * TURN_MS, this.#jobs.signal)
     const stepMs = 1000 * STEP_BYTES / (SHARE_WHILE_WRITING * settings.scrubBytesPerSecond)
@@ -233,14 +301,17 @@ export class Scrubber {
     const at = env.now() - tookMs
     if (at < this.#startedAt) return
     this.#comparison = { at, startedAt: env.wall() - tookMs, endedAt: env.wall(), result }
+    this.#progress.onCompared(this.#comparison)
     this.#passes.setDisputed(result.disputedKeys)
+    this.#checkExpiryIndex(result)
   }
 
-  /** The first check ignores the budget once a peer waits for it. */
+  /** The first check ignores the budget once a peer or a repair waits for it, or restarts have kept it from ending. */
   #checkTablesInBackground (): Promise<unknown> {
     const { signal } = this.#jobs
-    const urgency = (): Urgency =>
-      this.#tables === null && this.#responder.askedAt !== -Infinity ? 'urgent' : 'background'
+    const isLate = this.#progress.tablesAgeMs > this.#host.settings.scrubIntervalMs
+    const isAwaited = (): boolean => this.#responder.askedAt !== -Infinity || this.#host.isDamaged()
+    const urgency = (): Urgency => this.#tables === null && (isLate || isAwaited()) ? 'urgent' : 'background'
     this.#tableCheck ??= this.#checkTables(this.#pace(TABLE_BUDGET_FACTOR, urgency, signal), signal)
       .finally(() => { this.#tableCheck = null })
     return this.#tableCheck
@@ -252,10 +323,22 @@ export class Scrubber {
     this.#running++
     try {
       const result = await this.#jobs.run(() => this.#host.checkTables({ signal, pace })) ?? { tables: 0, bytes: 0 }
+      this.#progress.onTablesChecked({ at, startedAt })
       return (this.#tables = { at, startedAt, endedAt: env.wall(), result })
     } finally {
       this.#running--
     }
+  }
+
+  /** Only after a comparison: the index entry of a wrong record could have its key deleted on all members. */
+  #checkExpiryIndex ({ damagedKeys, repairedKeys, disputedKeys }: Findings): void {
+    const host = this.#host
+    const isSound = disputedKeys === 0 && damagedKeys === repairedKeys && !host.isDamaged()
+    if (!isSound || host.core()?.hasCopy !== true || !host.hasExpiringKeys()) return
+    const { signal } = this.#jobs
+    const pace = this.#pace(1, () => this.#indexWaiters > 0 ? 'requested' : 'background', signal)
+    this.#indexCheck ??= this.#jobs.background(() => checkExpiryIndex(host, pace, signal))
+      .finally(() => { this.#indexCheck = null })
   }
 
   async #checkForPeer (repairFrom: Uint8Array | null): Promise<SelfCheck | null> {

@@ -11,6 +11,7 @@ import { HiddenSpace } from './hidden.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 import { reachLevel } from '../../node/reach-level.ts'
+import type { Scrubber } from '../../node/scrub/scrubber.ts'
 import { RawSnapshot } from './raw-snapshot.ts'
 import type { Lifecycle } from '../life/lifecycle.ts'
 import type { Reporter } from '../reporter.ts'
@@ -116,6 +117,9 @@ export class Kernel {
       throw new ReplicatorError(codes.damaged, 'The data were repaired while they were read, and are read again')
     }
   }
+
+  /** The entries that repairs have overwritten on this node. They can be read while it is under repair. */
+  overwritten (): ReturnType<Scrubber['overwritten']> { return this.#runner.node.scrubber.overwritten() }
 
   /** The local and cheap half of `verify()`. */
   checkTables (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const cases = { slow: true, test: 'test/sim/scrub.test.ts' }
+const restarts = { slow: true, test: 'test/sim/scrub-restarts.test.ts' }
 const seeds = { slow: true, test: 'test/sim/scrub-seeds.test.ts' }
 
 /** Bugs in scrubs, and in the check of a snapshot transfer. */
@@ -36,9 +37,8 @@ export const scrubMutants: readonly Mutant[] = [
   {
     name: 'scrub: a repaired TTL is not in the filter',
     file: 'lib/node/disk.ts',
-    find: 'this.#going.forget()\n      this.#repairing',
-    replace: 'this.#repairing',
-    with: [{ file: 'lib/node/disk.ts', find: 'if (!this.#ending) this.#learnGoing()', replace: '' }],
+    find: 'this.#going.addRepaired(batch)',
+    replace: 'false',
     ...cases
   },
   {
@@ -47,6 +47,13 @@ export const scrubMutants: readonly Mutant[] = [
     find: 'this.#host.setDamaged(true)',
     replace: '',
     ...cases
+  },
+  {
+    name: 'scrub: a restart ends a repair',
+    file: 'lib/node/scrub/scrubber.ts',
+    find: 'if (repair !== undefined) {',
+    replace: 'if (repair !== undefined && false) {',
+    ...restarts
   },
   {
     name: 'scrub: a transaction commits what it read before a repair',

@@ -54,6 +54,24 @@ export const scrub: Route = ({ replicator }, request) => {
   }
 }
 
+export const overwritten: Route = ({ kernel }, request) => {
+  object({})(request, 'request')
+  return {
+    async * run () {
+      const entries = kernel.overwritten()
+      try {
+        for (;;) {
+          const { done, value: entry } = await entries.next()
+          if (done === true) return entry
+          yield line({ ...entry, key: toJson(entry.key), value: toJson(entry.value) })
+        }
+      } finally {
+        await entries.return({ dropped: 0, unreadable: 0 })
+      }
+    }
+  }
+}
+
 function membersIn (stats: ReplicatorStats): Members {
   const { id, name, status, waitingFor, cluster, applied, secrets } = stats
   const observer = stats.role === 'observer'

@@ -98,6 +98,10 @@ export interface Replies {
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
+  overwritten: [
+    line: { at: number, kind: 'value' | 'expiry' | 'hidden', key: Bytes, value: Bytes },
+    end: { dropped: number, unreadable: number }
+  ]
 }
 
 export type RouteName = keyof Replies

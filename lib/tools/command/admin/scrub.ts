@@ -1,10 +1,11 @@
 import type { Replies } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted, duration, size } from '../../../add-ons/monitor/format.ts'
 import { command } from '../command.ts'
+import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { formatTable } from '../table.ts'
 import { Client, nodeHelp, tokenOption } from './client.ts'
-import { shortened } from './keys.ts'
+import { Encoding, shortened } from './keys.ts'
 import { labelOf } from './members.ts'
 
 type Report = Replies['scrub'][1]
@@ -13,13 +14,19 @@ export const scrub = command({
   summary: 'Checks the data of all members now, and repairs one that the others outvote.',
   notes: `${nodeHelp} The exit code is 1 if a member could not be checked, or damage is left.`,
   words: 'NODE',
-  options: tokenOption,
+  options: {
+    overwritten: { what: 'run no scrub, but show the entries that repairs have overwritten on this node' },
+    ...tokenOption
+  },
   examples: [
     ['scrub db1:9000', 'after trouble with a disk'],
-    ['scrub db1:9000 --json | jq .repairedKeys', 'for a script']
+    ['scrub db1:9000 --json | jq .repairedKeys', 'for a script'],
+    ['scrub db2:9000 --overwritten', 'what db2 had before it was repaired']
   ],
   async run ([node = ''], options, output) {
-    const report = await (await Client.of(node, options)).call('scrub', {})
+    const client = await Client.of(node, options)
+    if (options.overwritten) return await showOverwritten(client, output)
+    const report = await client.call('scrub', {})
     const rows = report.members.map(member => {
       const { compared, tables, damagedKeys, repairedKeys } = member
       return [labelOf(member), compared ? 'yes' : 'no', tables, damagedKeys, repairedKeys]
@@ -29,6 +36,29 @@ export const scrub = command({
     return report.complete && report.disputedKeys === 0
   }
 })
+
+/** Resolves with false if the list lacks entries. */
+async function showOverwritten (client: Client, output: Output): Promise<boolean> {
+  const text = new Encoding('value-encoding')
+  let count = 0
+  const reply = client.stream('overwritten', {})
+  let next = await reply.next()
+  for (; next.done !== true; next = await reply.next()) {
+    for (const entry of next.value) {
+      const shown = entry.kind === 'expiry' ? '(its TTL or owner)' : shortened(text.show(entry.value))
+      count++
+      await output.tell(entry, `${new Date(entry.at).toISOString()}  ${shortened(text.show(entry.key))}  ${shown}`)
+    }
+  }
+  const { dropped, unreadable } = next.value
+  const gaps = [
+    ...dropped === 0 ? [] : [`Dropped to make room: the oldest ${counted(dropped, 'key')}`],
+    ...unreadable === 0 ? [] : [`Damaged, and left out: ${counted(unreadable, 'record')}`]
+  ]
+  if (gaps.length > 0) await output.tell({ dropped, unreadable }, gaps.join('\n'))
+  else if (count === 0 && !output.isJson) await output.tell(null, 'No repair has overwritten an entry of this node')
+  return gaps.length === 0
+}
 
 function checkedIn ({ startedAt, endedAt, tables, tableBytes, keys, bytes, members }: Report): string {
   const compared = members.length === 0 ? '' : `, and compared ${counted(keys, 'key')} (${size(bytes)})`

@@ -27,7 +27,8 @@ const requests: Record<RouteName, object> = {
   remove: { member: 'b' },
   recover: { members: ['a'] },
   locks: {},
-  scrub: {}
+  scrub: {},
+  overwritten: {}
 }
 
 async function open (node: string, route: string, body: unknown, headers: object = { [TOKEN_HEADER]: TOKEN }, method = 'POST'): Promise<IncomingMessage> {

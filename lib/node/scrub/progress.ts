@@ -1,0 +1,120 @@
+import type { Timer } from '../../base/env.ts'
+import { progressKey } from '../../store/layout.ts'
+import type { ProgressRecord } from '../../store/scrub-records.ts'
+import { decodeProgress, encodeProgress } from '../../store/scrub-records.ts'
+import { storeError } from '../../store/store-error.ts'
+import type { ScrubHost } from './host.ts'
+import type { Jobs } from './jobs.ts'
+
+/** A change is stored within this time, or a tenth of the scrub interval if that is less. */
+const SAVE_MS = 60_000
+
+/** One instant by both clocks. Ages are measured by the monotonic one, and only the wall clock outlives a process. */
+export interface Instant {
+  readonly at: number
+  readonly startedAt: number
+}
+
+/** How far this node's scrubs have come, across restarts. A crash loses the last changes, which are then repeated. */
+export class Progress {
+  /** The background comparison that this node has begun and not finished. All keys before `next` were compared. */
+  pass: { readonly began: Instant, readonly next: Uint8Array } | null = null
+  readonly #host: ScrubHost
+  readonly #jobs: Jobs
+  #since: Instant | null = null
+  #tables: Instant | null = null
+  #compared: Instant | null = null
+  /** Set while a change is not stored. */
+  #timer: Timer | null = null
+  #saving: Promise<void> = Promise.resolve()
+
+  constructor (host: ScrubHost, jobs: Jobs) {
+    this.#host = host
+    this.#jobs = jobs
+  }
+
+  /** `record`: what an earlier run has stored. */
+  start (record: Uint8Array | undefined): void {
+    const { env } = this.#host
+    const [now, wall] = [env.now(), env.wall()]
+    // A time in the future, after the clock was set back, counts as now.
+    const instant = (time: number): Instant => ({ at: now - Math.max(0, wall - time), startedAt: Math.min(time, wall) })
+    const stored = record === undefined ? null : decodeProgress(record)
+    this.#since = instant(stored?.since ?? wall)
+    if (stored === null) return
+    const { tablesAt, comparedAt, pass } = stored
+    this.#tables = tablesAt === null ? null : instant(tablesAt)
+    this.#compared = comparedAt === null ? null : instant(comparedAt)
+    this.pass = pass === null ? null : { began: instant(pass.startedAt), next: pass.next }
+  }
+
+  /** For how long some of this node's tables have not been checked. */
+  get tablesAgeMs (): number { return this.#ageOf(this.#tables) }
+
+  /** For how long some of its data have not been compared. */
+  get comparisonAgeMs (): number { return this.#ageOf(this.#compared) }
+
+  /** All tables and data were checked at this time or later; null if they never were. */
+  get checkedAt (): number | null {
+    const [tables, compared] = [this.#tables, this.#compared]
+    return tables === null || compared === null ? null : Math.floor(Math.min(tables.startedAt, compared.startedAt))
+  }
+
+  /** A scrub begins. Even if it never ends, later starts have to know since when one is due. */
+  onDue (): void { if (this.#tables === null) this.#saveSoon() }
+
+  onTablesChecked (began: Instant): void {
+    this.#tables = later(this.#tables, began)
+    this.#saveSoon()
+  }
+
+  onStep (began: Instant, next: Uint8Array): void {
+    this.pass = { began, next }
+    this.#saveSoon()
+  }
+
+  onCompared (began: Instant): void {
+    this.#compared = later(this.#compared, began)
+    if (this.pass !== null && this.pass.began.at <= began.at) this.pass = null
+    this.#saveSoon()
+  }
+
+  /** Call it when all jobs have ended. `isOrderly`: the store still works, and gets the last changes. */
+  async end (isOrderly: boolean): Promise<void> {
+    this.#timer?.cancel()
+    if (this.#timer !== null && isOrderly) this.#save()
+    await this.#saving
+  }
+
+  #ageOf (instant: Instant | null): number {
+    const now = this.#host.env.now()
+    return now - ((instant ?? this.#since)?.at ?? now)
+  }
+
+  #saveSoon (): void {
+    const { scrubIntervalMs } = this.#host.settings
+    if (scrubIntervalMs === Infinity) return
+    this.#timer ??= this.#jobs.timers.setTimer(() => {
+      if (!this.#jobs.signal.aborted) this.#save()
+    }, Math.min(SAVE_MS, scrubIntervalMs / 10))
+  }
+
+  #save (): void {
+    this.#timer = null
+    const { pass } = this
+    const record: ProgressRecord = {
+      since: this.#since?.startedAt ?? this.#host.env.wall(),
+      tablesAt: this.#tables?.startedAt ?? null,
+      comparedAt: this.#compared?.startedAt ?? null,
+      pass: pass === null ? null : { startedAt: pass.began.startedAt, next: pass.next }
+    }
+    const value = encodeProgress(record)
+    this.#saving = this.#saving
+      .then(() => this.#host.store.batch([{ type: 'put', key: progressKey, value }], { sync: false }))
+      .catch((cause: unknown) => { this.#host.fail(storeError('The progress of a scrub could not be stored', cause)) })
+  }
+}
+
+function later (known: Instant | null, { at, startedAt }: Instant): Instant {
+  return known !== null && known.at > at ? known : { at, startedAt }
+}
