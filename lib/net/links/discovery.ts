@@ -60,7 +60,8 @@ export class Discovery {
     this.#env = env
     this.#resolver = resolver
     this.#events = events
-    this.#sources = names.map(name => ({ name, addresses: [], error: '', denials: null, asking: new AbortController() }))
+    this.#sources =
+      names.map(name => ({ name, addresses: [], error: '', denials: null, asking: new AbortController() }))
   }
 
   /** The names that lead nowhere, and why. */

@@ -59,6 +59,20 @@ const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
     test: evidence
   },
   {
+    name: 'autopilot gives up its leases',
+    file: ownViews,
+    find: 'get keepsLeases (): boolean { return',
+    replace: 'get keepsLeases (): boolean { return false &&',
+    test: evidence
+  },
+  {
+    name: 'autopilot lets the last node of a rolling restart leave',
+    file: rules,
+    find: ' && !(isSurplus && member.wanted > target)',
+    replace: '',
+    test: evidence
+  },
+  {
     name: 'autopilot never leaves',
     file: 'lib/node/node.ts',
     find: "this.input({ type: 'closing' })",
