@@ -104,6 +104,8 @@ export const codes = {
   exchangeMismatch: 'LEVEL_EXCHANGE_MISMATCH',
   /** An exchange has found most of its keys deleted, and waits for `accept()` or `reset()`. */
   exchangeHeld: 'LEVEL_EXCHANGE_HELD',
+  /** Another site has writes of this node's writer that this node has not made. */
+  exchangeRolledBack: 'LEVEL_EXCHANGE_ROLLED_BACK',
   /** The `merge` function of an exchange has thrown, or its result cannot be stored. */
   mergeFailed: 'LEVEL_MERGE_FAILED',
   /** A witness holds no data: it can be neither read nor written. */

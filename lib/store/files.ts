@@ -1,4 +1,3 @@
-import type { Tickets } from '../base/tickets.ts'
 import type { StoreGuard } from './store-guard.ts'
 
 /** A directory, as far as a log needs one. What does not resolve may have happened, or in part. */
@@ -38,8 +37,6 @@ export interface WritableFile {
 export interface Directory {
   /** Absent where the store has no files that could be checked. Use it only while the directory is taken. */
   readonly guard?: StoreGuard
-  /** Absent or null where nothing but the database outlives the process. */
-  readonly tickets?: Tickets | null
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
   /** Once the store is open. Null: it only keeps other nodes out. */

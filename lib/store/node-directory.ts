@@ -6,8 +6,6 @@ import { LevelDbGuard } from './leveldb/guard.ts'
 import { neglectError } from './store-error.ts'
 import { makeDirectory, nodeFiles, removeIfEmpty, unless, untilFree } from './system-files.ts'
 import { toHex } from '../wire/hex.ts'
-import type { Tickets } from '../base/tickets.ts'
-import { sharedMemoryTickets } from './shared-memory-tickets.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/
 /** A node that has died within this time of its start may die again. */
@@ -25,7 +23,6 @@ interface Held {
  */
 export class NodeDirectory implements Directory {
   readonly guard: LevelDbGuard
-  readonly tickets: Tickets | null
   readonly #directory: string
   readonly #onError: (error: Error) => void
   #held: Held | null = null
@@ -34,7 +31,6 @@ export class NodeDirectory implements Directory {
   /** `onError`: gets failures that do no harm. */
   constructor (directory: string, onError: (error: Error) => void, onWarning: (message: string) => void) {
     this.#directory = path.resolve(directory)
-    this.tickets = sharedMemoryTickets(this.#directory)
     this.#onError = onError
     this.guard = new LevelDbGuard(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
   }

@@ -58,6 +58,8 @@ export interface Replica {
   /** Resolves with true once `revision` differs from this one. Read that before the call whose result you wait on. */
   changed (revision: number, options?: WaitOptions): Promise<boolean>
   standing (): Promise<Standing>
+  /** Another site, or a delta in a folder, has this vector. Call it before `export()`: it may show a rollback. */
+  observe? (vector: Vector): void
   /** What a site with this vector lacks, of all that was written here before the call; null if nothing. */
   export (since: Vector, id?: string): Promise<Outgoing | null>
   /**

@@ -174,7 +174,7 @@ export class Exchange<K = any, V = any> {
   async purge (): Promise<void> {
     const { kernel, scope } = this.#host
     await this.close()
-    const wipe = (signal: AbortSignal): Promise<void> => new Site(kernel, scope, signal, () => {}).wipe('purge')
+    const wipe = (signal: AbortSignal): Promise<void> => new Site(kernel, scope, signal).wipe('purge')
     await kernel.task(shutdown => withSignal([shutdown], wipe), false)
   }
 

@@ -63,7 +63,10 @@ export class ExchangeRun {
     this.#timers = backgroundTimers(scope.env)
     this.#pauses = new Conditions(this.#timers)
     this.#sessions = new Conditions(this.#timers)
-    this.site = new Site(kernel, scope, this.#over.signal, host.onHead)
+    this.site = new Site(kernel, scope, this.#over.signal, {
+      onHead: host.onHead,
+      onRollback: error => { host.errors.report(error) }
+    })
     this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
     this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
@@ -111,6 +114,17 @@ export class ExchangeRun {
 
   /** `needsCopy`: if no other side has the writes and none is connected, it waits for one. */
   async flush (signal: AbortSignal, needsCopy: boolean, couriers = this.couriers): Promise<void> {
+    for (;;) {
+      const { rollback } = this.site
+      try {
+        return await withSignal([signal, rollback], either => this.#flush(either, needsCopy, couriers))
+      } catch (error) {
+        if (signal.aborted || !rollback.aborted) throw error
+      }
+    }
+  }
+
+  async #flush (signal: AbortSignal, needsCopy: boolean, couriers: Courier[]): Promise<void> {
     const { vector } = await abortable(this.site.settle(), signal)
     for (;;) {
       await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
@@ -126,7 +140,7 @@ export class ExchangeRun {
     const closing = this.couriers.map(courier => courier.close())
     this.#over.abort(closedError('replicator'))
     await Promise.all(closing)
-    await this.site.steps.alone(() => this.site.steps.handOverWriter())
+    await this.site.steps.alone(async () => { this.site.steps.handOverWriter() })
   }
 
   /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */

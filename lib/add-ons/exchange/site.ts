@@ -22,10 +22,13 @@ import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import { interruptedIn, remainderFor } from './parked.ts'
+import type { Reused } from './rollback.ts'
+import { replaceDots, reusedBy, rollbackError, unsentWarning } from './rollback.ts'
 import type { Scope } from './scope.ts'
 import type { Work } from './steps.ts'
 import { newHead, Steps } from './steps.ts'
 import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
+import { onSent } from './writer.ts'
 
 /** After so many conflicts, an import stores its versions without showing them. */
 const CONFLICTS_MAX = 3
@@ -34,6 +37,11 @@ const ITEM_BYTES = 24
 
 /** Called when the step has nothing more urgent to do. Null: it has no room, so try another. */
 type Task<Result> = (draft: Draft, attempt: number) => Promise<Result | null>
+
+export interface SiteListener {
+  onHead (head: Head): void
+  onRollback (error: ReplicatorError): void
+}
 
 /** One exchange on one node, while its database is open: decides what each step does. */
 export class Site implements Replica {
@@ -52,20 +60,36 @@ export class Site implements Replica {
   readonly #unfinished: Unfinished = { group: null }
   /** The next call of `settle()`, until it begins: callers until then share it. */
   #settling: Promise<Head> | null = null
+  /** While there are any, the site neither sends nor imports. */
+  #reused: Reused[] = []
+  #rollback = new AbortController()
 
   /** `signal`: no step begins once it has aborted. */
-  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, listener?: SiteListener) {
     this.#kernel = kernel
     this.#scope = scope
     this.#signal = signal
     this.#changed = new Conditions(scope.env)
     this.#checks = new DataChecks(kernel, scope, signal)
-    this.steps = new Steps(kernel, scope, signal, head => {
-      this.head = head
-      if (head.scan === null) this.#checks.mayRescan = false
-      onHead(head)
+    this.steps = new Steps(kernel, scope, signal, {
+      onHead: head => {
+        this.head = head
+        if (head.scan === null) this.#checks.mayRescan = false
+        listener?.onHead(head)
+      },
+      onRetired: (writer, verdict) => {
+        if (verdict === 'unsent') return kernel.warn(unsentWarning(scope.name, writer))
+        const reused = reusedBy(writer)
+        if (reused !== null) this.#reused.push(reused)
+        listener?.onRollback(rollbackError(scope.name, writer))
+        this.#rollback.abort()
+        this.#rollback = new AbortController()
+      }
     })
   }
+
+  /** Aborts when the node next learns of a rollback: an earlier vector may then have dots that no site ever gets. */
+  get rollback (): AbortSignal { return this.#rollback.signal }
 
   get name (): string { return this.#scope.name }
 
@@ -83,6 +107,10 @@ export class Site implements Replica {
     this.#changed.check()
   }
 
+  observe (vector: Vector): void {
+    if (this.steps.observe(vector)) this.onChange()
+  }
+
   changed (revision: number, options?: WaitOptions): Promise<boolean> {
     return this.#changed.until(() => this.revision !== revision, options)
   }
@@ -90,13 +118,13 @@ export class Site implements Replica {
   /** Resolves with a whole head that has a version of every write before the call. */
   settle (): Promise<Head> {
     const { current } = this.steps
-    if (current !== null && isWhole(current) && !this.isLate) return Promise.resolve(current)
+    if (current !== null && this.#isSettled(current) && !this.isLate) return Promise.resolve(current)
     this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
       for (let target: number | undefined; ;) {
         const { head, snapshot } = await this.#step(null)
         target ??= snapshot.position
         assertNotHeld(head, this.name)
-        if (isWhole(head) && head.place.first > target) return head
+        if (this.#isSettled(head) && head.place.first > target) return head
       }
     })
     return this.#settling
@@ -141,7 +169,7 @@ export class Site implements Replica {
     const { since, rest } = remainder
     const open = async (snapshot: RawSnapshot): Promise<Outgoing | null> => {
       const { head } = await this.steps.heads.at(snapshot) ?? {}
-      if (head === undefined || !isWhole(head) || !canContinue(remainder, head)) return null
+      if (head === undefined || !this.#isSettled(head) || !canContinue(remainder, head)) return null
       const header = this.#headerOf(head, since, toHex(this.env.randomBytes(ID_BYTES)))
       return new Export(snapshot, this.#scope, header, head.offset, rest)
     }
@@ -156,6 +184,7 @@ export class Site implements Replica {
 
   async receive (header: Header, bytes: Uint8Array, continues?: Remainder): Promise<Receipt> {
     const piece = decodePiece(bytes)
+    this.observe(header.vector)
     let isChecked = false
     const receipt = await this.perform(async draft => {
       // The site's schema is known only now.
@@ -233,9 +262,10 @@ export class Site implements Replica {
     task: Task<Result> | null
   ): Promise<{ head: Head, snapshot: RawSnapshot, result: Result | null }> {
     let result: Result | null = null
+    let progress = null as { before: Reused, after: Reused | null } | null
     const { head, snapshot } = await this.#runChecked(async (draft, attempt) => {
       const { head } = draft
-      result = null
+      result = progress = null
       draft.isDirty ||= this.isLate
       this.isLate = false
       if (head.wiping !== null) return await this.#wipe(draft)
@@ -245,13 +275,20 @@ export class Site implements Replica {
       const isCurrent = await versionLocalWrites(draft, this.#unfinished, this.#checks)
       draft.isDirty ||= wasAuditing
       if (!isCurrent || head.isHeld) return undefined
-      if (head.inbox?.next != null) await applyInbox(draft, head.inbox, head.inbox.next)
+      const [reused] = this.#reused
+      if (reused !== undefined) progress = { before: reused, after: await replaceDots(draft, reused) }
+      else if (head.inbox?.next != null) await applyInbox(draft, head.inbox, head.inbox.next)
       else if (task !== null) result = await task(draft, attempt)
       if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
       return undefined
     })
+    // Only now has the step committed. One that has begun meanwhile repeats this part, and finds it done.
+    const { before, after } = progress ?? {}
+    if (before !== undefined) this.#reused = this.#reused.flatMap(each => each === before ? after ?? [] : each)
     return { head, snapshot, result }
   }
+
+  #isSettled (head: Head): boolean { return isWhole(head) && this.#reused.length === 0 }
 
   async #runChecked (work: Work): Promise<Draft> {
     for (;;) {
@@ -274,13 +311,14 @@ export class Site implements Replica {
   /** Null if a step has come in between, and left no whole head. */
   async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<Outgoing | null> {
     const { head } = await this.steps.heads.at(snapshot) ?? {}
-    if (head === undefined || !isWhole(head) || covers(known, head.vector)) return null
+    if (head === undefined || !this.#isSettled(head) || covers(known, head.vector)) return null
     return new Export(snapshot, this.#scope, this.#headerOf(head, known, id), head.offset)
   }
 
   #headerOf ({ vector, horizon }: Head, known: Vector, id: string): Header {
     const { name, range, site, schema } = this.#scope
     const since = intersection(vector, known)
+    onSent(this.steps.writer, vector)
     return { id, name, range, schema: schema.current, site, since, vector, horizon }
   }
 }

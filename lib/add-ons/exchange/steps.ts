@@ -13,17 +13,29 @@ import { Heads, register, RESTORING } from './heads.ts'
 import { ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
+import type { Vector } from './model/vector.ts'
 import { union, WRITER_BYTES } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
+import type { Verdict, Writer } from './writer.ts'
+import { judge, leaveWriter, newWriter, onCommitted, onObserved, takeWriter } from './writer.ts'
 
 /** The records of all exchanges begin with this. */
 export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
 const CLAIM_MS_MIN = 50
 const PAUSE_MS_MAX = 50
+/** No vector has this counter, so the next step draws a writer. */
+const NOT_DRAWN = -1
 
 /** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
 export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefined>
+
+export interface StepEvents {
+  /** A step has ended with this head. */
+  onHead (head: Head): void
+  /** Others have dots of this writer that they cannot have from this node. The step under way has a new one. */
+  onRetired (writer: Writer, verdict: NonNullable<Verdict>): void
+}
 
 /**
  * Runs the one kind of transaction that changes an exchange. Each reads and writes the head, so steps exclude each
@@ -32,23 +44,23 @@ export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefine
 export class Steps {
   readonly heads: Heads
   latest: Latest | null = null
+  writer: Writer
   readonly #kernel: Kernel
   readonly #scope: Scope
   readonly #signal: AbortSignal
-  readonly #onHead: (head: Head) => void
+  readonly #events: StepEvents
   /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
   #began: number | null = null
-  /** Never stored in the database: a site that is restored or cloned must not use its dots again. */
-  #lastDot = { writer: '', counter: -1 }
   #last: Promise<unknown> = Promise.resolve()
 
   /** `signal`: ends the step that is under way, and no other begins. */
-  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, onHead: (head: Head) => void) {
+  constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, events: StepEvents) {
     this.heads = new Heads(kernel, scope, signal)
     this.#kernel = kernel
     this.#scope = scope
     this.#signal = signal
-    this.#onHead = onHead
+    this.#events = events
+    this.writer = takeWriter(kernel.db, scope.name) ?? newWriter('', NOT_DRAWN)
     // If this rejects, the run has ended before its first step.
     kernel.readyPosition(signal).then(position => { this.#began ??= position }, () => {})
   }
@@ -57,7 +69,7 @@ export class Steps {
   get current (): Head | null {
     const { head } = this.heads.last ?? {}
     const isCurrent = head !== undefined && head.place.first - 1 === this.#kernel.currentPosition
-    return isCurrent && !this.#signal.aborted ? head : null
+    return isCurrent && this.writer.unexplained.size === 0 && !this.#signal.aborted ? head : null
   }
 
   /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
@@ -113,18 +125,28 @@ export class Steps {
     }
   }
 
-  /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
-  async handOverWriter (): Promise<void> {
-    const { writer, counter } = this.#lastDot
-    this.#lastDot = { writer: '', counter: -1 }
-    if (counter > 0) await this.#kernel.tickets.issue(this.#scope.name, `${writer} ${counter}`)
+  /** Notes the vector of another site or of a delta. Returns true if a step has to judge it. */
+  observe (vector: Vector): boolean {
+    if (!vector.has(this.writer.id)) return false
+    this.writer.isShared ||= this.#kernel.members > 1
+    return onObserved(this.writer, vector)
   }
 
-  /** The writer of the last run, if that has ended cleanly. Only one copy of the database can get it. */
-  async #inheritWriter (): Promise<void> {
-    const ticket = await this.#kernel.tickets.redeem(this.#scope.name)
-    const [, writer, counter] = /^([0-9a-f]{16}) (\d+)$/.exec(ticket ?? '') ?? []
-    if (writer !== undefined) this.#lastDot = { writer, counter: Number(counter) }
+  /** Leaves the writer to the next run on this database object. Call it when no step can run any more. */
+  handOverWriter (): void {
+    if (this.writer.counter > 0) leaveWriter(this.#kernel.db, this.#scope.name, this.writer)
+    this.writer = newWriter('', NOT_DRAWN)
+  }
+
+  /** Draws a new writer unless the next dots of this one are unused, as far as the node knows. */
+  #checkWriter ({ vector }: Head): void {
+    const { writer } = this
+    if ((vector.get(writer.id) ?? 0) !== writer.counter) return this.#drawWriter()
+    writer.isShared ||= this.#kernel.members > 1
+    const verdict = judge(writer)
+    if (verdict === null) return
+    this.#drawWriter()
+    this.#events.onRetired(writer, verdict)
   }
 
   /** Null after a conflict. */
@@ -133,9 +155,8 @@ export class Steps {
     const began = env.now()
     const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
     const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
-    if (this.#lastDot.counter === -1) await this.#inheritWriter()
-    if ((head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter) this.#drawWriter()
-    const last = { ...this.#lastDot }
+    this.#checkWriter(head)
+    const last = { writer: this.writer.id, counter: this.writer.counter }
     const draft = new Draft(snapshot, this.#scope, head, last)
     // There is nothing left to purge.
     if (wiping === 'purge' && head.wiping === null) return draft
@@ -147,7 +168,7 @@ export class Steps {
     }
 
     head.stamp = toHex(env.randomBytes(ID_BYTES))
-    if (last.counter > this.#lastDot.counter) head.vector = union(head.vector, new Map([[last.writer, last.counter]]))
+    if (last.counter > this.writer.counter) head.vector = union(head.vector, new Map([[last.writer, last.counter]]))
     const out = draft.finish()
     const base = head.wiping === null ? baseFor(head, stored?.base ?? FIRST_BASE) : FIRST_BASE
     if (base.id === head.stamp) out.add(keys.base, encodeBase(base))
@@ -165,7 +186,7 @@ export class Steps {
       if (outcome !== 'aborted') this.#drawWriter()
       throw error
     }
-    this.#lastDot = last
+    onCommitted(this.writer, last.counter)
     this.latest = stored && latestOf(stored.head, draft)
     this.#keep(isErased ? null : { bytes, base, head }, snapshot, snapshot.position + 1)
     return draft
@@ -197,11 +218,11 @@ export class Steps {
     if (isNewest && stored?.head.place.first === snapshot.position + 1) stored.head.place = snapshot.placeAt(end + 1)
     this.#began = Infinity
     this.heads.keep(stored, isNewest)
-    if (stored !== null) this.#onHead(stored.head)
+    if (stored !== null) this.#events.onHead(stored.head)
   }
 
   #drawWriter (): void {
-    this.#lastDot = { writer: toHex(this.#scope.env.randomBytes(WRITER_BYTES)), counter: 0 }
+    this.writer = newWriter(toHex(this.#scope.env.randomBytes(WRITER_BYTES)))
   }
 }
 

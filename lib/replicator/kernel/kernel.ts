@@ -1,8 +1,6 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import type { Tickets } from '../../base/tickets.ts'
-import { memoryTickets } from '../../base/tickets.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import { HIDDEN_LEVEL } from '../../core/model/level.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
@@ -64,9 +62,6 @@ export class Kernel {
   }
 
   get schema (): number { return this.#runner.node.standing.knownView?.schema ?? this.settings.schema.oldest }
-
-  /** Notes for the next opening of this database, which no copy of it gets as well. */
-  get tickets (): Tickets { return this.#runner.directory?.tickets ?? memoryTickets(this.db) }
 
   /** The applied position, if no acknowledged write lies beyond it; else null. */
   get currentPosition (): number | null {

@@ -1,6 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const [MODEL, SIMULATOR, RULES, API] = ['property/exchange-model', 'sim/exchange', 'unit/add-ons/exchange/rules', 'unit/add-ons/exchange/api']
+const ROLLBACKS = 'sim/exchange-rollbacks'
 
 /** The rule in `spec/exchange.md`, what is wrong, the test that notices, and the edit in `lib/add-ons/exchange`. */
 const bugs: Array<[rule: number, name: string, test: string, file: string, find: string, replace: string]> = [
@@ -14,11 +15,16 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [4, 'differences are dated now', RULES, 'local.ts', 'Math.max(1, head.time))', 'snapshot.stamp.time)'],
   [5, 'adopted data are dated', RULES, 'model/head.ts', 'scan: { from, time: 0 }', 'scan: { from, time }'],
   [5, 'an adopted value gets no tombstone of its own', MODEL, 'model/row.ts', '!isAdopted(version)), tombstone(author, NO_DELETION)]', '!isAdopted(version))]'],
-  [6, 'a site goes on with its stored writer', RULES, 'steps.ts', '!== this.#lastDot.counter) this.#drawWriter()', `!== this.#lastDot.counter) {
-      const [own] = head.vector
+  [6, 'a site goes on with its stored writer', RULES, 'steps.ts', '!== writer.counter) return this.#drawWriter()', `!== writer.counter) {
+      const [own] = vector
       if (own === undefined) this.#drawWriter()
-      else this.#lastDot = { writer: own[0], counter: own[1] }
+      else this.writer = newWriter(...own)
+      return
     }`],
+  [19, 'a rolled-back site goes on with its writer', ROLLBACKS, 'steps.ts', 'if (verdict === null) return', 'if (verdict !== undefined) return writer.unexplained.clear()'],
+  [19, 'reused dots stay in the vector', ROLLBACKS, 'rollback.ts', 'head.vector = lowered(head.vector, writer, confirmed)', ''],
+  [19, 'vectors on a stream are not observed', ROLLBACKS, 'stream/conversation.ts', 'this.#parts.replica.observe?.(line.theirs.vector)', ''],
+  [19, 'vectors in a folder are not observed', ROLLBACKS, 'folder/catalog.ts', 'this.#replica.observe?.(delta.vector)', ''],
   [7, 'a join drops what the other has not seen', MODEL, 'model/row.ts', '!hasDot(theirs, version) || isListed(version)', 'isListed(version)'],
   [7, 'a join brings back what was replaced here', MODEL, 'model/row.ts', ' && !hasDot(ours, dot)', ''],
   [8, 'values are merged in the order of their arrival', MODEL, 'model/row.ts', '!== 0).sort(compareVersions)', '!== 0).sort((a, b) => live.indexOf(a) - live.indexOf(b))'],
@@ -27,7 +33,6 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
   [9, 'a local write replaces versions that were not shown', RULES, 'model/row.ts', 'filter(({ isShown }) => !isShown)', 'filter(() => false)'],
   [10, 'half a batch is exported', RULES, 'model/head.ts', 'place.done === 0 && ', ''],
   [10, 'half an import is exported', RULES, 'model/head.ts', ' && inbox?.next == null', ''],
-  [6, 'a ticket is believed without the stored counter', API, 'steps.ts', '(head.vector.get(this.#lastDot.writer) ?? 0) !== this.#lastDot.counter', 'this.#lastDot.counter === -1'],
   [11, 'a continued delta is applied without what has changed since', RULES, 'inbox.ts', '(phase === undefined || covers(', '(true || covers('],
   [11, 'all segments are joined by the last header', RULES, 'inbox.ts', 'keys, head, next.piece)', 'keys, head, asParked(inbox).end - 1)'],
   [12, 'a displaced delta is deleted', RULES, 'parked.ts', '!canPark && head.inbox.first === undefined', 'true'],

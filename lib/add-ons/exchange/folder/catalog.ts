@@ -300,6 +300,7 @@ export class Catalog {
       if (delta.entry.isRefused) continue
       this.#unpublished.delete(delta)
       this.published = union(this.published, delta.vector)
+      this.#replica.observe?.(delta.vector)
       const { site } = delta.header
       // Files that come back after an outage are no news.
       const isNews = delta.listing > 1 && !covers(before, delta.vector)

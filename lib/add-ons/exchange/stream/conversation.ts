@@ -139,6 +139,7 @@ export class Conversation {
         this.#hasVector = true
         line.version = version
         line.theirs = baseAfter(line.theirs, message)
+        this.#parts.replica.observe?.(line.theirs.vector)
         return this.#recoverIfCaughtUp()
       case 'horizon':
         line.theirs = baseAfter(line.theirs, message)

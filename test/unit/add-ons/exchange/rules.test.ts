@@ -426,7 +426,7 @@ test('several nodes may purge at once, also a head that is damaged', { batchKeys
   await a.db.batch(puts(20))
   await a.stop()
   await kernelOf(replicator)!.hidden.write([{ type: 'put', key: a.scope.keys.head, value: Uint8Array.of(1, 2) }])
-  const sites = [0, 1, 2].map(() => new Site(kernelOf(replicator)!, a.scope, new AbortController().signal, () => {}))
+  const sites = [0, 1, 2].map(() => new Site(kernelOf(replicator)!, a.scope, new AbortController().signal))
   t.equal(await codeOf(sites[0]!.settle()), 'LEVEL_LOG_CORRUPT')
   await Promise.all(sites.map(site => site.wipe('purge')))
   t.same([await hiddenKeys(replicator, 'exchange'), Object.keys(await a.all()).length], [[], 20])
