@@ -32,6 +32,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/cluster',
   'sim/crowd',
   'sim/disk-use',
+  'sim/exchange-rollbacks',
   'sim/failover',
   'sim/folder',
   'sim/founding',
