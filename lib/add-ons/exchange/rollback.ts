@@ -69,7 +69,7 @@ export function rollbackError (name: string, { id, isShared }: Writer): Replicat
     ? 'Sites may differ in what it has written since'
     : 'The site sends its unconfirmed writes again, and fetches the others'
   const message = `Another site of the exchange ${JSON.stringify(name)} has writes of this node's writer ${id} that ` +
-    `this node has not made: its machine was rolled back or cloned while it ran. It has a new writer. ` +
+    'this node has not made: its machine was rolled back or cloned while it ran. It has a new writer. ' +
     `${outcome}: ${SEE}`
   return new ReplicatorError(codes.exchangeRolledBack, message)
 }

@@ -1,7 +1,6 @@
 import type { Mutant } from './index.ts'
 
-const [MODEL, SIMULATOR, RULES, API] = ['property/exchange-model', 'sim/exchange', 'unit/add-ons/exchange/rules', 'unit/add-ons/exchange/api']
-const ROLLBACKS = 'sim/exchange-rollbacks'
+const [MODEL, SIMULATOR, RULES, ROLLBACKS] = ['property/exchange-model', 'sim/exchange', 'unit/add-ons/exchange/rules', 'sim/exchange-rollbacks']
 
 /** The rule in `spec/exchange.md`, what is wrong, the test that notices, and the edit in `lib/add-ons/exchange`. */
 const bugs: Array<[rule: number, name: string, test: string, file: string, find: string, replace: string]> = [
