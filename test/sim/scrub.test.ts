@@ -1,7 +1,7 @@
 import tape from 'tape'
 import { progressKey } from '../../lib/store/layout.ts'
 import { toText } from '../../lib/tools/sim/disk.ts'
-import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import type { SimCluster, SimMachine } from '../../lib/tools/sim/index.ts'
 import { errorCode } from '../support/toolkit.ts'
 import { damage, replicaOf } from './harness/damage.ts'
 import { keyAt, scene } from './harness/scrub-scene.ts'
