@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import test from 'tape'
 import ts from 'typescript'
 import { at, listFiles, readSource, walk } from './source.ts'
@@ -8,6 +9,7 @@ test('no file write relies on the option flush, which Deno ignores', { timeout }
   const found: string[] = []
   let calls = 0
   for (const path of [...listFiles('lib'), ...listFiles('bin')].filter(path => path.endsWith('.ts'))) {
+    if (!/writeFile|appendFile|createWriteStream/.test(readFileSync(path, 'utf8'))) continue
     const source = readSource(path)
     walk(source.tree, node => {
       if (!ts.isCallExpression(node)) return
