@@ -77,7 +77,7 @@ export function assemble (host: Host, config: CoreConfig, recovered: Recovered, 
     pace, durability, peers, health, preference, ownViews, paceReports, ownership, submissions, clock, log, application
   }
 
-  const copying = new Copying(host, basis, config, recovered.copy)
+  const copying = new Copying(host, basis, config, recovered)
   const heartbeats = new Heartbeats(host, basis, failureTimeoutMs)
   const announce = (): void => { agreement.announce() }
   const catchUp = new CatchUp(host, { ...basis, copying }, 2 * pace.stallMs, config, announce)

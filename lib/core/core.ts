@@ -22,6 +22,7 @@ import type { Ownership } from './client/ownership.ts'
 import type { PendingKeys } from './log/pending.ts'
 import type { Slowness } from './members/slowness.ts'
 import type { Submissions } from './client/submissions.ts'
+import type { Unconfirmed } from './model/unconfirmed.ts'
 import type { View, Vow } from './model/view.ts'
 import { holders } from './model/view.ts'
 
@@ -139,6 +140,9 @@ export class Core implements Host {
         break
       case 'damaged':
         this.#isDamaged = input.isOn
+        break
+      case 'confirmed':
+        copying.confirm(input.mark)
         break
       case 'sync':
         observer?.onSync(input.number)
@@ -430,6 +434,8 @@ export class Core implements Host {
   get connected (): MemberId[] { return this.#parts.peers.connected }
   /** Whether the store holds a whole state of the database, and not part of a snapshot transfer. */
   get complete (): boolean { return this.#parts.copying.complete }
+  /** Null unless the data are a copy that no independent member has agreed with yet. */
+  get unconfirmed (): Unconfirmed | null { return this.#parts.copying.unconfirmed }
   /** Whether the log holds every entry that this node has ever acknowledged. */
   get intact (): boolean { return this.#parts.log.intact }
   /** How many times an uncommitted suffix of the log was cut off. */

@@ -34,6 +34,7 @@ export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Pa
       standing.repairedAt = standing.core?.end ?? 0
       node.input({ type: 'damaged', isOn })
     },
+    confirm: mark => { node.input({ type: 'confirmed', mark }) },
     report: error => { events.onError(error) },
     fail: error => { node.fail(error) }
   }

@@ -4,7 +4,9 @@ import type { KeyRow } from '../core/model/idempotency.ts'
 import { NEWEST_LEVEL } from '../core/model/level.ts'
 import type { Lineage } from '../core/model/lineage.ts'
 import type { OriginRow } from '../core/model/origins.ts'
+import type { Unconfirmed } from '../core/model/unconfirmed.ts'
 import type { View, Vow } from '../core/model/view.ts'
+import { MEMBERS_MAX } from '../core/model/constants.ts'
 import { ByteReader, ByteWriter, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError, readKey } from '../wire/group.ts'
@@ -80,6 +82,8 @@ export const lineageEnd = key(kinds.lineage + 1)
 
 export const goingStart = key(kinds.going)
 export const goingEnd = key(kinds.going + 1)
+/** No entry of the expiry index has this key, so releases without the record pass over it, and still start. */
+export const unconfirmedKey = key(kinds.goingByTime)
 export const reservedEnd = key(kinds.hidden + 1)
 
 export const localKinds = { repair: 0x70, progress: 0x71, overwritten: 0x72 } as const
@@ -166,6 +170,7 @@ export function numberOf (key: Uint8Array): number {
 /** What kind of record a key in the reserved space has, for people. */
 export function kindOf (key: Uint8Array): string {
   const kind = key[RESERVED.length]
+  if (kind === kinds.goingByTime && key.length === unconfirmedKey.length) return 'unconfirmed'
   return Object.entries(kinds).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`
 }
 
@@ -388,6 +393,16 @@ export function decodeCopy (record: Uint8Array): CopyState {
     const after = reader.flag() ? null : new Uint8Array(reader.bytes())
     return { after, high: reader.varint() }
   })
+}
+
+export function encodeUnconfirmed ({ sources }: Unconfirmed): Uint8Array {
+  // A list that is too long to be read again is stored as unknown, which asks for more evidence.
+  return encodeState((writer) => { writeIds(writer, sources === null || sources.length > MEMBERS_MAX ? [] : sources) })
+}
+
+export function decodeUnconfirmed (record: Uint8Array): Unconfirmed {
+  const sources = decodeState(record, readIds)
+  return { sources: sources.length === 0 ? null : sources }
 }
 
 /** The id of a log that is in files. */

@@ -13,6 +13,7 @@ import {
   encodeKeyRow,
   encodeLineage,
   encodeRow,
+  encodeUnconfirmed,
   encodeView,
   encodeVow,
   keyedEnd,
@@ -23,6 +24,7 @@ import {
   originKey,
   originsEnd,
   originsStart,
+  unconfirmedKey,
   viewKey,
   vowKey
 } from './layout.ts'
@@ -144,7 +146,7 @@ export class LogWriter {
     let truncated: LogName | null = null
 
     for (const { persist } of steps) {
-      const { reset, vow, accepted, view, truncate, groups, copied } = persist
+      const { reset, vow, accepted, view, truncate, groups, copied, unconfirmed } = persist
       if (reset !== null) {
         // Flush first: a power cut could undo an unsynced deletion, which the snapshot transfer would not repeat.
         if (this.#sync && this.#store.flushes) await this.#store.flush()
@@ -157,6 +159,10 @@ export class LogWriter {
         // The snapshot is not in the replicator's log, and LevelDB silently skips damaged parts of its own log.
         if (this.#guard !== undefined) await this.#store.flush()
         operations.push({ type: 'del', key: copyKey })
+      }
+      if (unconfirmed === null) operations.push({ type: 'del', key: unconfirmedKey })
+      else if (unconfirmed !== undefined) {
+        operations.push({ type: 'put', key: unconfirmedKey, value: encodeUnconfirmed(unconfirmed) })
       }
       if (truncate !== null) truncated = truncate
       appended.push(...groups)

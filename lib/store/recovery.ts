@@ -8,6 +8,7 @@ import type { Lineage } from '../core/model/lineage.ts'
 import { extend, noLineage, noStamp } from '../core/model/lineage.ts'
 import type { OriginRow } from '../core/model/origins.ts'
 import { LogMarks } from '../core/log/retention.ts'
+import type { Unconfirmed } from '../core/model/unconfirmed.ts'
 import type { View, Vow } from '../core/model/view.ts'
 import { noVow } from '../core/model/view.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
@@ -37,6 +38,7 @@ import {
   decodePart,
   decodeRow,
   decodeSighting,
+  decodeUnconfirmed,
   decodeView,
   decodeVow,
   encodeIdentity,
@@ -62,6 +64,7 @@ import {
   sightingsEnd,
   sightingsStart,
   staleKey,
+  unconfirmedKey,
   viewKey,
   vowKey
 } from './layout.ts'
@@ -102,6 +105,7 @@ interface State {
   applied: AppliedState
   base: LogName
   copy: CopyState | null
+  unconfirmed: Unconfirmed | null
   /** Empty: the log is in the store. */
   logFile: string
   /** Whether the node ended in order. */
@@ -133,6 +137,7 @@ export async function recover (
     applied: { position: 0, epoch: 0, seeded: false, durable: 0 },
     base: emptyLog,
     copy: null,
+    unconfirmed: null,
     logFile: '',
     intact: false,
     rows: new Map(),
@@ -146,6 +151,9 @@ export async function recover (
       }
     }
   }
+
+  const mark = await store.get(unconfirmedKey)
+  if (mark !== undefined) decodeStateOrThrow(unconfirmedKey, () => { state.unconfirmed = decodeUnconfirmed(mark) })
 
   for await (const [key] of store.keys({ gte: reservedEnd }, { limit: 1 })) {
     if (key !== undefined) throw brokenLog(codes.logFormat, 0, new FormatError('a record of unknown kind'))
@@ -191,6 +199,7 @@ export async function recover (
       base,
       logMarks: marks.all,
       copy,
+      ...state.unconfirmed === null ? {} : { unconfirmed: state.unconfirmed },
       applied: applied.position,
       runs,
       groups,

@@ -14,7 +14,10 @@ import type { PaceReports } from '../members/pace-reports.ts'
 import type { Part } from '../model/part.ts'
 import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
 import type { Peers } from '../members/peers.ts'
+import type { Unconfirmed } from '../model/unconfirmed.ts'
+import { isUnconfirmedNotice } from '../model/unconfirmed.ts'
 import type { View } from '../model/view.ts'
+import { holders } from '../model/view.ts'
 
 /** How far a member that catches up has come: positions of the log, or bytes of a copy (`total` 0: not known). */
 export interface Progress {
@@ -272,6 +275,7 @@ export class CatchUp {
     // Applied entries are never undone.
     if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
     this.#copied = 0
+    this.#check.onBegin()
     this.#verifying = null
     this.#waiting = 'disk'
     this.#copying.begin(snapshot, () => { this.onRestored() })
@@ -317,7 +321,9 @@ export class CatchUp {
   }
 
   /** The other member's digest. */
-  onDigest (from: MemberId, { position, digest }: Message & { type: 'digest' }): void {
+  onDigest (from: MemberId, message: Message & { type: 'digest' }): void {
+    if (isUnconfirmedNotice(message)) return this.#check.onUnconfirmed(from)
+    const { position, digest } = message
     if (this.#waiting === 'verify' && this.#answers(from, 'verify')) {
       // It is busy with another one, maybe for long. Without the log of that time, this copy would begin anew.
       this.#fetchNext = true
@@ -431,7 +437,7 @@ export class CatchUp {
     const { peer, ours, theirs, position } = verifying
     // Compare only once.
     verifying.ours = verifying.theirs = null
-    this.#check.onCompared(peer, position, ours === theirs || ours === '' || theirs === '')
+    this.#check.onCompared(peer, position, ours === '' || theirs === '' ? null : ours === theirs)
     if (!this.#check.isAccepted) this.#verifying = null
     this.#conclude()
   }
@@ -440,7 +446,14 @@ export class CatchUp {
     this.#copying.finish(() => {
       this.#verifying = null
       this.onRestored()
-    })
+    }, this.#mark)
+  }
+
+  /** An observer never votes, and is nobody's source. At level 1, the store must stay readable for 0.1.0. */
+  get #mark (): Unconfirmed | null {
+    const { knownView } = this.#ownViews
+    if (this.#follows || knownView === null || knownView.level === 1) return null
+    return this.#check.markAmong(holders(knownView).filter(id => id !== this.#host.self))
   }
 
   #ask (source: MemberId, waiting: 'fetch' | 'copy' | 'verify', message: Message): void {

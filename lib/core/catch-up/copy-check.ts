@@ -1,4 +1,6 @@
 import type { MemberId } from '../model/entry.ts'
+import type { Agreeing, Unconfirmed } from '../model/unconfirmed.ts'
+import { confirms, hasIndependent } from '../model/unconfirmed.ts'
 
 /** A copy that several members refute is taken again from one of them, this many times at most. */
 const RECOPIES_MAX = 2
@@ -16,33 +18,48 @@ export class CopyCheck {
   /** The members that gave chunks; null if the copy began before this process. */
   #sources: Set<MemberId> | null = null
   readonly #agreeing = new Set<MemberId>()
+  /** Those of `#agreeing` with whom nothing was compared, since one of the two stores gives no digest. */
+  readonly #unverified = new Set<MemberId>()
+  /** The members that have said during this copy that they are unconfirmed copies themselves. */
+  readonly #unconfirmed = new Set<MemberId>()
   /** With the position of their digest. */
   readonly #differing = new Map<MemberId, number>()
   readonly #late = new Set<MemberId>()
   #waitingSince: number | null = null
   #recopies = 0
 
+  /** A new copy begins: members say anew whether they are unconfirmed. */
+  onBegin (): void { this.#unconfirmed.clear() }
+
+  onUnconfirmed (peer: MemberId): void { this.#unconfirmed.add(peer) }
+
   onChunk (from: MemberId, isFirst: boolean): void {
     if (isFirst) {
       this.#recopies = this.#differing.size > 0 && !this.isAccepted ? this.#recopies + 1 : 0
       this.#sources = new Set()
       this.#waitingSince = null
-      for (const results of [this.#agreeing, this.#differing, this.#late]) results.clear()
+      for (const results of [this.#agreeing, this.#unverified, this.#differing, this.#late]) results.clear()
     }
     this.#sources?.add(from)
   }
 
-  onCompared (peer: MemberId, position: number, isEqual: boolean): void {
-    if (isEqual) this.#agreeing.add(peer)
-    else this.#differing.set(peer, position)
+  /** `isEqual` is null if there was no digest to compare. That lets the copy be used, but does not confirm it. */
+  onCompared (peer: MemberId, position: number, isEqual: boolean | null): void {
+    if (isEqual === false) this.#differing.set(peer, position)
+    else this.#agreeing.add(peer)
+    if (isEqual === null) this.#unverified.add(peer)
   }
 
   /** A member's digest has not come in time. */
   onLate (peer: MemberId): void { this.#late.add(peer) }
 
-  /** Two members agree with the copy, or one that gave no part of it. */
-  get isAccepted (): boolean {
-    return this.#agreeing.size > 1 || [...this.#agreeing].some(peer => this.#isIndependent(peer))
+  /** Two confirmed members agree with the copy, or one from which no part of it stems. */
+  get isAccepted (): boolean { return hasIndependent(this.#mark, this.#split(this.#agreeing).confirmed) }
+
+  /** The mark that the copy gets if it is accepted now; null if the comparisons have confirmed it. */
+  markAmong (otherHolders: readonly MemberId[]): Unconfirmed | null {
+    const verified = [...this.#agreeing].filter(peer => !this.#unverified.has(peer))
+    return confirms(this.#mark, this.#split(verified), otherHolders) ? null : this.#mark
   }
 
   /**
@@ -68,13 +85,27 @@ export class CopyCheck {
       this.#late.clear()
       return { is: 'wait' }
     }
-    // One against one, nobody knows which is right. Two that differ from the copy may agree with each other.
-    if (this.#differing.size < 2 || this.#recopies >= RECOPIES_MAX) {
+    // One against one, nobody knows which is right. Two that differ from the copy may agree with each other, which
+    // means something only if neither is an unconfirmed copy.
+    const refuting = this.#split(this.#differing.keys()).confirmed
+    if (refuting.length < 2 || this.#recopies >= RECOPIES_MAX) {
       return { is: 'diverged', peer: differing[0], position: differing[1] }
     }
-    const peer = available.find(peer => this.#differing.has(peer))
+    const peer = available.find(peer => refuting.includes(peer))
     return peer === undefined ? { is: 'wait' } : { is: 'recopy', peer }
   }
 
   #isIndependent (peer: MemberId): boolean { return this.#sources?.has(peer) === false }
+
+  /** An unconfirmed source passes on the data of a member that this node does not know. */
+  get #mark (): Unconfirmed {
+    const { confirmed, unconfirmed } = this.#split(this.#sources ?? [])
+    return { sources: this.#sources === null || unconfirmed.length > 0 ? null : confirmed }
+  }
+
+  #split (peers: Iterable<MemberId>): Agreeing {
+    const all = [...peers]
+    const isUnconfirmed = (peer: MemberId): boolean => this.#unconfirmed.has(peer)
+    return { confirmed: all.filter(peer => !isUnconfirmed(peer)), unconfirmed: all.filter(isUnconfirmed) }
+  }
 }

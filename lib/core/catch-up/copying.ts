@@ -1,5 +1,5 @@
 import type { Application } from '../log/application.ts'
-import type { CoreConfig } from '../model/config.ts'
+import type { CoreConfig, Recovered } from '../model/config.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { CopyState, Effect, Persist } from '../model/effects.ts'
 import { emptyLog } from '../model/entry.ts'
@@ -8,6 +8,7 @@ import { noLineage } from '../model/lineage.ts'
 import type { Log } from '../log/log.ts'
 import type { Pace } from '../members/pace.ts'
 import type { Submissions } from '../client/submissions.ts'
+import type { Unconfirmed } from '../model/unconfirmed.ts'
 import type { View } from '../model/view.ts'
 
 type Snapshot = NonNullable<Persist['reset']>
@@ -37,13 +38,14 @@ export class Copying {
   readonly #pace: Pace
   readonly #isWitness: boolean
   #state: CopyState | null
+  #unconfirmed: Unconfirmed | null
   #restoring = false
 
   constructor (
     host: Host,
     { ownViews, log, application, submissions, pace }: CopyingParts,
     { witness }: Pick<CoreConfig, 'witness'>,
-    state: CopyState | null
+    { copy, unconfirmed }: Pick<Recovered, 'copy' | 'unconfirmed'>
   ) {
     this.#host = host
     this.#ownViews = ownViews
@@ -52,13 +54,16 @@ export class Copying {
     this.#submissions = submissions
     this.#pace = pace
     this.#isWitness = witness
-    this.#state = witness ? null : state
+    this.#state = witness ? null : copy
+    this.#unconfirmed = unconfirmed ?? null
   }
 
   /** As it is on disk; null if none is under way. */
   get state (): CopyState | null { return this.#state }
   /** The data are a state of the database, not half of a copy. */
   get complete (): boolean { return this.#state === null }
+  /** The mark of the complete copy that the data are; null if they are confirmed, or no such copy. */
+  get unconfirmed (): Unconfirmed | null { return this.complete ? this.#unconfirmed : null }
   /** Neither an apply nor a chunk is being written. */
   get atRest (): boolean { return this.#application.atRest && !this.#restoring }
 
@@ -99,15 +104,24 @@ export class Copying {
     this.#pace.onBusy(false)
   }
 
-  /** The copy is complete, and verified: the data are a state of the database again. */
-  finish (then: () => void): void {
+  /** The copy is complete: the data are a state of the database again. Its mark becomes durable in the same step. */
+  finish (then: () => void, unconfirmed: Unconfirmed | null): void {
     const state = this.#state
-    this.#host.persist({ copied: true }, () => {
+    const isChange = unconfirmed !== null || this.#unconfirmed !== null
+    this.#unconfirmed = unconfirmed
+    this.#host.persist(isChange ? { copied: true, unconfirmed } : { copied: true }, () => {
       // Another one may have begun before this was on disk.
       if (this.#state !== state) return
       this.#state = null
       this.#log.intact = true
       then()
     })
+  }
+
+  /** Ends the mark, unless another copy has begun since it was read. */
+  confirm (mark: Unconfirmed): void {
+    if (mark !== this.unconfirmed) return
+    this.#unconfirmed = null
+    this.#host.persist({ unconfirmed: null })
   }
 }

@@ -8,6 +8,7 @@ import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
 import { Operations } from '../model/operations.ts'
+import { unconfirmedNotice } from '../model/unconfirmed.ts'
 import type { Peers } from '../members/peers.ts'
 import { PORTION_BYTES, Portions } from './portions.ts'
 import type { Standing } from './standing.ts'
@@ -152,6 +153,7 @@ export class Source {
     this.#reading.delete(peer)
     if (chunk.through === null) this.#copyPortions.end(peer)
     if (reading?.isWanted === true) {
+      this.#tellIfUnconfirmed(peer)
       this.#host.send(peer, { ...chunk, applied: reading.applied, high: this.#application.at })
     }
   }
@@ -196,6 +198,12 @@ export class Source {
     }
     this.#digesting.peers.add(peer)
     this.#host.send(peer, { type: 'verifying', position })
+    // Not before VERIFYING, where an earlier release would take it for a refusal.
+    this.#tellIfUnconfirmed(peer)
+  }
+
+  #tellIfUnconfirmed (peer: MemberId): void {
+    if (this.#copying.unconfirmed !== null) this.#host.send(peer, unconfirmedNotice)
   }
 
   #fetched (peer: MemberId, common: number, log: readonly Group[], bytesMax: number): void {

@@ -37,7 +37,9 @@ export class Durability {
       reset = null,
       copied = false
     } = step
-    this.#emit({ type: 'persist', id, persist: { groups, cut, vow, accepted, view, truncate, reset, copied } })
+    const persist = { groups, cut, vow, accepted, view, truncate, reset, copied }
+    const { unconfirmed } = step
+    this.#emit({ type: 'persist', id, persist: unconfirmed === undefined ? persist : { ...persist, unconfirmed } })
     this.#waiting.push({ id, since: awake, then })
     if (reset === null) return
     // A copy begins: none of it is applied yet.

@@ -6,6 +6,7 @@ import type { Schema } from './level.ts'
 import type { Lineage } from './lineage.ts'
 import type { OriginRow } from './origins.ts'
 import type { Part } from './part.ts'
+import type { Unconfirmed } from './unconfirmed.ts'
 import type { View, Vow } from './view.ts'
 
 export interface ApplicationLimits {
@@ -122,6 +123,8 @@ export interface Recovered {
   readonly logMarks: readonly LogMark[]
   /** Null unless a copy is under way. */
   readonly copy: CopyState | null
+  /** Absent unless the data are an unconfirmed copy. */
+  readonly unconfirmed?: Unconfirmed
   readonly applied: number
   /** The outline of the log up to *applied*, `base` first if it was truncated. */
   readonly runs: readonly LogName[]

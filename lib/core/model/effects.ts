@@ -4,6 +4,7 @@ import type { Denial, Message, SubmittedWrite } from './messages.ts'
 import type { KeyRow } from './idempotency.ts'
 import type { Lineage } from './lineage.ts'
 import type { OriginRow } from './origins.ts'
+import type { Unconfirmed } from './unconfirmed.ts'
 import type { View, Vow } from './view.ts'
 
 /**
@@ -29,6 +30,8 @@ export interface Persist {
   } | null
   /** The copy is complete. */
   readonly copied: boolean
+  /** The mark of an unconfirmed copy is stored, or deleted (null). Absent: it stays as it is. */
+  readonly unconfirmed?: Unconfirmed | null
 }
 
 /** How far a copy of the data has come. */
@@ -159,6 +162,8 @@ export type Input =
   | { readonly type: 'issued', readonly number: number }
   /** Whether a scrub has found this node's data wrong: then it is not readable, but takes part as before. */
   | { readonly type: 'damaged', readonly isOn: boolean }
+  /** A comparison of all data has confirmed the copy that had this mark when it began. */
+  | { readonly type: 'confirmed', readonly mark: Unconfirmed }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
   /** Reads up to this number wait. A learner may answer them once `confirmedRead` reaches it. Numbers rise. */

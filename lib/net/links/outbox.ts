@@ -4,6 +4,7 @@ import { MESSAGES_MAX, writeMessage } from '../../wire/messages.ts'
 import { codes } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { Session } from '../network.ts'
+import { isUnconfirmedNotice } from '../../core/model/unconfirmed.ts'
 import { FLOW_VERSION } from '../../wire/flow-messages.ts'
 import { scratchSlab } from '../../wire/slab.ts'
 import { SendWindow } from './send-window.ts'
@@ -89,7 +90,7 @@ export class Outbox {
       if (this.#relayedBytes + bytes > RELAYED_BYTES_MAX) return false
       this.#relayedBytes += bytes
     } else if (newest.has(message.type)) {
-      this.#forget(message.type)
+      this.#forget(message)
     } else if (!isBulky && this.#urgent.length >= URGENT_MAX) {
       this.#session.close(codes.queueFull)
       return false
@@ -155,8 +156,11 @@ export class Outbox {
     this.#paused = !this.#session.send(frame)
   }
 
-  #forget (type: WireMessage['type']): void {
-    const isOther = (message: WireMessage): boolean => message.type !== type
+  /** The notice of an unconfirmed copy is a DIGEST on the wire, but neither replaces the other. */
+  #forget (newer: WireMessage): void {
+    const { type } = newer
+    const isOther = (message: WireMessage): boolean =>
+      message.type !== type || isUnconfirmedNotice(message) !== isUnconfirmedNotice(newer)
     if (bulky.has(type)) this.#bulk = this.#bulk.filter(isOther)
     else this.#urgent = this.#urgent.filter(isOther)
   }

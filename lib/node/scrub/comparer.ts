@@ -5,6 +5,7 @@ import type { MemberId } from '../../core/model/entry.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { NO_LINE } from '../../core/model/read-set.ts'
+import type { Agreeing } from '../../core/model/unconfirmed.ts'
 import { holders, majority } from '../../core/model/view.ts'
 import { CHUNK_BYTES_MAX } from '../../net/links/outbox.ts'
 import { goingIfSound, goingOperations } from '../../store/going.ts'
@@ -15,7 +16,7 @@ import type { Operation } from '../../wire/operations.ts'
 import type { DataEntry, RangeDigest, ScrubMessage } from '../../wire/scrub-messages.ts'
 import type { Calls } from './calls.ts'
 import type { Outvoted, Verdict } from './entries.ts'
-import { align, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
+import { align, areSameEntries, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
 import type { ScrubHost } from './host.ts'
 import type { Journal } from './journal.ts'
 import { RangeHistory } from './range-history.ts'
@@ -33,6 +34,8 @@ export interface Step extends Verdict {
   readonly entries: readonly DataEntry[]
   /** The peers that took part. */
   readonly compared: readonly MemberId[]
+  /** Those of them whose entries are the same as this node's. */
+  readonly agreeing: Agreeing
   /** The peers that have not answered in time, and may do so later. */
   readonly late: readonly MemberId[]
   /** This node and those that took part are a majority of the members that hold data. */
@@ -127,7 +130,7 @@ export class Comparer {
       const [, end] = history.range
       const state = history.at(at, entries, end)
       if (withEntries && sizeOf(state) > CHUNK_BYTES_MAX) return null
-      const line = this.#lineAt(at)
+      const line = this.#core.unconfirmed === null ? this.#lineAt(at) : unconfirmedLine(this.#lineAt(at))
       return { end, position: at, line, checksum: await this.#checksum(state), entries: withEntries ? state : [] }
     })
   }
@@ -150,12 +153,20 @@ export class Comparer {
     const entries = history.at(position, own.entries, end)
     const replicas = new Map([[self, entries]])
     for (const [peer, digest] of isEqual ? [] : digests) replicas.set(peer, history.at(position, digest.entries, end))
-    const verdict = isEqual ? unanimous : vote(replicas, majority(members))
+    const unconfirmed = new Set(digests.filter(([, { line }]) => line === unconfirmedLine(line)).map(([peer]) => peer))
+    if (this.#core.unconfirmed !== null) unconfirmed.add(self)
+    const verdict = isEqual ? unanimous : vote(replicas, majority(members), unconfirmed)
+    const compared = digests.map(([peer]) => peer)
+    const same = compared.filter(peer => isEqual || areSameEntries(entries, replicas.get(peer) ?? []))
+    const agreeing = {
+      confirmed: same.filter(peer => !unconfirmed.has(peer)),
+      unconfirmed: same.filter(peer => unconfirmed.has(peer))
+    }
 
     const wrong = verdict.outvoted.filter(({ members }) => members.includes(self))
     if (wrong.length > 0 && !await this.#repair(history, entries, wrong)) return null
     const hasMajority = digests.length + 1 >= majority(members)
-    return { ...verdict, end, entries, compared: digests.map(([peer]) => peer), late: answers.late, hasMajority }
+    return { ...verdict, end, entries, compared, agreeing, late: answers.late, hasMajority }
   }
 
   /** Resolves with the digests whose position this node has reached. */
@@ -169,7 +180,7 @@ export class Comparer {
       if (digest === null || (digest !== undefined && !isAnswerTo(request, digest))) return
       if (digest === undefined || !await this.#reach(history, digest.position, timeoutMs)) answers.late.push(peer)
       // After a rollback of machines, one position can mean two different writes.
-      else if (digest.line === this.#lineAt(digest.position)) answers.digests.set(peer, digest)
+      else if (isLine(digest.line, this.#lineAt(digest.position))) answers.digests.set(peer, digest)
     }))
     return answers
   }
@@ -254,6 +265,13 @@ export class Comparer {
   #lineAt (position: number): string { return lineAt(this.#core.lineage, position) ?? NO_LINE }
 
   get #core (): Core { return this.#host.core() as Core }
+}
+
+/** The line in the answer of an unconfirmed copy. A leader of 0.4.0 takes it for another line, and counts no vote. */
+function unconfirmedLine (line: string): string { return `?${line.slice(1)}` }
+
+function isLine (answered: string, own: string): boolean {
+  return answered === own || answered === unconfirmedLine(own)
 }
 
 /** A digest with other keys than those requested could make a repair change this node's own records. */

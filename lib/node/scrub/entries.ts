@@ -111,20 +111,31 @@ export interface Verdict {
   readonly disputed: readonly Uint8Array[]
 }
 
-/** Decides each key on which the replicas differ. They must be of one range at one log position. */
-export function vote (replicas: ReadonlyMap<MemberId, readonly DataEntry[]>, majority: number): Verdict {
+/**
+ * Decides each key on which the replicas differ. They must be of one range at one log position. Those of `unconfirmed`
+ * members can be outvoted, but count for no majority.
+ */
+export function vote (
+  replicas: ReadonlyMap<MemberId, readonly DataEntry[]>, majority: number, unconfirmed: ReadonlySet<MemberId>
+): Verdict {
   const members = [...replicas.keys()]
+  const votes = members.map(id => !unconfirmed.has(id))
   const outvoted: Outvoted[] = []
   const disputed: Uint8Array[] = []
   align([...replicas.values()], (key, entries) => {
     const values = entries.map(entry => entry?.[1])
     if (values.every(value => isSame(value, values[0]))) return
-    const winner = values.findIndex(value => values.filter(other => isSame(value, other)).length >= majority)
+    const ballots = values.filter((_, i) => votes[i])
+    const winner = values.findIndex(value => ballots.filter(other => isSame(value, other)).length >= majority)
     const value = values[winner]
     if (winner === -1) disputed.push(key)
     else outvoted.push({ key, value, members: members.filter((_, i) => !isSame(values[i], value)) })
   })
   return { outvoted, disputed }
+}
+
+export function areSameEntries (a: readonly DataEntry[], b: readonly DataEntry[]): boolean {
+  return a.length === b.length && a.every(([key, value], i) => isSame(key, b[i]?.[0]) && isSame(value, b[i]?.[1]))
 }
 
 function isSame (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {

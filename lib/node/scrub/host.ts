@@ -2,6 +2,7 @@ import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import type { Core } from '../../core/core.ts'
 import type { MemberId } from '../../core/model/entry.ts'
+import type { Unconfirmed } from '../../core/model/unconfirmed.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Store } from '../../store/store.ts'
 import type { Operation } from '../../wire/operations.ts'
@@ -34,6 +35,8 @@ export interface ScrubHost {
   /** True from when the node is outvoted until all its data are repaired. It must not serve its data meanwhile. */
   isDamaged (): boolean
   setDamaged (isDamaged: boolean): void
+  /** Ends the mark of this node's copy, if it is still this one. */
+  confirm (mark: Unconfirmed): void
   /** Tells the program of damage. */
   report (error: ReplicatorError): void
   fail (error: ReplicatorError): void

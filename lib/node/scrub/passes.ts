@@ -33,6 +33,8 @@ export interface PassOptions {
   readonly ranges: readonly KeyRange[]
   /** `'majority'`: a step counts only with a majority of the members. `'anybody'`: with whoever is there. */
   readonly needs: 'majority' | 'anybody'
+  /** A further condition for a step to count. */
+  readonly accepts?: (step: Step) => boolean
   /** How long one step is repeated before the pass gives up. */
   readonly patienceMs: number
   readonly pace: Pace
@@ -189,7 +191,7 @@ export class Passes {
 
   /** `onStep` gets the first key of each step, and the members that it has outvoted. */
   async #sweep (
-    { ranges, needs, patienceMs, pace, signal, onCounted }: PassOptions,
+    { ranges, needs, accepts, patienceMs, pace, signal, onCounted }: PassOptions,
     tally: Tally,
     onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>) => Promise<void> | void
   ): Promise<PassResult['outcome']> {
@@ -216,7 +218,8 @@ export class Passes {
           if (needs === 'anybody' && step.compared.length === 0 && hasAskedAll) return 'alone'
           const counts =
             (needs === 'majority' ? step.hasMajority : step.compared.length > 0) &&
-            (step.disputed.length === 0 || hasAskedAll || failures >= DISPUTE_RETRIES)
+            (step.disputed.length === 0 || hasAskedAll || failures >= DISPUTE_RETRIES) &&
+            accepts?.(step) !== false
           await onStep(from, this.#record(step, counts, tally))
           if (counts) {
             onCounted?.(from, step)
@@ -281,7 +284,8 @@ function append (ranges: KeyRange[], [from, to]: KeyRange): void {
 export function noMajorityError (): ReplicatorError {
   return new ReplicatorError(
     codes.noMajority,
-    'The members hold different data, and no majority of them agrees, so nothing was changed. Bring back the ' +
+    'The members hold different data, and no majority of them agrees, so nothing was changed. A new member ' +
+      'has no vote until another member than its source has agreed with its data. Bring back the ' +
       'members that are away, or write the keys again: scrub() lists them'
   )
 }

@@ -11,6 +11,7 @@ import { decodeRepair } from '../../store/scrub-records.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
 import { Calls } from './calls.ts'
 import { Comparer, STEP_BYTES } from './comparer.ts'
+import { Confirmer } from './confirmer.ts'
 import { checkExpiryIndex } from './expiry-index.ts'
 import type { Pace, ScrubHost, TableCount } from './host.ts'
 import { Jobs } from './jobs.ts'
@@ -59,6 +60,7 @@ export class Scrubber {
   readonly #responder: Responder
   readonly #journal: Journal
   readonly #progress: Progress
+  readonly #confirmer: Confirmer
   #startedAt = Infinity
   #tables: Completed<TableCount> | null = null
   #comparison: Completed<Findings> | null = null
@@ -84,6 +86,13 @@ export class Scrubber {
         return await comparer.digest(request)
       },
       check: repairFrom => this.#checkForPeer(repairFrom)
+    })
+    const { signal } = jobs
+    const pace = (): Pace => this.#pace(1, 'background', signal)
+    this.#confirmer = new Confirmer(host, jobs, this.#passes, {
+      checkTables: async () => this.#tables ?? await this.#checkTablesInBackground(),
+      pace,
+      compareAll: () => this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace: pace(), signal })
     })
   }
 
@@ -112,6 +121,7 @@ export class Scrubber {
   observe (): void {
     this.#comparer.observe()
     this.#calls.observe()
+    this.#confirmer.observe()
   }
 
   onMessage (from: MemberId, message: ScrubMessage): void {

@@ -2,6 +2,7 @@ import type { Mutant } from './index.ts'
 
 const cases = { slow: true, test: 'test/sim/scrub.test.ts' }
 const restarts = { slow: true, test: 'test/sim/scrub-restarts.test.ts' }
+const copies = { slow: true, test: 'test/sim/unconfirmed.test.ts' }
 const seeds = { slow: true, test: 'test/sim/scrub-seeds.test.ts' }
 
 /** Bugs in scrubs, and in the check of a snapshot transfer. */
@@ -23,8 +24,8 @@ export const scrubMutants: readonly Mutant[] = [
   {
     name: 'scrub: a majority of those that answer decides',
     file: 'lib/node/scrub/comparer.ts',
-    find: 'vote(replicas, majority(members))',
-    replace: 'vote(replicas, majority([...replicas.keys()]))',
+    find: 'vote(replicas, majority(members),',
+    replace: 'vote(replicas, majority([...replicas.keys()]),',
     ...cases
   },
   {
@@ -64,9 +65,32 @@ export const scrubMutants: readonly Mutant[] = [
   },
   {
     name: 'scrub: a copy is verified against its own source',
-    file: 'lib/core/catch-up/copy-check.ts',
-    find: 'this.#sources?.has(peer) === false',
+    file: 'lib/core/model/unconfirmed.ts',
+    find: 'sources?.includes(id) === false',
     replace: 'true',
+    with: [{ file: 'lib/core/catch-up/copy-check.ts', find: 'this.#sources?.has(peer) === false', replace: 'true' }],
     ...cases
+  },
+  {
+    name: 'scrub: an unconfirmed copy outvotes a healthy member',
+    file: 'lib/node/scrub/entries.ts',
+    find: 'members.map(id => !unconfirmed.has(id))',
+    replace: 'members.map(() => true)',
+    slow: true,
+    test: 'test/sim/deployments.test.ts'
+  },
+  {
+    name: 'scrub: a restart confirms a copy',
+    file: 'lib/core/catch-up/copying.ts',
+    find: 'this.#unconfirmed = unconfirmed ?? null',
+    replace: 'this.#unconfirmed = null',
+    ...copies
+  },
+  {
+    name: 'scrub: an unconfirmed copy vouches for further copies',
+    file: 'lib/core/catch-up/copy-check.ts',
+    find: 'this.#unconfirmed.add(peer)',
+    replace: '',
+    ...copies
   }
 ]

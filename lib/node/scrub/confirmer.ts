@@ -1,0 +1,90 @@
+import { sleep } from '../../base/wait.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import type { Agreeing, Unconfirmed } from '../../core/model/unconfirmed.ts'
+import { confirms } from '../../core/model/unconfirmed.ts'
+import type { Step } from './comparer.ts'
+import type { Pace, ScrubHost } from './host.ts'
+import type { Jobs } from './jobs.ts'
+import type { Passes } from './passes.ts'
+import { ALL_DATA } from './passes.ts'
+
+/** How often an unconfirmed node looks whether the members that could confirm it are connected. */
+const LOOK_MS = 1000
+const ERROR_PAUSE_MS = 60_000
+
+export interface ConfirmerServices {
+  /** Resolves once this node's tables have been checked since its start. */
+  checkTables (): Promise<unknown>
+  pace (): Pace
+  /** Runs a comparison of all data that counts as a scrub. */
+  compareAll (): Promise<unknown>
+}
+
+/**
+ * Confirms this node's copy in the background. It needs only the stored mark, however the data came here. See
+ * `spec/scrub.md`, "Unconfirmed copies".
+ */
+export class Confirmer {
+  readonly #host: ScrubHost
+  readonly #jobs: Jobs
+  readonly #passes: Passes
+  readonly #services: ConfirmerServices
+  #isRunning = false
+
+  constructor (host: ScrubHost, jobs: Jobs, passes: Passes, services: ConfirmerServices) {
+    this.#host = host
+    this.#jobs = jobs
+    this.#passes = passes
+    this.#services = services
+  }
+
+  /** Call it after each step of the core. */
+  observe (): void {
+    if (this.#isRunning || this.#mark === null) return
+    this.#isRunning = true
+    void this.#jobs.background(() => this.#run())
+  }
+
+  async #run (): Promise<void> {
+    const { timers, signal } = this.#jobs
+    while (this.#mark !== null) {
+      await sleep(timers, LOOK_MS, signal)
+      if (!await this.#jobs.background(() => this.#attempt())) await sleep(timers, ERROR_PAUSE_MS, signal)
+    }
+    this.#isRunning = false
+  }
+
+  async #attempt (): Promise<void> {
+    const mark = this.#mark
+    const passes = this.#passes
+    if (mark === null || !this.#confirms(mark, { confirmed: passes.connected, unconfirmed: [] })) return
+    await this.#services.checkTables()
+    const { outcome } = await passes.run({
+      ranges: [ALL_DATA],
+      needs: 'majority',
+      // The result of a pass does not count for a later copy, so such a pass need not wait anywhere.
+      accepts: step => this.#mark !== mark || this.#accepts(mark, step),
+      patienceMs: Infinity,
+      pace: this.#services.pace(),
+      signal: this.#jobs.signal
+    })
+    if (outcome !== 'done') return
+    this.#host.confirm(mark)
+    // This node's vote may decide what was disputed without it.
+    if (passes.disputedKeys > 0) await this.#services.compareAll()
+  }
+
+  /** The pass waits at a step that does not confirm the copy, so a dispute there is reported from here. */
+  #accepts (mark: Unconfirmed, { agreeing, disputed }: Step): boolean {
+    if (this.#confirms(mark, agreeing)) return true
+    if (disputed.length > this.#passes.disputedKeys) this.#passes.setDisputed(disputed.length)
+    return false
+  }
+
+  #confirms (mark: Unconfirmed, agreeing: Agreeing): boolean {
+    const others: MemberId[] = this.#passes.members.filter(id => id !== this.#host.core()?.self)
+    return others.length > 0 && confirms(mark, agreeing, others)
+  }
+
+  get #mark (): Unconfirmed | null { return this.#host.core()?.unconfirmed ?? null }
+}
