@@ -6,12 +6,13 @@ import test from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
+import { copyFromDamagedSource } from './harness/damaged-source.ts'
 import { DEAD_AFTER_MS, dnsFailures, Fleet } from './harness/fleet.ts'
 
 const STEPS = 3
 /** Without faults, no step pauses writes for longer, except those that stop or cut off nodes. */
 const PAUSE_MS = 1500
-const pausingSteps = ['stopAll', 'namesake']
+const pausingSteps = ['stopAll', 'copyFromDamagedSource', 'namesake']
 
 type Step = (fleet: Fleet, random: Random, settle: () => Promise<void>) => Promise<void>
 type Fault = (fleet: Fleet, random: Random) => void
@@ -88,6 +89,7 @@ const steps: Record<string, Step> = {
     fleet.damage(machine)
     fleet.start(machine)
   },
+  copyFromDamagedSource,
   async rollBack (fleet, random, settle) {
     const machine = pickUnrepaired(fleet, random)
     if (machine === null) return

@@ -10,10 +10,10 @@ const timeout = 120_000
 
 function isMarked ({ disk }: SimMachine): boolean { return disk.get(toText(unconfirmedKey)) !== undefined }
 
-/** A ready cluster that holds one key, and the errors about data that its machines have emitted. */
+/** A ready cluster that holds one key, and the errors about data that its machines have emitted. `w` is a witness. */
 async function scene (names: string, options: MachineOptions = {}, seed = 1) {
   const replicator = { consistency: 'strong', minConsensus: 0, ...options } as const
-  const cluster = new SimCluster({ seed, names: [...names], replicator })
+  const cluster = new SimCluster({ seed, names: [...names], replicator, replicators: { w: { role: 'witness' } } })
   const errors = new Set<string>()
   const watch = (machine: SimMachine): void => {
     machine.onError = ({ code }: Error & { code?: string }) => {
@@ -48,7 +48,7 @@ async function scene (names: string, options: MachineOptions = {}, seed = 1) {
 
 test('copies of a damaged member do not outvote one that was away, also after restarts', { timeout }, async t => {
   for (const [seed, names] of ['c', 'cd', 'cd', 'cde'].entries()) {
-    const { cluster, a, b, errors, blamed, reach, pass, add, ready, stop } = await scene('ab', {}, seed)
+    const { cluster, a, b, errors, blamed, reach, pass, add, ready, stop } = await scene('abw', {}, seed)
     const good = replicaOf(b)
     await stop(b)
     damage(a, 'lose', 'key')
@@ -65,7 +65,7 @@ test('copies of a damaged member do not outvote one that was away, also after re
     await pass(5000)
     b.start()
     await ready(b)
-    for (const { replicator } of cluster.machines) {
+    for (const { replicator } of [a, b, ...copies]) {
       const { damagedKeys, disputedKeys } = await cluster.until(replicator.scrub())
       t.same([damagedKeys, disputedKeys], [0, 1], `with the copies ${names}, the key is disputed`)
     }
@@ -79,7 +79,7 @@ test('copies of a damaged member do not outvote one that was away, also after re
 
 test('an unconfirmed copy does not help a further copy to overrule a member', { timeout }, async t => {
   for (const seed of [1, 2, 3]) {
-    const { a, b, errors, reach, add, ready, stop } = await scene('ab', {}, seed)
+    const { a, b, errors, reach, add, ready, stop } = await scene('abw', {}, seed)
     await stop(b)
     damage(a, 'flip', 'key')
     await ready(add('c'))
@@ -92,7 +92,7 @@ test('an unconfirmed copy does not help a further copy to overrule a member', { 
 })
 
 test('a member that returns confirms a copy in the background, which then votes', { timeout }, async t => {
-  const { cluster, a, b, blamed, reach, pass, add, ready, stop } = await scene('ab', { scrubIntervalMs: Infinity })
+  const { cluster, a, b, blamed, reach, pass, add, ready, stop } = await scene('abw', { scrubIntervalMs: Infinity })
   await stop(b)
   const c = add('c')
   await ready(c)
@@ -106,7 +106,7 @@ test('a member that returns confirms a copy in the background, which then votes'
 })
 
 test('copies confirm one another once no other holder is left', { timeout }, async t => {
-  const { cluster, a, b, errors, reach, add, ready, stop } = await scene('ab')
+  const { cluster, a, b, errors, reach, add, ready, stop } = await scene('abw')
   await stop(b)
   const copies = [add('c'), add('d')]
   for (const copy of copies) await ready(copy)

@@ -165,6 +165,7 @@ export class CatchUp {
     // A verification can go on without a source.
     this.#verifying = null
     if (this.#source === null) return
+    this.#check.forgetNotices()
     this.#source = null
     this.#waiting = null
     this.#fetchNext = true
@@ -225,6 +226,7 @@ export class CatchUp {
     if (truncated || differs) {
       // Keep the log: others may count on it since our promise.
       if (this.#ownViews.isCountedOn) return
+      if (this.#passOverUnconfirmed(from)) return
       // A copy that is under way fell too far behind, or is of other data: restart it, and drop the comparison.
       this.#verifying = null
       this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#application.applied })
@@ -275,7 +277,7 @@ export class CatchUp {
     // Applied entries are never undone.
     if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
     this.#copied = 0
-    this.#check.onBegin()
+    this.#check.forgetNotices()
     this.#verifying = null
     this.#waiting = 'disk'
     this.#copying.begin(snapshot, () => { this.onRestored() })
@@ -352,6 +354,19 @@ export class CatchUp {
     if (this.#source !== null) this.go()
   }
 
+  /**
+   * The log of an unconfirmed copy is short, and its data may be worse than ours. So this node does not give up its
+   * data for them while another live member can be asked. Returns whether there is one.
+   */
+  #passOverUnconfirmed (source: MemberId): boolean {
+    const check = this.#check
+    if (!check.isUnconfirmed(source) || !this.#copying.complete) return false
+    const isBetter = (id: MemberId): boolean => id !== this.#host.self && !check.isUnconfirmed(id)
+    const better = this.#sources.find(isBetter)
+    this.#source = better ?? source
+    return better !== undefined || this.#expected.some(isBetter)
+  }
+
   /** A learner has callers waiting, so it does not wait for a silent source if another one answers. */
   #leaveSilentSource (sources: readonly MemberId[]): void {
     const { slowness } = this.#health
@@ -406,13 +421,9 @@ export class CatchUp {
 
   /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */
   #conclude (): void {
-    const { knownView } = this.#ownViews
     const { applied } = this.#application
     const available = this.#sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))
-    // A member needs sessions with all live members anyway. An observer may never reach more than one.
-    const reached = this.#follows ? [] : available.flatMap(id => this.#peers.status(id)?.connected ?? [])
-    const expected = knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
-    const decision = this.#check.decide(available, expected, this.#host.now, this.#patienceMinMs)
+    const decision = this.#check.decide(available, this.#expected, this.#host.now, this.#patienceMinMs)
     if (decision.is === 'accept') {
       this.#waiting = 'disk'
       this.#finish()
@@ -485,6 +496,12 @@ export class CatchUp {
   }
 
   get #sources (): MemberId[] { return this.#peers.sources(this.#ownViews.knownView) }
+
+  /** The live members that the sources reach. A member needs sessions with them anyway; an observer may get none. */
+  get #expected (): MemberId[] {
+    const reached = this.#follows ? [] : this.#sources.flatMap(id => this.#peers.status(id)?.connected ?? [])
+    return this.#ownViews.knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
+  }
 }
 
 /**

@@ -20,7 +20,7 @@ export class CopyCheck {
   readonly #agreeing = new Set<MemberId>()
   /** Those of `#agreeing` with whom nothing was compared, since one of the two stores gives no digest. */
   readonly #unverified = new Set<MemberId>()
-  /** The members that have said during this copy that they are unconfirmed copies themselves. */
+  /** The members that have said that they are unconfirmed copies themselves. */
   readonly #unconfirmed = new Set<MemberId>()
   /** With the position of their digest. */
   readonly #differing = new Map<MemberId, number>()
@@ -28,10 +28,12 @@ export class CopyCheck {
   #waitingSince: number | null = null
   #recopies = 0
 
-  /** A new copy begins: members say anew whether they are unconfirmed. */
-  onBegin (): void { this.#unconfirmed.clear() }
+  /** A copy begins, or catching up ends. Members that are still unconfirmed will say so again. */
+  forgetNotices (): void { this.#unconfirmed.clear() }
 
   onUnconfirmed (peer: MemberId): void { this.#unconfirmed.add(peer) }
+
+  isUnconfirmed (peer: MemberId): boolean { return this.#unconfirmed.has(peer) }
 
   onChunk (from: MemberId, isFirst: boolean): void {
     if (isFirst) {
@@ -105,7 +107,9 @@ export class CopyCheck {
 
   #split (peers: Iterable<MemberId>): Agreeing {
     const all = [...peers]
-    const isUnconfirmed = (peer: MemberId): boolean => this.#unconfirmed.has(peer)
-    return { confirmed: all.filter(peer => !isUnconfirmed(peer)), unconfirmed: all.filter(isUnconfirmed) }
+    return {
+      confirmed: all.filter(peer => !this.isUnconfirmed(peer)),
+      unconfirmed: all.filter(peer => this.isUnconfirmed(peer))
+    }
   }
 }

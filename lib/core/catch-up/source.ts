@@ -211,6 +211,7 @@ export class Source {
     // Maybe only since it was read.
     if (common < base.position) {
       this.#logPortions.end(peer)
+      this.#tellIfUnconfirmed(peer)
       this.#host.send(peer, { type: 'fetched', common, commonEpoch: 0, committed, truncated: true, groups: [] })
       return
     }

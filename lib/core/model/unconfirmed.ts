@@ -28,7 +28,7 @@ export function confirms (mark: Unconfirmed, agreeing: Agreeing, otherHolders: r
 }
 
 /**
- * Tells a node that is taking a copy that the sender is unconfirmed. No log reaches this position, so releases without
+ * Tells a node that catches up that the sender is unconfirmed. No log reaches this position, so releases without
  * the mark ignore it.
  */
 export const unconfirmedNotice: Message = { type: 'digest', position: Number.MAX_SAFE_INTEGER, digest: '' }

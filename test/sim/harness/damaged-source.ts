@@ -18,7 +18,7 @@ function idOf ({ disk }: SimMachine): string | null {
 
 function holdsValue ({ disk }: SimMachine): boolean { return decoder.decode(disk.get(KEY)) === VALUE }
 
-/** Writes the key until all deployed machines have stored it. */
+/** Writes the key until all of these machines have stored it. */
 async function writeEverywhere (fleet: Fleet, random: Random, machines: readonly SimMachine[]): Promise<void> {
   for (let attempt = 0; attempt < 100; attempt++) {
     const machine = random.pick(machines)
@@ -74,6 +74,4 @@ export async function copyFromDamagedSource (fleet: Fleet, random: Random, settl
   if (replaced.up && replaced.replicator.status === 'failed') replaced.kill()
   fleet.start(replaced)
   await settle()
-  // Without a majority that agrees, writes may have paused.
-  fleet.takePause()
 }

@@ -80,6 +80,13 @@ export const scrubMutants: readonly Mutant[] = [
     test: 'test/sim/deployments.test.ts'
   },
   {
+    name: 'scrub: a member that returns gives up its data for an unconfirmed copy',
+    file: 'lib/core/catch-up/catch-up.ts',
+    find: 'if (this.#passOverUnconfirmed(from)) return',
+    replace: '',
+    ...copies
+  },
+  {
     name: 'scrub: a restart confirms a copy',
     file: 'lib/core/catch-up/copying.ts',
     find: 'this.#unconfirmed = unconfirmed ?? null',

@@ -22,6 +22,7 @@ class FakeHost extends PartHost {
   atRest = true
   isCountedOn = false
   mustCopy = false
+  knownView = null
   copy: CopyState | null = null
   live: readonly string[] = ['b', 'c']
   log: string[] = []

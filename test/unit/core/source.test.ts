@@ -25,6 +25,7 @@ class FakeHost extends PartHost {
   at = 0
   atRest = true
   complete = true
+  unconfirmed = null
   settledData = true
   sent: Array<readonly [string, Message]> = []
   effects: Effect[] = []
