@@ -1,4 +1,5 @@
 import tape from 'tape'
+import { unconfirmedNotice } from '../../../../lib/core/model/unconfirmed.ts'
 import { readFrame } from '../../../../lib/net/links/inbox.ts'
 import { Outbox } from '../../../../lib/net/links/outbox.ts'
 import { WRITE_ITEMS_MAX } from '../../../../lib/wire/bytes.ts'
@@ -23,4 +24,13 @@ tape('a write with all items that it may have is taken, whatever shares its fram
   outbox.flush()
   t.equal(frames.length, 1)
   t.deepEqual(readFrame(frames[0] as Uint8Array).map(message => (message as Submit).first), [1, 2])
+})
+
+tape('a digest does not replace the queued notice of an unconfirmed copy', { timeout: 60_000 }, async (t) => {
+  const frames: Uint8Array[] = []
+  const outbox = new Outbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof Outbox>[0], () => 0)
+  const digest = { type: 'digest', position: 5, digest: '11' } as const
+  for (const message of [unconfirmedNotice, unconfirmedNotice, digest]) outbox.push(message)
+  outbox.flush()
+  t.deepEqual(frames.flatMap(frame => readFrame(frame)), [unconfirmedNotice, digest])
 })
