@@ -82,11 +82,9 @@ export const lineageEnd = key(kinds.lineage + 1)
 
 export const goingStart = key(kinds.going)
 export const goingEnd = key(kinds.going + 1)
-/** No entry of the expiry index has this key, so releases without the record pass over it, and still start. */
-export const unconfirmedKey = key(kinds.goingByTime)
 export const reservedEnd = key(kinds.hidden + 1)
 
-export const localKinds = { repair: 0x70, progress: 0x71, overwritten: 0x72 } as const
+export const localKinds = { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73 } as const
 
 /**
  * The key of a record that belongs to this node alone, and that releases before 0.5.0 never read: it lies behind the
@@ -98,6 +96,7 @@ export function localKey (kind: number): Uint8Array {
 
 export const repairKey = localKey(localKinds.repair)
 export const progressKey = localKey(localKinds.progress)
+export const unconfirmedKey = localKey(localKinds.unconfirmed)
 
 /** The record of when this key of the user expires. */
 export function goingKey (userKey: Uint8Array): Uint8Array {
@@ -170,7 +169,6 @@ export function numberOf (key: Uint8Array): number {
 /** What kind of record a key in the reserved space has, for people. */
 export function kindOf (key: Uint8Array): string {
   const kind = key[RESERVED.length]
-  if (kind === kinds.goingByTime && key.length === unconfirmedKey.length) return 'unconfirmed'
   return Object.entries(kinds).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`
 }
 
