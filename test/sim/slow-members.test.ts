@@ -71,6 +71,7 @@ const recurring: ReadonlyArray<[name: string, leads: boolean, slowdown: Slowdown
   ['a follower blocks for 2 s every 10 s', false, stutters(2000, 10_000), 'process'],
   ['a follower blocks for 200 ms each second', false, stutters(200, 1000), 'process'],
   ['the coordinator blocks for 200 ms each second', true, stutters(200, 1000), 'process'],
+  ['a follower runs for 20 ms in each 100, as under a CPU limit', false, stutters(80, 100), 'process'],
   ['a follower has 50 ms more delay each way', false, hasSlowLinks(201), 'network'],
   ['a follower has fsyncs of about 50 ms', false, hasSlowDisk(250), 'disk'],
   ['the coordinator has such fsyncs', true, hasSlowDisk(250), 'disk']
@@ -106,6 +107,53 @@ for (const [name, leads, slowdown, cause] of recurring) {
     t.equal(slownessOf(victim, other)?.cause, null)
   })
 }
+
+tape('a learner behind a slow link stays one until the link is fast', { timeout }, async (t) => {
+  const { cluster, coordinator, followers: [victim, other] } = await startCluster()
+  const load = new Load(cluster, [coordinator, other], 2 * EVERY_MS)
+  const endSlowdown = hasSlowLinks(201)(victim, cluster)
+  t.ok(await cluster.run(() => isLearner(victim), 3000), 'it is demoted')
+  const { epoch } = coordinator.replicator.stats()
+  await pass(cluster, 8000)
+  t.ok(load.quantile(0.9, 2000) <= 40, `p90 after 2 s: ${load.quantile(0.9, 2000)} ms`)
+  load.stop()
+  await pass(cluster, 60_000)
+  t.same([coordinator.replicator.stats().epoch, isLearner(victim)], [epoch, true], 'no view change, also at rest')
+  endSlowdown()
+  t.ok(await cluster.run(() => !isLearner(victim), 2000), 'it is promoted soon after')
+})
+
+tape('a learner behind a slow link is promoted when it is needed, or no slower than the rest', { timeout }, async (t) => {
+  for (const event of ['the coordinator dies', 'the follower dies', 'all links are slow'] as const) {
+    const { cluster, coordinator, followers: [victim, other] } = await startCluster()
+    const writer = event === 'the coordinator dies' ? other : coordinator
+    const load = new Load(cluster, [writer], 2 * EVERY_MS)
+    hasSlowLinks(201)(victim, cluster)
+    await pass(cluster, 5000)
+    t.ok(isLearner(victim))
+    if (event === 'all links are slow') hasSlowLinks(201)(other, cluster)
+    else (writer === other ? coordinator : other).kill()
+    await pass(cluster, 2500)
+    t.ok(writer.replicator.stats().live.includes(victim.replicator.stats().id), event)
+    t.ok(load.longestMs <= 1800, `the longest write: ${load.longestMs} ms`)
+  }
+})
+
+tape('a member under a CPU limit is never reported as a slow disk', { timeout }, async (t) => {
+  for (const stoppedMs of [50, 70, 90]) {
+    const { cluster, coordinator, followers: [victim] } = await startCluster({ seed: stoppedMs })
+    const load = new Load(cluster, [coordinator], 23)
+    // An ordinary disk, whose appends often end while the process is stopped.
+    for (const machine of cluster.machines) hasSlowDisk(60)(machine, cluster)
+    stutters(stoppedMs, 100)(victim, cluster)
+    await pass(cluster, 3000)
+    load.stop()
+    const causes = cluster.machines.flatMap(({ replicator }) => replicator.trace())
+      .flatMap(event => event.event === 'lag' ? [event.cause] : [])
+    t.notOk(causes.includes('disk'), `stopped for ${stoppedMs} ms in each 100: ${causes.join()}`)
+    t.equal(slownessOf(victim, coordinator)?.cause, 'process')
+  }
+})
 
 tape('a learner has linearizable reads, transactions, feeds, locks and ephemeral keys', { timeout }, async (t) => {
   const { cluster, learner, coordinator, other } = await withLearner()

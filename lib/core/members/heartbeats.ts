@@ -6,6 +6,7 @@ import { Leases } from './leases.ts'
 import type { LogClock } from './log-clock.ts'
 import type { Message } from '../model/messages.ts'
 import type { OwnViews } from './own-views.ts'
+import type { PaceReports } from './pace-reports.ts'
 import type { Peers } from './peers.ts'
 import { isLive, majority } from '../model/view.ts'
 
@@ -21,6 +22,7 @@ type HeartbeatParts = Readonly<{
   ownViews: OwnViews
   peers: Peers
   health: Health
+  paceReports: PaceReports
   durability: Durability
   clock: LogClock
 }>
@@ -36,6 +38,7 @@ export class Heartbeats {
   readonly #ownViews: OwnViews
   readonly #peers: Peers
   readonly #health: Health
+  readonly #paceReports: PaceReports
   readonly #durability: Durability
   readonly #clock: LogClock
   readonly #intervalMs: number
@@ -45,13 +48,17 @@ export class Heartbeats {
   readonly #granted = new Map<MemberId, number>()
   /** Grants that go with the next heartbeat. */
   readonly #owed = new Map<MemberId, Message & { type: 'grant' }>()
+  /** Each member's newest grant to this node: the heartbeat that it answers, and how long after that it came. */
+  readonly #answers = new Map<MemberId, { readonly sent: number, readonly ms: number }>()
   #sentAt = -Infinity
 
-  constructor (host: Host, { ownViews, peers, health, durability, clock }: HeartbeatParts, failureTimeoutMs: number) {
+  constructor (host: Host, parts: HeartbeatParts, failureTimeoutMs: number) {
+    const { ownViews, peers, health, paceReports, durability, clock } = parts
     this.#host = host
     this.#ownViews = ownViews
     this.#peers = peers
     this.#health = health
+    this.#paceReports = paceReports
     this.#durability = durability
     this.#clock = clock
     this.leases = new Leases(host.now)
@@ -78,6 +85,7 @@ export class Heartbeats {
     this.#applied.delete(peer)
     this.#granted.delete(peer)
     this.#owed.delete(peer)
+    this.#answers.delete(peer)
     this.#clock.forget(peer)
   }
 
@@ -97,6 +105,8 @@ export class Heartbeats {
     // A peer whose lease lasts for a while yet can wait for our next heartbeat: so two idle nodes send each other one
     // frame, not two.
     if (!holds) this.#pay(from)
+    // A learner answers at once as well, so that the peer can time the link: see `#timeLink()`.
+    else if (this.#paceReports.isLearner) this.#host.send(from, { type: 'grant', epoch, sent })
   }
 
   onGrant (from: MemberId, { epoch, sent }: Message & { type: 'grant' }): void {
@@ -104,7 +114,18 @@ export class Heartbeats {
     if (view !== null && view.epoch === epoch && view.members.includes(from)) {
       this.leases.hold(from, sent, majority(view.members) - 1)
       this.#health.onRoundTrip(from, this.#host.now - sent)
+      this.#timeLink(from, sent)
     }
+  }
+
+  /**
+   * A grant may have waited for its sender's next heartbeat, so its delay is only an upper bound of the round trip.
+   * But if a grant comes twice, the first one was sent at once.
+   */
+  #timeLink (from: MemberId, sent: number): void {
+    const first = this.#answers.get(from)
+    if (first?.sent === sent) this.#health.slowness.onProbe(from, first.ms)
+    else this.#answers.set(from, { sent, ms: this.#host.now - sent })
   }
 
   /** Whether consistent reads may be answered at this moment, as far as others are concerned. */

@@ -3,6 +3,8 @@ import type { MemberId } from '../model/entry.ts'
 /** A vote or a tick adds to a score if it is later than this, and than this many ordinary rounds. */
 const LAG_MS = 20
 const LAG_ROUNDS = 3
+/** Fewer than `LAG_ROUNDS`, so that a member near the threshold is not promoted and demoted in turn. */
+const TOLERATED_ROUNDS = 2
 const HALF_LIFE_MS = 5000
 /** A delay that is over adds at most this much to a score, so that a single one demotes nobody. */
 const DELAY_MAX_MS = 200
@@ -37,6 +39,8 @@ export class LagMeter {
   #enough = 0
   #round: Round | null = null
   #roundMs = 0
+  /** The moving average of the time until all live members of this view have voted. */
+  #wholeRoundMs = 0
   #pausedMs = 0
   #tickedAt = 0
   /** The node that wrote last, when it did, and when any other did. */
@@ -52,6 +56,9 @@ export class LagMeter {
 
   /** The moving average of the time until enough members have voted for a group. */
   get roundMs (): number { return this.#roundMs }
+
+  /** A member whose answers take up to this much longer than its shortest round trip would not lag in this view. */
+  get toleratedMs (): number { return Math.max(LAG_MS, TOLERATED_ROUNDS * this.#wholeRoundMs) }
 
   onWrites (from: MemberId): void {
     if (from !== this.#writer) this.#otherWroteAt = this.#wroteAt
@@ -79,6 +86,7 @@ export class LagMeter {
     }
     if (round.missing.length > 0) return
     this.#round = null
+    this.#wholeRoundMs += (Math.min(tookMs, ROUND_MAX_MS) - this.#wholeRoundMs) / 8
     // If the others are slow after a pause of this process, all of them may share a starved machine.
     if (round.pausedMs > 0 && tookMs <= LAG_MS + 2 * Math.max(...this.#live.map(this.#roundTripOf))) {
       this.#add(this.#self, round.pausedMs)
@@ -89,7 +97,7 @@ export class LagMeter {
   onView (): void {
     this.#scores.clear()
     this.#round = null
-    this.#enough = this.#pausedMs = 0
+    this.#enough = this.#pausedMs = this.#wholeRoundMs = 0
   }
 
   /** Called while this node coordinates. `enough`: fewer than are live. `lateMs`: of this tick. */

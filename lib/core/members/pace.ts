@@ -12,6 +12,11 @@ const GAP_MS = 175
 const TICK_MS = 50
 /** A tick that is this late is reported as a pause. */
 const LATE_MS = 100
+/**
+ * A tick that is this late shows that the process did not run. Ticks that are this late on average are reported as a
+ * pause of `LATE_MS`: a CPU limit stops a process often, but for less than its period, which is usually 100 ms.
+ */
+const THROTTLED_MS = 20
 /** A disk is reported as slow while its appends take this long on average. One counts as five times that at most. */
 const SLOW_APPEND_MS = 25
 /** A symptom is reported for this long after it was last seen. */
@@ -25,6 +30,9 @@ export class Pace {
   #awake = 0
   #running = 0
   #lateMs = 0
+  /** By `awake`: the last tick, and the last one that was `THROTTLED_MS` late. */
+  #tickedAt = 0
+  #throttledAt = -Infinity
   #appendMs = 0
   #pauses: Array<{ readonly ms: number, readonly until: number }> = []
   #slowDiskUntil = 0
@@ -63,16 +71,25 @@ export class Pace {
     const until = this.#running + SYMPTOM_MS
     this.#lateMs += (Math.min(Math.max(0, lateMs), TICK_MS) - this.#lateMs) / 16
     if (this.#pauses.length > 0) this.#pauses = this.#pauses.filter(pause => pause.until > this.#running)
-    if (lateMs >= LATE_MS) this.#pauses.push({ ms: Math.round(lateMs / LATE_MS) * LATE_MS, until })
-    else if (persisting !== null && this.#awake - persisting >= GAP_MS) this.#slowDiskUntil = until
+    this.#tickedAt = this.#awake
+    if (lateMs >= THROTTLED_MS) this.#throttledAt = this.#awake
+    if (lateMs >= LATE_MS || Math.min(lateMs, this.#lateMs) >= THROTTLED_MS) {
+      this.#pauses.push({ ms: Math.max(1, Math.round(lateMs / LATE_MS)) * LATE_MS, until })
+    }
+    if (persisting !== null && this.#diskMs(persisting) >= GAP_MS) this.#slowDiskUntil = until
   }
 
   /** A step to the log has become durable; it began at `since`, by `awake`. */
   onPersisted (since: number): void {
-    const ms = this.#awake - since
+    const isTickOverdue = this.#awake - Math.max(since, this.#tickedAt) >= TICK_MS + THROTTLED_MS
+    if (isTickOverdue) return
+    const ms = this.#diskMs(since)
     this.#appendMs += (Math.min(ms, 5 * SLOW_APPEND_MS) - this.#appendMs) / 8
     if (Math.min(ms, this.#appendMs) >= SLOW_APPEND_MS) this.#slowDiskUntil = this.#running + SYMPTOM_MS
   }
+
+  /** How much of a step's time is due to the disk. Up to a late tick, its result may have waited for this process. */
+  #diskMs (since: number): number { return this.#awake - Math.max(since, this.#throttledAt) }
 
   /**
    * Nothing was handled for this long. A part of each pause counts: a peer that stays silent over many is missed in the

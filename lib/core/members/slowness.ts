@@ -26,6 +26,9 @@ const HOLD_MAX_MS = 64_000
 const BUSY_MS = 1000
 /** A demotion is remembered for this long. */
 const MEMORY_MS = 60_000
+/** A learner's link is slow while, of its last `PROBES` round trips, at least `LATE_PROBES` were late. */
+const PROBES = 10
+const LATE_PROBES = 4
 
 /**
  * Why a member is slow. 'silent': nothing comes from it. 'process' and 'disk': it reports pauses of its event loop, or
@@ -41,6 +44,8 @@ class SlownessRecord {
   report: PaceReport | null = null
   /** The last symptom that it has reported as a learner. */
   symptom: SlowCause | null = null
+  /** Its last round trips as a learner, in milliseconds. A learner of release 0.4.0 gives none. */
+  probes: number[] = []
   lags = false
   demotions = 0
   demotedAt = -Infinity
@@ -84,7 +89,7 @@ export class Slowness {
     Object.assign(this.#of(id), { report: reports ? ordinaryPace : null, symptom: null, heard: this.#pace.running })
   }
 
-  onDown (id: MemberId): void { Object.assign(this.#of(id), { report: null, lags: false }) }
+  onDown (id: MemberId): void { Object.assign(this.#of(id), { report: null, lags: false, probes: [] }) }
 
   forget (id: MemberId): void { this.#records.delete(id) }
 
@@ -101,6 +106,13 @@ export class Slowness {
     const before = report.isLearner && record.report !== null ? record.symptom ?? symptomOf(record.report) : null
     record.symptom = report.isLearner ? symptomOf(report) ?? before : null
     record.report = report
+    if (!report.isLearner) record.probes = []
+  }
+
+  /** A learner has answered a heartbeat without waiting, and the answer came after `ms`. */
+  onProbe (id: MemberId, ms: number): void {
+    const { probes } = this.#of(id)
+    if (probes.push(ms) > PROBES) probes.shift()
   }
 
   /** `demoted`: the members that the view excludes although they can be reached. */
@@ -160,10 +172,14 @@ export class Slowness {
 
   isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
 
-  /** A learner that is not to be promoted yet. A symptom that this node does not share prolongs that. */
+  /**
+   * A learner that is not to be promoted yet. A symptom that this node does not share prolongs that up to a limit, and
+   * a slow link for as long as it is slow.
+   */
   isHeldOut (id: MemberId): boolean {
     const { report, demotedAt, holdMs } = this.#of(id)
     if (report?.isLearner !== true) return false
+    if (this.#hasSlowLink(id)) return true
     const own = this.#reportOf(this.#self) ?? ordinaryPace
     const isStillSlow = (report.pauseMs > 0 && own.pauseMs === 0) || (report.hasSlowDisk && !own.hasSlowDisk)
     return this.#pace.running - demotedAt < (isStillSlow ? HOLD_MAX_MS : holdMs)
@@ -186,6 +202,12 @@ export class Slowness {
   demotionsOf (id: MemberId): number { return this.#records.get(id)?.demotions ?? 0 }
 
   #reportOf (id: MemberId): PaceReport | null { return this.#records.get(id)?.report ?? null }
+
+  /** Its votes would lag. As for those, its distance does not count, nor does the load on this node. */
+  #hasSlowLink (id: MemberId): boolean {
+    const limitMs = (this.#roundTripOf(id) ?? 0) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#pace.lateMs)
+    return this.#of(id).probes.filter(ms => ms > limitMs).length >= LATE_PROBES
+  }
 
   #silentMs (id: MemberId): number {
     const record = this.#records.get(id)

@@ -108,5 +108,12 @@ export const learnerMutants: readonly Mutant[] = [
     find: 'view?.epoch === promised && entryEpoch === promised',
     replace: 'view?.epoch === entryEpoch',
     test: rules
+  },
+  {
+    name: 'learners: a slow link does not keep a learner out',
+    file: 'lib/core/members/slowness.ts',
+    find: 'if (this.#hasSlowLink(id)) return true',
+    replace: '',
+    test: rules
   }
 ]

@@ -103,6 +103,22 @@ tape('a learner stays out longer with each repeat, and while it reports a sympto
   t.equal(heldMs({ isLearner: false }), 0, 'a member that does not serve its callers is not kept out')
 })
 
+tape('a learner stays out while its round trips are longer than its shortest', { timeout }, async (t) => {
+  const isHeldAfter = (probes: number[], shortestMs = 1): boolean => {
+    const detector = new Detector()
+    detector.roundTrips.set('c', shortestMs)
+    detector.slowness.onView(['c'])
+    detector.report('c', { isLearner: true })
+    detector.pass(100_000)
+    for (const ms of probes) detector.slowness.onProbe('c', ms)
+    return detector.slowness.isHeldOut('c')
+  }
+  t.ok(isHeldAfter([50, 1, 50, 1, 50, 1, 50, 1]))
+  t.notOk(isHeldAfter([500, 500, 500, 1]), 'a hiccup does not count')
+  t.notOk(isHeldAfter([50, 50, 50, 50], 45), 'nor does its distance')
+  t.notOk(isHeldAfter([50, 50, 50, 50, 50, 1, 1, 1, 1, 1, 1, 1]), 'the link is fast again')
+})
+
 tape('a node reports its own pauses and slow appends for three seconds', { timeout }, async (t) => {
   const pace = new Pace(5000)
   const tick = (ms: number): void => {
@@ -121,6 +137,20 @@ tape('a node reports its own pauses and slow appends for three seconds', { timeo
   t.ok(pace.hasSlowDisk)
   for (let i = 0; i < 60; i++) tick(50)
   t.same([pace.pauseMs, pace.hasSlowDisk], [0, false])
+})
+
+tape('a process that is stopped often reports pauses, and no slow disk', { timeout }, async (t) => {
+  for (const isTickFirst of [true, false]) {
+    const pace = new Pace(5000)
+    for (let period = 0; period < 20; period++) {
+      const since = pace.awake
+      pace.onTime(90)
+      if (!isTickFirst) pace.onPersisted(since)
+      pace.onTick(40, isTickFirst ? since : null)
+      if (isTickFirst) pace.onPersisted(since)
+    }
+    t.same([pace.pauseMs, pace.hasSlowDisk], [100, false])
+  }
 })
 
 tape('silent members are demoted only if a majority, and minConsensus + 1, stay live', { timeout }, async (t) => {
