@@ -101,6 +101,7 @@ export class Core implements Host {
         agreement.onUp(input.peer, input.start, input.observer, input.level)
         role.coordinator?.onUp(input.peer)
         relay.onUp(input.peer)
+        observer?.onUp()
         break
       case 'down':
         this.#onDown(input.peer, input.byPeer === true)
@@ -239,6 +240,7 @@ export class Core implements Host {
     pace.onTick(lateMs, durability.since)
     for (const peer of receiving) health.onReceiving(peer)
     if (observer === null) heartbeats.onTick()
+    else observer.onTick()
     submissions.onTick(this.#now)
     if (ownership.some) ownership.onTick()
     role.coordinator?.onTick()
@@ -470,6 +472,7 @@ export class Core implements Host {
     return Math.max(
       this.#parts.heartbeats.appliedBy([member]),
       this.#parts.log.holdings.heldBy(member),
+      this.#parts.peers.observerPosition(member),
       this.#parts.role.coordinator?.receivedBy(member) ?? 0
     )
   }

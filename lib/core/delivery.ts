@@ -131,7 +131,8 @@ export class Delivery {
         coordinator?.intake.reports.onNoted(from, message.number)
         break
       case 'heartbeat':
-        heartbeats.onHeartbeat(from, message)
+        if (isObserver) peers.onObserverPosition(from, 'applied', message.applied)
+        else heartbeats.onHeartbeat(from, message)
         break
       case 'grant':
         heartbeats.onGrant(from, message)
@@ -140,6 +141,7 @@ export class Delivery {
         health.slowness.onReport(from, message)
         break
       case 'fetch':
+        if (isObserver) peers.onObserverPosition(from, 'fetched', message.outline.base)
         source.onFetch(from, message)
         break
       case 'fetched':

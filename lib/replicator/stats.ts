@@ -34,7 +34,7 @@ export interface PeerStats {
   why: string
   /**
    * The peer holds everything up to this position of the log, as far as this node knows. The coordinator knows the
-   * most.
+   * most. An observer reports its position twice a second.
    */
   applied: number
   /** This node dialled the peer, not the other way round. */

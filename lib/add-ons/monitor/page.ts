@@ -7,6 +7,7 @@ import { lastContactIn } from './exchanges.ts'
 import { counted, decimal, duration, sinceOf, size, timeOf } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import { Html, html } from './html.ts'
+import { describeObservers } from './observers.ts'
 import type { NodeReport, Status } from './report.ts'
 import { isKnownToCoordinate } from './report.ts'
 import { describeLastScrub } from './scrub.ts'
@@ -14,7 +15,6 @@ import type { Self } from './self.ts'
 import type { Told } from './words.ts'
 
 const HEADLINE_MAX = 80
-const OBSERVERS_SHOWN = 20
 const EVENTS_SHOWN = 20
 /** With those that are folded away. */
 const EVENTS_MAX = 200
@@ -105,7 +105,8 @@ export const policy = `default-src 'none'; style-src ${hash(style)}; script-src 
 const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
 export function page (status: Status): string {
-  const { at, name, health, summary, blockedSince, remarks, nodes, exchanges, observers, history, events } = status
+  const { at, name, health, summary, blockedSince, remarks, nodes, exchanges, history, events } = status
+  const { observerLags = [] } = status
   const latest = events.slice(-EVENTS_MAX).reverse()
   return html`<!doctype html>
 <html lang="en">
@@ -121,9 +122,7 @@ export function page (status: Status): string {
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <p class="soft">As ${name} sees it, ${timeOf(at)} UTC</p></header>
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
-${observers.length === 0
-  ? null
-  : html`<p>${counted(observers.length, 'connected observer')}: ${namesOf(observers)}</p>`}
+${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, 'connected observer')}</p>`}
 </section>
 ${exchanges.length === 0
   ? null
@@ -139,10 +138,6 @@ ${latencyChart(name, at, history)}
 </main>
 <script>${new Html(script)}</script>
 `.markup
-}
-
-function namesOf (observers: readonly string[]): string {
-  return `${observers.slice(0, OBSERVERS_SHOWN).join(', ')}${observers.length > OBSERVERS_SHOWN ? ', …' : ''}`
 }
 
 /** A failover takes less than a second, so times have milliseconds. */

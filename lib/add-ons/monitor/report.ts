@@ -8,6 +8,8 @@ import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
 import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
+import type { ObserverLag } from './observers.ts'
+import { lagsOf } from './observers.ts'
 import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
@@ -61,6 +63,8 @@ export interface Status {
   exchanges: ExchangeReport[]
   /** Observers that are connected with this node. */
   observers: string[]
+  /** The same observers, those that lag most first. Versions before 0.5.0 do not tell. */
+  observerLags?: ObserverLag[]
   history: Moment[]
   events: Told[]
   /** What `stats()` gives. Of errors, code and message. */
@@ -148,6 +152,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     nodes,
     exchanges,
     observers: observers.map(({ id }) => nameOf(id)),
+    observerLags: lagsOf(observers, stats.committed, nameOf),
     history: history.moments,
     events: tell(events, nameOf),
     stats: { ...stats, failure: plain(stats.failure), lastError: plain(stats.lastError) }

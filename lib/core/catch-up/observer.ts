@@ -20,6 +20,8 @@ type ObserverParts = Readonly<{
 
 /** A question to a member that is not answered by then is asked again. */
 const PATIENCE_MS = 1000
+/** The members are told of a new position at most this often. */
+const REPORT_MS = 500
 
 /**
  * An observer's part: it is no member, catches up all the time, submits its writes to the coordinator, and asks members
@@ -47,6 +49,9 @@ export class Observer {
   #position: number | null = null
   /** The cluster to whose log that belongs. */
   #cluster = ''
+  /** The position that all connected members were told; null if one was not. */
+  #reported: number | null = null
+  #reportedAt = -Infinity
 
   constructor (host: Host, parts: ObserverParts) {
     this.#host = host
@@ -61,6 +66,19 @@ export class Observer {
   /** It follows the log, and there is a way to the coordinator. */
   get ready (): boolean {
     return this.#follows && this.#epoch > 0 && this.#parts.standing.hasCopy
+  }
+
+  onUp (): void { this.#reported = null }
+
+  /** Tells the members how far the log is applied here, so that they can show the lag. Epoch 0 asks for no lease. */
+  onTick (): void {
+    const { now } = this.#host
+    const { application, standing, peers } = this.#parts
+    const applied = standing.hasCopy ? application.applied : 0
+    if (applied === this.#reported || now - this.#reportedAt < REPORT_MS) return
+    this.#reported = applied
+    this.#reportedAt = now
+    for (const peer of peers.connected) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied })
   }
 
   onSync (number: number): void {

@@ -14,6 +14,9 @@ interface Peer {
   wanted: number
   schema: Schema
   status: StatusMessage | null
+  /** Of an observer: the position that it has reported as applied, and the committed one of its last FETCH. */
+  applied: number | null
+  fetched: number
 }
 
 /** What this node knows of the others: who is connected, and what they said last. */
@@ -38,7 +41,8 @@ export class Peers {
 
   /** `level`: the newest that both sides know. */
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
-    this.#peers.set(id, { start, up: true, observer, level, wanted: 0, schema: firstSchema, status: null })
+    const untold = { wanted: 0, schema: firstSchema, status: null, applied: null, fetched: 0 }
+    this.#peers.set(id, { start, up: true, observer, level, ...untold })
     this.#connected = null
   }
 
@@ -67,6 +71,17 @@ export class Peers {
   onRise (id: MemberId, level: number): void {
     const peer = this.#peers.get(id)
     if (peer !== undefined) peer.wanted = level
+  }
+
+  onObserverPosition (id: MemberId, kind: 'applied' | 'fetched', position: number): void {
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer[kind] = position
+  }
+
+  /** How far an observer has followed the log; 0 if unknown. Up to release 0.4.0, only its FETCH tells. */
+  observerPosition (id: MemberId): number {
+    const peer = this.#peers.get(id)
+    return peer?.applied ?? peer?.fetched ?? 0
   }
 
   /** The level that it asks for; 0 if none, or while it is away. */

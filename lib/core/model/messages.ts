@@ -368,6 +368,7 @@ export const observersMay: ReadonlySet<Message['type']> = new Set([
   'submit',
   'withdraw',
   'renew',
+  'heartbeat',
   'fetch',
   'copy',
   'verify',

@@ -43,7 +43,8 @@ type AgreementParts = Readonly<{
   submissions: Submissions
 }>
 
-type AgreementConfig = FoundersConfig & InitiativeConfig & ProposerConfig & Pick<CoreConfig, 'name' | 'autopilot'>
+type AgreementConfig =
+  FoundersConfig & InitiativeConfig & ProposerConfig & Pick<CoreConfig, 'name' | 'autopilot' | 'observer'>
 
 /**
  * How the members agree on views: what each tells of itself (STATUS), and the parts that promise, propose, and decide
@@ -55,6 +56,8 @@ export class Agreement {
   readonly #ownViews: OwnViews
   readonly #peers: Peers
   readonly #schema: Schema
+  /** An observer gets neither heartbeats nor PACE, so a member's silence tells it nothing. */
+  readonly #isObserver: boolean
   readonly #membership: Membership
   readonly #initiative: Initiative
   readonly #epochs = new EpochBound()
@@ -70,6 +73,7 @@ export class Agreement {
     this.#ownViews = parts.ownViews
     this.#peers = parts.peers
     this.#schema = config.schema
+    this.#isObserver = config.observer
     this.autopilot = config.autopilot == null ? null : new CoreAutopilot(host, parts, config.autopilot, config)
     this.#membership = new Membership(host, parts, config.failureTimeoutMs, this.autopilot)
     this.founders = new Founders(host, parts, config, announce)
@@ -112,7 +116,7 @@ export class Agreement {
     const status = this.#peers.status(id)
     if (status === null) return 'not connected'
     if (!status.fit) return 'its store is stuck, or it is closing'
-    if (!this.#parts.health.isReachable(id)) return 'silent'
+    if (!this.#isObserver && !this.#parts.health.isReachable(id)) return 'silent'
     return status.caughtUp ? 'about to be admitted' : 'catching up'
   }
 
@@ -152,7 +156,7 @@ export class Agreement {
     }
     // Do not announce observers to the other nodes.
     if (observer) return this.#host.send(peer, this.status)
-    this.#parts.health.onUp(peer, start, level >= LEARNER_VERSION)
+    this.#parts.health.onUp(peer, start, level >= LEARNER_VERSION && !this.#isObserver)
     this.#parts.paceReports.onUp(peer)
     this.#tellWanted(peer)
     this.#membership.onUp(peer)

@@ -2,6 +2,7 @@ import type { ExchangeReport, NodeReport, Status } from '../../add-ons/monitor/i
 import { describeAbsence } from '../../add-ons/monitor/absence.ts'
 import { lastContactIn } from '../../add-ons/monitor/exchanges.ts'
 import { counted, decimal, duration, sinceOf, size } from '../../add-ons/monitor/format.ts'
+import { describeObservers } from '../../add-ons/monitor/observers.ts'
 import { isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
 import { describeLastScrub } from '../../add-ons/monitor/scrub.ts'
 import { askMonitor, monitorAt } from './ask-monitor.ts'
@@ -44,12 +45,18 @@ export const status = command({
     await output.tell(status, [
       told,
       table,
-      ...observers.length === 0 ? [] : [counted(observers.length, 'observer')],
+      ...observers.length === 0 ? [] : [wrap(printableInLine(observersOf(status)), columns, '  ').join('\n')],
       ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, columns)]
     ].join('\n\n'))
     return health === 'good'
   }
 })
+
+/** Monitors of earlier versions do not tell the lags. */
+function observersOf ({ observers, observerLags }: Status): string {
+  if (observerLags === undefined) return counted(observers.length, 'observer')
+  return describeObservers(observerLags, 'observer')
+}
 
 function rowOf (node: NodeReport): Cell[] {
   const { name, state, behind, self } = node

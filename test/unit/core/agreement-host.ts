@@ -53,7 +53,7 @@ export class FakeHost extends PartHost {
 
   constructor (beginsWithout = false) {
     super()
-    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health, paceReports }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, handsOver: true, level: 1, schema: firstSchema })
+    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health, paceReports }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, handsOver: true, observer: false, level: 1, schema: firstSchema })
   }
 
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> {

@@ -1,0 +1,31 @@
+import type { PeerStats } from '../../../index.ts'
+import { counted, decimal } from './format.ts'
+
+/** How far a connected observer is behind the node that was asked. */
+export interface ObserverLag {
+  id: string
+  name: string
+  /** How many positions of the log it lacks, by its last report; null if it has reported no position. */
+  behind: number | null
+}
+
+const OBSERVERS_SHOWN = 20
+
+/** Those that lag most come first. */
+export function lagsOf (
+  observers: readonly PeerStats[],
+  committed: number,
+  nameOf: (id: string) => string
+): ObserverLag[] {
+  const behind = (applied: number): number | null => applied === 0 ? null : Math.max(0, committed - applied)
+  return observers
+    .map(({ id, applied }) => ({ id, name: nameOf(id), behind: behind(applied) }))
+    .sort((a, b) => (b.behind ?? committed) - (a.behind ?? committed))
+}
+
+/** For example "2 connected observers: web1 (lacks 120), web2 (up to date)". */
+export function describeObservers (lags: readonly ObserverLag[], noun: string): string {
+  const shown = lags.slice(0, OBSERVERS_SHOWN).map(({ name, behind }) =>
+    `${name} (${behind === null ? 'no position yet' : behind === 0 ? 'up to date' : `lacks ${decimal(behind)}`})`)
+  return `${counted(lags.length, noun)}: ${shown.join(', ')}${lags.length > OBSERVERS_SHOWN ? ', …' : ''}`
+}
