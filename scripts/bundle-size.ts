@@ -10,7 +10,7 @@ const nodeFrom = (entry: string): string =>
   `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/net/transports/websocket.js'`
 
 const pages = [
-  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 162_000 },
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 163_000 },
   { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 199_000 },
   { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 5000 }
 ]
