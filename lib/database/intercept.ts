@@ -64,6 +64,8 @@ export interface Interception {
   look (): void
   /** Whether the database is open to its user while its storage is closed. */
   readonly isDetached: boolean
+  /** Whether the storage was opened after it was wrapped, so that its options and all its iterators are known. */
+  readonly isOpenedHere: boolean
   /** Closes the storage alone, after `closeResources`, which has to close its iterators and snapshots. */
   detach (closeResources: () => Promise<void>): Promise<void>
   /** Opens a detached storage again. */
@@ -139,7 +141,7 @@ export function intercept (
   const onClosing = (): void => { gate.onClosing() }
 
   const openStorage = options.open ?? (attempt => attempt().then(() => true))
-  let openOptions: object = {}
+  let openOptions: object | null = null
   let isDetached = false
 
   const replacements: Partial<PrivateLevel> = {
@@ -220,6 +222,7 @@ export function intercept (
       if (!store.usable && level.status === 'open') void onOpen()
     },
     get isDetached () { return isDetached },
+    get isOpenedHere () { return openOptions !== null },
     async detach (closeResources) {
       if (isDetached) return
       isDetached = true

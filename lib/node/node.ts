@@ -66,6 +66,8 @@ export class Node {
   readonly session: OwnerSession
   readonly integrity: Integrity
   readonly scrubber: Scrubber
+  /** Of work that was under way when this node failed. */
+  readonly laterFailures: ReplicatorError[] = []
 
   readonly #links: Links
   readonly #notes: NoteWriter
@@ -270,7 +272,10 @@ export class Node {
 
   /** This node cannot go on. */
   fail (error: ReplicatorError): void {
-    if (this.#failure !== null) return
+    if (this.#failure !== null) {
+      if (this.#isRestarting) this.laterFailures.push(error)
+      return
+    }
     const passing = this.#life.restart?.(error) ?? null
     this.#failure = passing ?? error
     this.#isRestarting = passing !== null

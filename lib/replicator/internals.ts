@@ -8,9 +8,11 @@ import type { Resolver } from '../net/resolver.ts'
 import type { Listener } from '../net/stream-network.ts'
 import { StreamNetwork } from '../net/stream-network.ts'
 import { assertTcp } from '../net/tcp.ts'
-import { NodeDirectory } from '../store/node-directory.ts'
 import type { Settings } from '../config/options.ts'
 import type { Directory } from '../store/files.ts'
+import type { RestarterHost, ShortageRestarter } from './life/shortage-restarter.ts'
+import { systemInternals } from './system-internals.ts'
+import type { HeapBudget } from './transactions/heap-budget.ts'
 
 /** A network that can also be served to: what the replicator needs of one. */
 export interface ServedNetwork extends Network {
@@ -32,13 +34,17 @@ export interface Internals {
   ) => Directory | null
   /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */
   readonly volume?: Volume
+  /** Default: a shortage of the system is a failure like any other. */
+  readonly restarter?: (host: RestarterHost) => ShortageRestarter
+  /** One for each run of a transaction. Default: the heap is not watched. */
+  readonly heapBudget?: () => HeapBudget
   /** About how much of the state a feed gives at once. */
   readonly feedBytes?: number
 }
 
 export const realInternals: Internals = {
   env: realEnvironment,
-  directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
+  ...systemInternals,
   network: (settings, env) => {
     if (settings.transport === null && settings.peers.length + settings.discovery.length > 0) assertTcp()
     return new StreamNetwork({

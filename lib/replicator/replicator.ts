@@ -503,7 +503,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     if (purged) await this.#runner.purge(force)
     this.#transactionsCache?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
-    this.#runner.autopilot?.uninstall()
+    this.#runner.uninstallRestarters()
     kernelParts.delete(this.#level)
     return purged ? 'purged' : 'released'
   }
@@ -519,7 +519,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   get #transactions (): Transactions {
     this.#transactionsCache ??=
-      transactionsOf(this.#level, this.#settings, this.#internals.env, () => this.#runner.node)
+      transactionsOf(this.#level, this.#settings, this.#internals, () => this.#runner.node)
     return this.#transactionsCache
   }
 }

@@ -12,6 +12,7 @@ import { BusyWait } from './life/busy-wait.ts'
 import { Lifecycle } from './life/lifecycle.ts'
 import { Ports } from './life/ports.ts'
 import { Run } from './life/run.ts'
+import type { ShortageRestarter } from './life/shortage-restarter.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
 import { Node } from '../node/node.ts'
@@ -61,6 +62,8 @@ export class Runner {
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
   readonly #busy: BusyWait
+  /** Replaces a node that has failed, if that can help. */
+  readonly #restarter: ShortageRestarter | Autopilot | null
 
   constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program & Pick<NodeGate, 'transact'>) {
     this.db = db
@@ -97,6 +100,14 @@ export class Runner {
     })
     this.autopilot = settings.autopilot === null ? null : this.#makeAutopilot(settings)
     this.#settings = this.autopilot?.settings ?? settings
+    this.#restarter = internals.restarter?.({
+      db,
+      env: this.#env,
+      settings,
+      autopilot: this.autopilot,
+      interception: () => this.interception,
+      warn: message => { this.notices.log(message, 'warn') }
+    }) ?? this.autopilot
     this.gate = new NodeGate({
       settings: this.#settings,
       env: this.#env,
@@ -110,7 +121,7 @@ export class Runner {
       this.interception =
         intercept(db, this.gate, { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
     } catch (error) {
-      this.autopilot?.uninstall()
+      this.uninstallRestarters()
       throw error
     }
     this.directory = internals.directory?.(
@@ -132,7 +143,7 @@ export class Runner {
   /** Why this replicator is not ready, as text for operators. */
   get waitingFor (): string {
     const { node } = this.lifecycle.run
-    return this.#busy.waitingFor || this.autopilot?.waitingFor(node) || node.waitingFor
+    return this.#busy.waitingFor || this.#restarter?.waitingFor(node) || node.waitingFor
   }
 
   /** Resolves when the node is ready. */
@@ -215,6 +226,9 @@ export class Runner {
     }
   }
 
+  /** Restores the methods of the database that they have wrapped, below the interception. */
+  uninstallRestarters (): void { this.#restarter?.uninstall() }
+
   /** Opens the storage. Resolves with false if it is damaged, and autopilot will replace it. */
   #openStore (attempt: () => Promise<void>): Promise<boolean> {
     const run = this.lifecycle.onOpenAttempt()
@@ -229,7 +243,7 @@ export class Runner {
       env: this.#env,
       interception: () => this.interception,
       makeRun: () => this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env))),
-      holdForRestart: (run, isWrite) => this.autopilot?.hold(run, isWrite),
+      holdForRestart: (run, isWrite) => this.#restarter?.hold(run, isWrite),
       onStarted: () => this.#warnOfUnfinishedRestore(),
       onFailed: error => { this.reporter.onFailed(error) }
     })
@@ -265,7 +279,7 @@ export class Runner {
       hooks,
       ports: this.#ports,
       drainTimeoutMs: this.#settings.drainTimeoutMs,
-      restarter: this.autopilot,
+      restarter: this.#restarter,
       makeNetwork: () => this.#internals.network(this.#settings, env),
       makeNode: (life, network) => {
         const events = this.reporter.nodeEvents()

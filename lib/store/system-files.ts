@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import path from 'node:path'
+import { isShortage } from '../base/shortage.ts'
 import type { Files, WritableFile } from './files.ts'
 
 /**
@@ -15,9 +16,7 @@ const SMALL_BYTES = 16_384
 const POOL_BYTES = 65_536
 /** No system takes more buffers at once (IOV_MAX). */
 const BUFFERS_MAX = 1024
-/**
- * The last pause before this gives up on a file that another process has open. Each is twice as long as the one before.
- */
+/** The last pause before `untilFree()` gives up. Each is twice as long as the one before. */
 const LAST_PAUSE_MS = 2560
 
 // In a browser, `lib/browser/system-files.ts` takes the place of this file.
@@ -35,7 +34,7 @@ class NodeFiles implements Files {
   }
 
   async list (): Promise<string[]> {
-    return await unless(['ENOENT'], fs.promises.readdir(this.#directory)) ?? []
+    return await unless(['ENOENT'], untilFree(() => fs.promises.readdir(this.#directory))) ?? []
   }
 
   async size (name: string): Promise<number> {
@@ -234,11 +233,12 @@ export async function writeSynced (file: string, chunks: Iterable<string> | Asyn
   }
 }
 
-/** Windows opens no directories, and journals what changes in them. */
-export async function syncDirectory (directory: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const handle = await fs.promises.open(directory, 'r')
+/** Makes `change` once the directory is open, and syncs. Windows opens no directories, and journals their changes. */
+export async function syncDirectory (directory: string, change?: () => Promise<void>): Promise<void> {
+  if (process.platform === 'win32') return await change?.()
+  const handle = await untilFree(() => fs.promises.open(directory, 'r'))
   try {
+    await change?.()
     // Some network and FUSE file systems have no fsync for directories. Any other error may mean a loss.
     await unless(['EINVAL', 'ENOTSUP'], handle.sync())
   } catch (error) {
@@ -263,14 +263,18 @@ function settle<T> (error: Error | null, value: T, resolve: (value: T) => void, 
   else reject(error)
 }
 
-/** Tries again if Windows refuses a file that another process has open: virus scanners open new ones. */
+/**
+ * Tries again for five seconds during a shortage, and if Windows refuses a file that another process has open: virus
+ * scanners open new ones.
+ */
 export async function untilFree<T> (work: () => Promise<T>): Promise<T> {
   for (let pauseMs = 10; ; pauseMs *= 2) {
     try {
       return await work()
     } catch (error) {
       const isBusy = ['EACCES', 'EBUSY', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')
-      if (process.platform !== 'win32' || !isBusy || pauseMs > LAST_PAUSE_MS) throw error
+      const isPassing = isShortage(error) || (process.platform === 'win32' && isBusy)
+      if (!isPassing || pauseMs > LAST_PAUSE_MS) throw error
       await new Promise<void>(resolve => { setTimeout(resolve, pauseMs) })
     }
   }

@@ -3,12 +3,14 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
-import { Conditions, nextTurnOf } from '../../base/wait.ts'
+import { isShortage } from '../../base/shortage.ts'
+import { backoff, nextTurnOf, retry } from '../../base/wait.ts'
 import type { AutopilotConfig, AutopilotEffect } from '../../core/model/autopilot.ts'
 import type { Interception } from '../../database/intercept.ts'
 import { privateApi } from '../../database/private-api.ts'
 import type { AutopilotAction, AutopilotEvent } from '../events.ts'
 import type { Internals } from '../internals.ts'
+import { HeldCalls } from '../life/held-calls.ts'
 import type { Restarter, Run } from '../life/run.ts'
 import type { Address } from '../../net/network.ts'
 import type { Node } from '../../node/node.ts'
@@ -58,7 +60,7 @@ export class Autopilot implements Restarter {
     { join: 0, replace: 0, remove: 0, leave: 0, wait: 0, 'set-aside': 0 }
 
   /** Callers that wait for the next node. */
-  readonly #waiting: Conditions
+  readonly #waiting: HeldCalls
   readonly #guard: StoreGuard
   #state: AutopilotState | null = null
   /** Resolves when the volume is locked and the state is read; null while the database is closed. */
@@ -67,6 +69,7 @@ export class Autopilot implements Restarter {
   /** Why the store could not be opened, until the node has been told. */
   #damage: unknown = null
   #restarting: Promise<void> = Promise.resolve()
+  #isReleasing = false
   #describeWait: () => string = () => ''
 
   /** Before the database is intercepted. Throws LEVEL_NOT_SUPPORTED for a database whose data cannot be set aside. */
@@ -75,7 +78,7 @@ export class Autopilot implements Restarter {
     this.#host = host
     this.#volume = host.internals.volume ?? volumeOf(host.db)
     this.#guard = new StoreGuard(host.db, () => host.interception().isDetached)
-    this.#waiting = new Conditions(host.env)
+    this.#waiting = new HeldCalls(host.env, settings)
     const state = (): AutopilotState | null => this.#state
     this.settings = {
       ...settings,
@@ -97,6 +100,8 @@ export class Autopilot implements Restarter {
   }
 
   uninstall (): void { this.#guard.uninstall() }
+
+  closeResources (): Promise<void> { return this.#guard.closeResources() }
 
   /** Opens the storage. Resolves with false if it is damaged, and stays closed until its files are set aside. */
   async openStore (open: () => Promise<void>): Promise<boolean> {
@@ -150,9 +155,11 @@ export class Autopilot implements Restarter {
   }
 
   async release (): Promise<void> {
+    this.#isReleasing = true
     await this.#restarting
     await this.#loading?.catch(() => {})
     await this.#saving
+    this.#isReleasing = false
     this.#loading = null
     await this.#volume.unlock().catch((error: unknown) => {
       this.#host.onError(neglectError("Autopilot's lock could not be released", error))
@@ -162,17 +169,8 @@ export class Autopilot implements Restarter {
   /** The replicator's records are being purged: the database is to be a new one. */
   async forget (): Promise<void> { await this.#volume.writeState(null) }
 
-  /** Resolves when `node` is no longer being replaced. Rejects like a write that was not applied, or like a read. */
-  async hold (run: Run, isWrite: boolean): Promise<void> {
-    const { node } = run
-    const { queueMax, writeTimeoutMs, readTimeoutMs } = this.settings
-    const details = isWrite ? { outcome: 'aborted' as const } : {}
-    if (this.#waiting.size > queueMax) {
-      throw new ReplicatorError(codes.queueFull, `${queueMax} calls wait while this node restarts`, details)
-    }
-    const isOver = (): boolean => run.node !== node || !node.isRestarting || run.stopping
-    if (await this.#waiting.until(isOver, { timeoutMs: isWrite ? writeTimeoutMs : readTimeoutMs })) return
-    throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${this.#describeWait()}`, details)
+  hold (run: Run, isWrite: boolean): Promise<void> {
+    return this.#waiting.hold(run, isWrite, () => this.#describeWait())
   }
 
   /** Stores what this node knows of its cluster, if that is new. */
@@ -214,7 +212,7 @@ export class Autopilot implements Restarter {
   async #save (state: AutopilotState, isForced = false): Promise<void> {
     if (!isForced && JSON.stringify(state) === JSON.stringify(this.#state)) return
     this.#state = state
-    const saved = this.#saving.then(() => this.#volume.writeState(state))
+    const saved = this.#saving.then(() => this.#outlastShortage(() => this.#volume.writeState(state)))
     // The caller gets the error.
     this.#saving = saved.catch(() => {})
     await saved
@@ -276,17 +274,23 @@ export class Autopilot implements Restarter {
 
   async #replaceStore (kind: AsideKind): Promise<string | null> {
     const interception = this.#host.interception()
-    if (!interception.isDetached) await this.#volume.assertClosable?.()
+    if (!interception.isDetached) await this.#outlastShortage(async () => { await this.#volume.assertClosable?.() })
     await interception.detach(() => this.#guard.closeResources())
     await this.#host.directorySettled()
-    const path = await this.#setAside(kind)
-    await interception.attach()
+    const path = await this.#outlastShortage(() => this.#setAside(kind))
+    await this.#outlastShortage(() => interception.attach())
     return path
   }
 
   #setAside (kind: AsideKind): Promise<string | null> {
     this.#host.trust.revoke()
     return this.#volume.setAside(kind)
+  }
+
+  /** Repeats a step that fails for a shortage, until the database closes. */
+  #outlastShortage<Result> (step: () => Promise<Result>): Promise<Result> {
+    const when = (error: Error): boolean => isShortage(error) && !this.#isReleasing
+    return retry(step, { when, pause: backoff(this.#host.env, POLL_MS, PATIENCE_MS) })
   }
 
   #report (event: AutopilotEvent): void {

@@ -3,6 +3,7 @@ import path from 'node:path'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { isShortage } from '../../base/shortage.ts'
 import { EXPULSIONS_MAX } from '../../core/model/autopilot.ts'
 import { GUARD_FILES } from '../../store/leveldb/guard.ts'
 import { restoreInfoLog } from '../../store/leveldb/lock.ts'
@@ -42,7 +43,7 @@ export class DirectoryVolume implements Volume {
     await makeDirectory(this.#own)
     const location = path.join(this.#own, 'lock')
     this.#lock = await this.#open(location).catch(async (error: { code?: unknown }) => {
-      if (error.code === 'LEVEL_LOCKED') throw error
+      if (error.code === 'LEVEL_LOCKED' || isShortage(error)) throw error
       // It holds no data, so damage to it is no reason to stop.
       for (const name of await fs.promises.readdir(location)) {
         if (STORE_FILE.test(name)) await fs.promises.rm(path.join(location, name), { force: true })
@@ -97,8 +98,8 @@ export class DirectoryVolume implements Volume {
     await moveFiles(path.join(this.#location, LOG_DIRECTORY), path.join(partial, LOG_DIRECTORY), isNodeFile)
     await moveFiles(this.#location, partial, name => name === 'CURRENT')
     await dropOlder(whole, partial, name => STORE_FILE.test(name) || name === 'LOCK')
-    await untilFree(() => fs.promises.rename(partial, whole))
-    await syncDirectory(this.#own)
+    // No shortage may come after the rename: a repetition would replace the data by an empty set-aside.
+    await syncDirectory(this.#own, () => untilFree(() => fs.promises.rename(partial, whole)))
     return whole
   }
 

@@ -60,6 +60,6 @@ export class StoreGuard {
 
 function replacedError (): ReplicatorError {
   return new ReplicatorError(
-    codes.unreachable, 'Autopilot has set the data of this node aside: read again when it is ready'
+    codes.unreachable, 'This node is restarting, and has closed its store: read again when it is ready'
   )
 }

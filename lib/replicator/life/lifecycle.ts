@@ -37,7 +37,7 @@ export interface LifecycleHost {
   interception (): Interception
   /** Makes the run for the next opening of the database. */
   makeRun (): Run
-  /** Holds a call while autopilot restarts the node of `run`. Returns undefined without autopilot. */
+  /** Holds a call while the node of `run` is restarted. Returns undefined if nothing restarts nodes. */
   holdForRestart (run: Run, isWrite: boolean): Promise<void> | undefined
   /** A node has started on the open storage. The database opens to its user when the promise resolves. */
   onStarted (): Promise<void>

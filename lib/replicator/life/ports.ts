@@ -1,5 +1,9 @@
 import type { ListenOptions } from 'node:net'
+import type { Environment } from '../../base/env.ts'
+import { realEnvironment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
+import { isShortage } from '../../base/shortage.ts'
+import { backoff, retry } from '../../base/wait.ts'
 import type { ServedNetwork } from '../internals.ts'
 import type { Listener } from '../../net/stream-network.ts'
 
@@ -9,6 +13,8 @@ interface Port {
   readonly options: number | ListenOptions
   /** Null while nothing listens there. */
   listener: Promise<Listener | null> | null
+  /** Ends the attempts to listen there. */
+  attempts?: AbortController
 }
 
 /** Where the program has asked to listen. This outlives a node: the next one listens there again. */
@@ -31,14 +37,17 @@ export class Ports {
     }
   }
 
-  /** Listens wherever nothing listens now. */
-  bind (network: Listening, onError: (error: Error) => void): void {
+  /** Listens wherever nothing listens now. Waits out a shortage of descriptors. */
+  bind (network: Listening, onError: (error: Error) => void, env: Environment = realEnvironment): void {
     for (const port of this.#wanted) {
       const { options } = port
       if (typeof options === 'object' && options.signal?.aborted === true) continue
-      port.listener ??= network.listen(options).catch((error: Error & { code?: string }) => {
+      if (port.listener !== null) continue
+      const { signal } = port.attempts = new AbortController()
+      const binding = retry(() => network.listen(options), { when: isShortage, pause: backoff(env, 50, 2000), signal })
+      port.listener = binding.catch((error: Error & { code?: string }) => {
         // Unless the database is closing again.
-        if (error.code !== codes.closed) onError(error)
+        if (error.code !== codes.closed && !signal.aborted) onError(error)
         return null
       })
     }
@@ -52,5 +61,6 @@ export class Ports {
 async function unbind (port: Port): Promise<void> {
   const { listener } = port
   port.listener = null
+  port.attempts?.abort()
   await (await listener)?.close()
 }

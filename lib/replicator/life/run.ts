@@ -13,10 +13,10 @@ import { isStopping, next, refusalIn } from './life.ts'
 import type { Ports } from './ports.ts'
 import { Tasks } from './tasks.ts'
 
-/** Replaces a node that has failed by another in the same run: autopilot. */
+/** Replaces a node that has failed by another in the same run: after a shortage, or under autopilot. */
 export interface Restarter {
   /** Each node starts when this has resolved, and fails with what it rejects with. */
-  prepare (): Promise<void>
+  prepare (): Promise<void> | undefined
   /** If it begins to replace the node of this run, returns the error for the callers of that node. */
   restart (run: Run, error: ReplicatorError): ReplicatorError | null
   /** The run has ended. Never rejects. */
@@ -47,7 +47,7 @@ export interface RunHost {
  * tasks on top. `next()` decides each transition; this does the work of each state.
  */
 export class Run implements NodeLife {
-  /** Both are replaced when autopilot restarts the node. */
+  /** Both are replaced when the node is restarted. */
   network: ServedNetwork
   node: Node
   readonly tasks: Tasks
@@ -108,16 +108,16 @@ export class Run implements NodeLife {
     await this.network.close()
     if (this.stopping) return false
     this.network = this.#host.makeNetwork()
-    this.#host.ports.bind(this.network, error => { this.#host.onError(error) })
+    this.#bind()
     this.#host.onChange()
     return true
   }
 
   /** Ends a restart. The network must not have been started. */
-  replaceNode (): void {
+  replaceNode (prepared?: Promise<void>): void {
     if (this.stopping) return
     this.node = this.#host.makeNode(this, this.network)
-    this.node.run()
+    this.node.run(prepared)
     this.#host.onChange()
   }
 
@@ -163,11 +163,16 @@ export class Run implements NodeLife {
     await this.changed.until(() => this.#life.is === 'stopped')
   }
 
+  #bind (): void {
+    const { ports, env } = this.#host
+    ports.bind(this.network, error => { this.#host.onError(error) }, env)
+  }
+
   #enter (life: Life, before: Life): void {
     switch (life.is) {
       case 'running':
         if (before.is === 'drained') break
-        this.#host.ports.bind(this.network, error => { this.#host.onError(error) })
+        this.#bind()
         this.node.run(this.#host.restarter?.prepare())
         break
       case 'draining':

@@ -1,3 +1,6 @@
+import v8 from 'node:v8'
+import vm from 'node:vm'
+import { resourceLimits } from 'node:worker_threads'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 
 const MIB = 2 ** 20
@@ -45,14 +48,9 @@ export class HeapBudget {
   }
 }
 
-/** Undefined in a browser, which does not tell. */
-function v8 (): typeof import('node:v8') | undefined {
-  return globalThis.process?.getBuiltinModule?.('node:v8')
-}
-
 /** Garbage included. */
 function heapUsed (): number {
-  return v8()?.getHeapStatistics().used_heap_size ?? 0
+  return v8.getHeapStatistics().used_heap_size
 }
 
 /**
@@ -60,18 +58,32 @@ function heapUsed (): number {
  * generation, which is under 5% of it unless the program has set a limit.
  */
 function heapLimit (): number {
-  const total = v8()?.getHeapStatistics().heap_size_limit
-  if (total === undefined) return Infinity
+  const total = v8.getHeapStatistics().heap_size_limit
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ')
-  const mib = /.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1] ??
-    process.getBuiltinModule('node:worker_threads').resourceLimits.maxOldGenerationSizeMb
+  const mib = /.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1] ?? resourceLimits.maxOldGenerationSizeMb
   return Math.min(total, Number(mib) * MIB || total * 0.95)
 }
 
-/** Node.js offers a full collection only as `gc()`, in contexts that are created while the flag is set. */
+let collect: (() => void) | undefined
+
 function collectGarbage (): void {
-  if (globalThis.gc !== undefined) return globalThis.gc()
-  v8()?.setFlagsFromString('--expose-gc')
-  process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc?.()')
-  v8()?.setFlagsFromString('--no-expose-gc')
+  collect ??= globalThis.gc ?? gcOfNewContext() ?? exposeGc() ?? (() => {})
+  collect()
+}
+
+function gcOfNewContext (): (() => void) | undefined {
+  return vm.runInNewContext('globalThis.gc') as (() => void) | undefined
+}
+
+/**
+ * Node.js offers a synchronous full collection only as `gc()`, in contexts that are created while the flag is set. Call
+ * this only if the flag is off: it is off again afterwards, and the program's own context never gets a `gc`.
+ */
+function exposeGc (): (() => void) | undefined {
+  v8.setFlagsFromString('--expose-gc')
+  try {
+    return gcOfNewContext()
+  } finally {
+    v8.setFlagsFromString('--no-expose-gc')
+  }
 }

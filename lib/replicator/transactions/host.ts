@@ -4,7 +4,6 @@ import type { Core } from '../../core/core.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { Deadline, ReadSet } from '../../core/model/read-set.ts'
 import { hasExtras, NO_LINE, PROBE_POSITION, readBytes } from '../../core/model/read-set.ts'
-import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import type { Node } from '../../node/node.ts'
@@ -12,6 +11,7 @@ import type { Settings } from '../../config/options.ts'
 import { WRITE_ITEMS_MAX } from '../../wire/bytes.ts'
 import type { Lasting, Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX } from '../../wire/operations.ts'
+import type { Internals } from '../internals.ts'
 import type { Moment } from './run.ts'
 import { Transactions } from './transactions.ts'
 
@@ -57,13 +57,16 @@ class SharedMoment implements Moment {
 }
 
 /** The transactions of a database that is replicated by `nodeOf()`, which may be another one later. */
-export function transactionsOf (db: AnyLevel, settings: Settings, env: Environment, nodeOf: () => Node): Transactions {
+export function transactionsOf (
+  db: AnyLevel, settings: Settings, { env, heapBudget }: Internals, nodeOf: () => Node
+): Transactions {
   const { writeTimeoutMs, writeBytesMax, part } = settings
   const hasSnapshots = db.supports.explicitSnapshots === true
   let newest: SharedMoment | null = null
   return new Transactions({
     db,
     env,
+    heapBudget,
     timeoutMs: writeTimeoutMs,
     writeBytesMax,
     part,

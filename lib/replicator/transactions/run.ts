@@ -10,6 +10,7 @@ import type { Overlay } from '../../database/overlay.ts'
 import { TransactionView } from '../../database/transaction-view.ts'
 import type { Environment } from '../../base/env.ts'
 import type { Call } from './call.ts'
+import type { HeapBudget } from './heap-budget.ts'
 import { Transaction } from './transaction.ts'
 
 /** A state of the database, and what the log calls it. */
@@ -29,6 +30,7 @@ export interface TransactionsHost {
   readonly env: Environment
   readonly timeoutMs: number
   readonly writeBytesMax: number
+  readonly heapBudget?: (() => HeapBudget) | undefined
   /** What an observer holds of the data; null: all. */
   readonly part: Part | null
   /**
@@ -87,7 +89,7 @@ export class Run {
     // What it would read now has what it wrote then: its conditions may not hold any more.
     call.isRepeated = call.idempotencyKey !== '' && host.hasKey(call.idempotencyKey)
     this.view = new TransactionView(snapshot, new ReadTracker(), below, writeBytesMax, part)
-    this.#tx = new Transaction(db, this.view, ++call.attempts, call)
+    this.#tx = new Transaction(db, this.view, ++call.attempts, call, host.heapBudget?.())
     this.done = this.#complete(env)
   }
 

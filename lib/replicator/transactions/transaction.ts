@@ -26,7 +26,7 @@ import type { In } from '../../database/write-options.ts'
 import { assertNone } from '../../database/write-options.ts'
 import { tooManyOperations } from '../../database/too-large.ts'
 import { OPERATIONS_MAX } from '../../wire/operations.ts'
-import { HeapBudget } from './heap-budget.ts'
+import type { HeapBudget } from './heap-budget.ts'
 
 /** Of its keys; `any` where that cannot be told. */
 export type KeyOf<T> = T extends AnyLevel<infer K, any> ? K : any
@@ -74,10 +74,13 @@ export class Transaction<KDefault = any, VDefault = any> {
   /** A read waits for that: writes that are called later come behind it. */
   #readsWait = false
   #calls = 0
-  readonly #budget = new HeapBudget()
+  readonly #budget: HeapBudget | undefined
   #refusal: Promise<never> | null = null
 
-  constructor (db: AnyLevel, view: TransactionView, attempt: number, call: { readonly signal: AbortSignal }) {
+  constructor (
+    db: AnyLevel, view: TransactionView, attempt: number, call: { readonly signal: AbortSignal }, budget?: HeapBudget
+  ) {
+    this.#budget = budget
     this.#db = db
     this.#view = view
     this.attempt = attempt
@@ -228,7 +231,7 @@ export class Transaction<KDefault = any, VDefault = any> {
     if (this.#refusal !== null) return this.#refusal
     try {
       if (operations > OPERATIONS_MAX) throw tooManyOperations(operations)
-      this.#budget.spend(operations)
+      this.#budget?.spend(operations)
     } catch (error) {
       this.#refusal = Promise.reject(error)
       this.#refusal.catch(() => {})

@@ -84,7 +84,7 @@ export class TableChecker {
   }
 
   async #names (): Promise<string[]> {
-    return await unless(['ENOENT', 'ENOTDIR'], readdir(this.#location)) ?? []
+    return await unless(['ENOENT', 'ENOTDIR'], untilFree(() => readdir(this.#location))) ?? []
   }
 }
 

@@ -1,0 +1,4 @@
+import type * as system from '../replicator/system-internals.ts'
+
+/** A browser has no directories and no file descriptors, and does not tell the size of its heap. */
+export const systemInternals: typeof system.systemInternals = {}

@@ -1,0 +1,32 @@
+import type { Environment } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Conditions } from '../../base/wait.ts'
+import type { Settings } from '../../config/options.ts'
+import type { Run } from './run.ts'
+
+/** The callers that wait while a node is replaced by another. */
+export class HeldCalls {
+  readonly #waiting: Conditions
+  readonly #settings: Settings
+
+  constructor (env: Environment, settings: Settings) {
+    this.#waiting = new Conditions(env)
+    this.#settings = settings
+  }
+
+  /** Resolves when the node is no longer being replaced. Rejects like a write that was not applied, or like a read. */
+  async hold (run: Run, isWrite: boolean, describeWait: () => string): Promise<void> {
+    const { node } = run
+    const { queueMax, writeTimeoutMs, readTimeoutMs } = this.#settings
+    const details = isWrite ? { outcome: 'aborted' as const } : {}
+    if (this.#waiting.size > queueMax) {
+      throw new ReplicatorError(codes.queueFull, `${queueMax} calls wait while this node restarts`, details)
+    }
+    const isOver = (): boolean => run.node !== node || !node.isRestarting || run.stopping
+    if (await this.#waiting.until(isOver, { timeoutMs: isWrite ? writeTimeoutMs : readTimeoutMs })) return
+    throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${describeWait()}`, details)
+  }
+
+  /** A restart has ended. */
+  check (): void { this.#waiting.check() }
+}

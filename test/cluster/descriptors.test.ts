@@ -1,0 +1,24 @@
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import test from 'tape'
+import { bundle } from '../support/cluster/compile.ts'
+import { tempDirectory } from '../support/toolkit.ts'
+
+const options = { timeout: 120_000, skip: process.platform === 'win32' }
+
+test('LevelDB is reopened after it has run out of file descriptors', options, async t => {
+  const script = join(bundle({ program: 'test/support/descriptors-process.ts' }), 'program.js')
+  for (const free of ['0', '1']) {
+    const command = ['-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath, script, await tempDirectory(t), free]
+    const { stdout } = await promisify(execFile)('sh', command)
+    t.deepEqual(JSON.parse(stdout), {
+      during: 'notready',
+      warned: true,
+      isSameNode: true,
+      values: ['kept', 'written'],
+      lost: 0,
+      iterator: 'LEVEL_ITERATOR_NOT_OPEN'
+    }, `${free} free`)
+  }
+})

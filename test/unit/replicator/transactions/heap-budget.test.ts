@@ -1,0 +1,15 @@
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import test from 'tape'
+import { bundle } from '../../../support/cluster/compile.ts'
+
+test('a forced collection leaves the flags of V8 and the globals as they were', async t => {
+  const script = join(bundle({ program: 'test/support/heap-flags-process.ts' }), 'program.js')
+  for (const flag of ['--no-expose-gc', '--expose-gc']) {
+    const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=64', script, flag])
+    const { code, before, after } = JSON.parse(stdout)
+    t.equal(code, 'LEVEL_TOO_LARGE')
+    t.deepEqual(after, before, `after the program has set ${flag}`)
+  }
+})
