@@ -1,4 +1,5 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { isShortage } from '../base/shortage.ts'
 import type { Core } from '../core/core.ts'
 import { witnessError } from './changes.ts'
 import { REPAIRING } from './describe.ts'
@@ -23,6 +24,7 @@ export class Trust {
     const { standing, failure } = node
     const { core } = standing
     if (standing.isWitness) return witnessError()
+    if (node.isRestarting && isShortage(failure)) return failure
     if (node.isRestarting || standing.lacksCopy) return needsCopyError()
     if (core === null || core === this.#revoked) return failure ?? this.#inherited
     if (failure?.code === codes.corruption) return failure
