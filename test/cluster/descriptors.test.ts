@@ -5,9 +5,10 @@ import test from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
 import { tempDirectory } from '../support/toolkit.ts'
 
-const options = { timeout: 120_000, skip: process.platform === 'win32' }
+const timeout = 120_000
+const skip = process.platform === 'win32'
 
-test('LevelDB is reopened after it has run out of file descriptors', options, async t => {
+test('LevelDB is reopened after it has run out of file descriptors', { timeout, skip }, async t => {
   const script = join(bundle({ program: 'test/support/descriptors-process.ts' }), 'program.js')
   for (const free of ['0', '1']) {
     const command = ['-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath, script, await tempDirectory(t), free]

@@ -8,6 +8,8 @@ import { Random } from '../../../../lib/tools/sim/random.ts'
 import { FaultyFiles } from '../../../support/faulty-files.ts'
 import { errorCode, eventually } from '../../../support/toolkit.ts'
 
+const timeout = 120_000
+
 const systemError = (code: string, syscall: string) => Object.assign(new Error(`${code}: ${syscall}`), { code, syscall })
 const silent = { debug () {}, info () {}, warn () {}, error () {} }
 /** The calls of `Files` that need a descriptor. */
@@ -46,14 +48,14 @@ async function writeThrough (first: number, length: number): Promise<{ calls: nu
   return { calls, problems: problems.map(problem => `${length} from call ${first}: ${problem}`) }
 }
 
-test('a node outlasts a shortage that begins at any call of its log files', async t => {
+test('a node outlasts a shortage that begins at any call of its log files', { timeout }, async t => {
   const { calls } = await writeThrough(Infinity, 0)
   t.ok(calls > 10, `${calls} calls`)
   const runs = [1, 3].flatMap(length => Array.from({ length: calls }, (_, first) => writeThrough(first, length)))
   t.deepEqual((await Promise.all(runs)).flatMap(({ problems }) => problems), [])
 })
 
-test('a failed write of the log stays final, whatever its code', async t => {
+test('a failed write of the log stays final, whatever its code', { timeout }, async t => {
   for (const code of ['EIO', 'ENOMEM']) {
     let fails = false
     const { db, replicator } = start(async call => { if (fails && call === 'write') throw systemError(code, 'fdatasync') })
@@ -66,7 +68,7 @@ test('a failed write of the log stays final, whatever its code', async t => {
   }
 })
 
-test('a node says what it waits for, and closes during a shortage', async t => {
+test('a node says what it waits for, and closes during a shortage', { timeout }, async t => {
   const { db, replicator } = start(async call => { if (call === 'create') throw systemError('EMFILE', 'open') })
   await eventually(() => /shortage.*EMFILE/.test(replicator.stats().waitingFor))
   t.equal(replicator.status, 'notready')
@@ -74,7 +76,7 @@ test('a node says what it waits for, and closes during a shortage', async t => {
   t.equal(replicator.status, 'closed')
 })
 
-test('a port is bound again after a shortage', async t => {
+test('a port is bound again after a shortage', { timeout }, async t => {
   const ports = new Ports()
   const listener = { address: { host: '127.0.0.1', port: 1 }, close: async () => {} }
   await ports.add({ listen: async () => listener }, 1)
@@ -87,7 +89,7 @@ test('a port is bound again after a shortage', async t => {
   t.equal(attempts, 3)
 })
 
-test("LevelDB's errors are told apart by their reason, not by their path", async t => {
+test("LevelDB's errors are told apart by their reason, not by their path", { timeout }, async t => {
   t.ok(isShortage(new Error('IO error: /db/000005.ldb: Too many open files')))
   t.ok(isShortage(new Error('IO error: /db/000005.ldb: No file descriptors available')))
   t.notOk(isShortage(new Error('IO error: /db: Too many open files/000005.log: Input/output error')))

@@ -4,7 +4,9 @@ import { promisify } from 'node:util'
 import test from 'tape'
 import { bundle } from '../../../support/cluster/compile.ts'
 
-test('a forced collection leaves the flags of V8 and the globals as they were', async t => {
+const timeout = 120_000
+
+test('a forced collection leaves the flags of V8 and the globals as they were', { timeout }, async t => {
   const script = join(bundle({ program: 'test/support/heap-flags-process.ts' }), 'program.js')
   for (const flag of ['--no-expose-gc', '--expose-gc']) {
     const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=64', script, flag])
