@@ -9,10 +9,8 @@ import type { Listener } from '../net/stream-network.ts'
 import { StreamNetwork } from '../net/stream-network.ts'
 import { assertTcp } from '../net/tcp.ts'
 import type { Settings } from '../config/options.ts'
-import type { Directory } from '../store/files.ts'
-import type { RestarterHost, ShortageRestarter } from './life/shortage-restarter.ts'
+import type { SystemInternals } from './system-internals.ts'
 import { systemInternals } from './system-internals.ts'
-import type { HeapBudget } from './transactions/heap-budget.ts'
 
 /** A network that can also be served to: what the replicator needs of one. */
 export interface ServedNetwork extends Network {
@@ -23,21 +21,13 @@ export interface ServedNetwork extends Network {
 }
 
 /** What a simulator replaces. */
-export interface Internals {
+export interface Internals extends SystemInternals {
   readonly env: Environment
   readonly network: (settings: Settings, env: Environment) => ServedNetwork
   /** Default: that of the system. */
   readonly resolver?: Resolver
-  /** Where the log of this database can be, if not in itself. Null, and the default: nowhere. */
-  readonly directory?: (
-    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
-  ) => Directory | null
   /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */
   readonly volume?: Volume
-  /** Default: a shortage of the system is a failure like any other. */
-  readonly restarter?: (host: RestarterHost) => ShortageRestarter
-  /** One for each run of a transaction. Default: the heap is not watched. */
-  readonly heapBudget?: () => HeapBudget
   /** About how much of the state a feed gives at once. */
   readonly feedBytes?: number
 }

@@ -11,8 +11,8 @@ import type { Internals, ServedNetwork } from './internals.ts'
 import { BusyWait } from './life/busy-wait.ts'
 import { Lifecycle } from './life/lifecycle.ts'
 import { Ports } from './life/ports.ts'
+import type { Restarter } from './life/restarter.ts'
 import { Run } from './life/run.ts'
-import type { ShortageRestarter } from './life/shortage-restarter.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
 import { Node } from '../node/node.ts'
@@ -63,7 +63,7 @@ export class Runner {
   readonly #ports = new Ports()
   readonly #busy: BusyWait
   /** Replaces a node that has failed, if that can help. */
-  readonly #restarter: ShortageRestarter | Autopilot | null
+  readonly #restarter: Restarter | null
 
   constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program & Pick<NodeGate, 'transact'>) {
     this.db = db

@@ -2,7 +2,7 @@ import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Conditions } from '../../base/wait.ts'
 import type { Settings } from '../../config/options.ts'
-import type { Run } from './run.ts'
+import type { RestartableRun } from './restarter.ts'
 
 /** The callers that wait while a node is replaced by another. */
 export class HeldCalls {
@@ -15,7 +15,7 @@ export class HeldCalls {
   }
 
   /** Resolves when the node is no longer being replaced. Rejects like a write that was not applied, or like a read. */
-  async hold (run: Run, isWrite: boolean, describeWait: () => string): Promise<void> {
+  async hold (run: RestartableRun, isWrite: boolean, describeWait: () => string): Promise<void> {
     const { node } = run
     const { queueMax, writeTimeoutMs, readTimeoutMs } = this.#settings
     const details = isWrite ? { outcome: 'aborted' as const } : {}

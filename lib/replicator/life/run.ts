@@ -11,17 +11,8 @@ import type { Directory } from '../../store/files.ts'
 import type { Life, LifeEvent } from './life.ts'
 import { isStopping, next, refusalIn } from './life.ts'
 import type { Ports } from './ports.ts'
+import type { RestartableRun, Restarter } from './restarter.ts'
 import { Tasks } from './tasks.ts'
-
-/** Replaces a node that has failed by another in the same run: after a shortage, or under autopilot. */
-export interface Restarter {
-  /** Each node starts when this has resolved, and fails with what it rejects with. */
-  prepare (): Promise<void> | undefined
-  /** If it begins to replace the node of this run, returns the error for the callers of that node. */
-  restart (run: Run, error: ReplicatorError): ReplicatorError | null
-  /** The run has ended. Never rejects. */
-  release (): Promise<void>
-}
 
 /** What outlives a run. */
 export interface RunHost {
@@ -46,7 +37,7 @@ export interface RunHost {
  * Owns what one opening of the database creates: the directory lock, the network with its ports, the node, and the
  * tasks on top. `next()` decides each transition; this does the work of each state.
  */
-export class Run implements NodeLife {
+export class Run implements NodeLife, RestartableRun {
   /** Both are replaced when the node is restarted. */
   network: ServedNetwork
   node: Node

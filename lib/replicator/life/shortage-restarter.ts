@@ -11,21 +11,27 @@ import type { Interception } from '../../database/intercept.ts'
 import { privateApi, rootOf } from '../../database/private-api.ts'
 import type { Node } from '../../node/node.ts'
 import { storeError } from '../../store/store-error.ts'
-import type { Autopilot } from '../autopilot/autopilot.ts'
-import { StoreGuard } from '../autopilot/store-guard.ts'
 import { HeldCalls } from './held-calls.ts'
-import type { Restarter, Run } from './run.ts'
+import type { Restarter, RestartableRun } from './restarter.ts'
+import { StoreGuard } from './store-guard.ts'
 
 const PAUSE_MS = { first: 50, max: 2000 }
 /** A restart waits for this many free descriptors: LevelDB skips a write-ahead log that it cannot open. */
 const SPARE_DESCRIPTORS = 32
+
+/** Autopilot, as this needs it. */
+interface StoreReplacer extends Restarter {
+  remember (node: Node): void
+  closeResources (): Promise<void>
+  openStore (open: () => Promise<void>): Promise<boolean>
+}
 
 export interface RestarterHost {
   readonly db: AnyLevel
   readonly env: Environment
   readonly settings: Settings
   /** Gets the failures that are no shortage. */
-  readonly autopilot: Autopilot | null
+  readonly autopilot: StoreReplacer | null
   interception (): Interception
   warn (message: string): void
 }
@@ -57,7 +63,7 @@ export class ShortageRestarter implements Restarter {
 
   prepare (): Promise<void> | undefined { return this.#host.autopilot?.prepare() }
 
-  restart (run: Run, error: ReplicatorError): ReplicatorError | null {
+  restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null {
     if (error.code !== codes.storeFailed || !isShortage(error)) return this.#host.autopilot?.restart(run, error) ?? null
     if (this.#needsReopening && !this.#canReopen) return null
     const { node } = run
@@ -80,7 +86,7 @@ export class ShortageRestarter implements Restarter {
     return new ReplicatorError(codes.unreachable, `Try again, or use another node: ${reason}`, { cause })
   }
 
-  hold (run: Run, isWrite: boolean): Promise<void> | undefined {
+  hold (run: RestartableRun, isWrite: boolean): Promise<void> | undefined {
     if (this.#replaced?.node !== run.node) return this.#host.autopilot?.hold(run, isWrite)
     const { reason } = this.#replaced
     return this.#held.hold(run, isWrite, () => reason)
@@ -105,7 +111,7 @@ export class ShortageRestarter implements Restarter {
     return (this.#guard ?? this.#host.autopilot) !== null && isOpenedHere && store.flushes && !store.isShared
   }
 
-  async #restart (run: Run, node: Node, error: ReplicatorError): Promise<void> {
+  async #restart (run: RestartableRun, node: Node, error: ReplicatorError): Promise<void> {
     // The node ends when its failure has been reported.
     await nextTurnOf(this.#host.env)
     await node.ended()
@@ -126,7 +132,7 @@ export class ShortageRestarter implements Restarter {
     }
   }
 
-  async #reopen (run: Run): Promise<void> {
+  async #reopen (run: RestartableRun): Promise<void> {
     const { autopilot } = this.#host
     const interception = this.#host.interception()
     await interception.detach(async () => { await (this.#guard ?? autopilot)?.closeResources() })
