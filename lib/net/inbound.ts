@@ -7,7 +7,7 @@ import { WireError } from '../wire/bytes.ts'
 import {
   commonVersion, decodeHello, decodeVerdict, encodeVerdict, encodeWelcome, handshakeBytesMax
 } from '../wire/handshake.ts'
-import type { Hello, Welcome } from '../wire/handshake.ts'
+import type { Hello, VersionRange, Welcome } from '../wire/handshake.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Method } from '../wire/rpc-frame.ts'
 import type { NetContext } from './context.ts'
@@ -35,6 +35,7 @@ export class Inbound implements LinkHandler {
   #secret: number | null = null
   #peer: Identity | null = null
   #version = 0
+  #hasHello = false
 
   /** `onSettled` is called when there is a session, or when the connection takes up nothing more. */
   constructor (context: NetContext, stream: Duplex, onSettled: (inbound: Inbound) => void) {
@@ -90,7 +91,7 @@ export class Inbound implements LinkHandler {
   }
 
   #onAuth (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
-    if (this.#transcript !== null || this.#peer !== null) throw new WireError('"auth" is not the first call')
+    if (this.#transcript !== null || this.#hasHello) throw new WireError('"auth" is not the first call')
 
     const { secrets, env, handler: { versions } } = this.#context
     const version = commonVersion(decodeAuth(payload, versions).versions, versions)
@@ -126,7 +127,8 @@ export class Inbound implements LinkHandler {
   }
 
   #onHello (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
-    if (this.#peer !== null) throw new WireError('a second "hello"')
+    if (this.#hasHello) throw new WireError('a second "hello"')
+    this.#hasHello = true
     const { versions } = this.#context.handler
 
     if (this.#context.secrets.length > 0 && !this.isProven) {
@@ -136,6 +138,11 @@ export class Inbound implements LinkHandler {
     }
 
     const hello = decodeHello(payload, versions)
+    const answer = (): void => { if (this.link.error === null) this.#welcome(hello, versions, reply) }
+    if (hello.body === null || this.#context.handler.defers?.(hello.body.identity, answer) !== true) answer()
+  }
+
+  #welcome (hello: Hello, versions: VersionRange, reply: (payload: Uint8Array) => void): void {
     const version = commonVersion(hello.versions, versions)
     const identity = this.#context.handler.identify()
     const { instance } = this.#context

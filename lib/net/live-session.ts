@@ -83,6 +83,10 @@ export class LiveSession implements Session, LinkHandler {
     else this.#link.end(error)
   }
 
+  ping (onAnswer: () => void): void {
+    this.#link.call('ping', noBytes, Infinity, error => { if (error === null) onAnswer() })
+  }
+
   /** Closes the session soon unless the peer shows that it is there. */
   probe (): void {
     if (this.#error !== null || this.#probe !== null) return

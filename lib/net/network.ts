@@ -23,6 +23,8 @@ export interface Session {
    * buffered all the same. Does nothing once the session is closed.
    */
   send (body: Uint8Array): boolean
+  /** Sends a ping. `onAnswer` is called when the reply to this very ping arrives, if it ever does. */
+  ping? (onAnswer: () => void): void
   /** Closes the link. `onClose` follows, in a later turn or microtask, exactly once. */
   close (reason: ErrorCode): void
 }
@@ -41,6 +43,11 @@ export interface NetworkHandler {
   readonly versions: VersionRange
   /** How this node introduces itself now. Only called between start() and close(). */
   identify (): Identity
+  /**
+   * Called before `judge()`. True if the peer cannot be judged yet: the handshake then waits until `resume` is called,
+   * in a later turn.
+   */
+  defers? (peer: Identity, resume: () => void): boolean
   /** Judges a peer that introduced itself. A code refuses it (and is told to it). */
   judge (peer: Identity): ErrorCode | null
   /**

@@ -216,6 +216,11 @@ export class Outbound implements LinkHandler {
     if (welcome.code === codes.self) throw new WireError('the peer takes us for itself')
     if (welcome.code !== null) return this.#refused(welcome.code, peer)
 
+    const judge = (): void => { if (!this.#done) this.#judge(link, own, peer) }
+    if (this.#context.handler.defers?.(peer, judge) !== true) judge()
+  }
+
+  #judge (link: RpcLink, own: Identity, peer: Identity): void {
     const { handler, sessions } = this.#context
     const code = handler.judge(peer) ?? sessions.conflict(own.id, peer)
     if (this.#done) return

@@ -7,12 +7,13 @@ import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { scaled } from '../support/tier.ts'
 import { copyFromDamagedSource } from './harness/damaged-source.ts'
+import { cloneSteps } from './harness/clones.ts'
 import { DEAD_AFTER_MS, dnsFailures, Fleet } from './harness/fleet.ts'
 
 const STEPS = 3
 /** Without faults, no step pauses writes for longer, except those that stop or cut off nodes. */
 const PAUSE_MS = 1500
-const pausingSteps = ['stopAll', 'copyFromDamagedSource', 'namesake']
+const pausingSteps = ['stopAll', 'copyFromDamagedSource', 'namesake', 'cloneAll', 'revert']
 
 type Step = (fleet: Fleet, random: Random, settle: () => Promise<void>) => Promise<void>
 type Fault = (fleet: Fleet, random: Random) => void
@@ -103,6 +104,7 @@ const steps: Record<string, Step> = {
     machine.restore(image)
     fleet.start(machine)
   },
+  ...cloneSteps,
   async scale (fleet, random, settle) {
     const old = fleet.deployed
     fleet.members = fleet.members === 3 ? 5 : 3
@@ -211,6 +213,7 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
     if (await fleet.settle()) return
     // Old nodes that were stopped during a fault may not have left: their disks are kept for this.
     const old = fleet.cluster.machines.filter(machine => !fleet.deployed.includes(machine) && machine.disk.size > 0)
+      .filter(machine => !fleet.withoutClients.has(machine))
     if (!hasFaults || old.length === 0) throw new Error(fleet.describe())
     reached.add('revival')
     fleet.deploy([...fleet.deployed, ...old])

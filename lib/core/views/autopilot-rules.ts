@@ -71,15 +71,18 @@ export function workingView (
   const views = [...statuses.values()].flatMap(({ view }) => view !== null && isOwn(view.cluster) ? [view] : [])
   const view = views.sort((a, b) => b.epoch - a.epoch)[0]
   if (view === undefined) return null
-  const working = view.members.filter(id => {
+  const answering = view.members.filter(id => {
     const status = statuses.get(id)
-    if (id === self || status?.fit !== true || status.view?.cluster !== view.cluster) return false
+    if (status?.fit !== true || status.view?.cluster !== view.cluster) return false
     const takesPart = isLive(view, id) || view.witnesses.includes(id)
     return takesPart && status.installed === view.epoch && status.promised === view.epoch
   })
-  // A member with this id that still answers is another process, on a copy of the disk.
+  // A member with this id that still answers is another process, on a copy of the disk. It may be the coordinator.
+  const working = answering.filter(id => id !== self)
   const isAwaited = isLive(view, self) && !working.every(id => statuses.get(id)?.connected.includes(self))
-  return working.length >= majority(view.members) && working.includes(view.coordinator) && !isAwaited ? view : null
+  return working.length >= majority(view.members) && answering.includes(view.coordinator) && !isAwaited
+    ? view
+    : null
 }
 
 /** The newest of all these, in an order that all nodes arrive at. */

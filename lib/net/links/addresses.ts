@@ -11,6 +11,7 @@ import { ADDRESSES_MAX, distinct, keyOf, matters, toDial, toRemember } from './d
 import { Discovery } from './discovery.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
+import { isElsewhere, placementOf } from './placement.ts'
 
 /** What dialling an address has shown. */
 interface Result {
@@ -50,6 +51,9 @@ export class Addresses {
   #dialled: readonly Address[] | null = null
   /** What is stored, as text. */
   #stored = ''
+  readonly #names: Settings['discovery']
+  /** The placement of this run, as long as it is still to be stored. */
+  #placement: string | null = null
 
   /** `links`: those that there are. */
   constructor (
@@ -66,6 +70,7 @@ export class Addresses {
     this.#owner = owner
     this.#links = links
     this.#events = events
+    this.#names = discovery
     this.#isObserver = role === 'observer'
     this.#requiresDns = autopilot != null && discovery.length > 0
     // No node need dial an observer.
@@ -80,10 +85,15 @@ export class Addresses {
     })
   }
 
-  /** The network dials from now on. `stored`: the addresses of an earlier run. */
-  start (stored: readonly Address[]): void {
+  /** The network dials from now on. `stored`: the addresses of an earlier run; `before`: its placement, if known. */
+  start (stored: readonly Address[], before?: string): void {
+    const placement = placementOf(this.#own, this.#configured, this.#names)
+    if (placement !== before && !this.#isObserver) this.#placement = placement
+    // The stored addresses would lead a copy of a cluster to the originals.
+    const mayBeClone =
+      before !== undefined && isElsewhere(placement, before) && !stored.some(address => this.isConfigured(address))
     this.#stored = textOf(stored)
-    this.#remembered = without(stored, [this.#own]).map(address => ({ address, id: null }))
+    this.#remembered = without(mayBeClone ? [] : stored, [this.#own]).map(address => ({ address, id: null }))
     this.#dialled = []
     this.update()
     this.#tellPeers()
@@ -256,6 +266,11 @@ export class Addresses {
   /** Stores for the next run where the others are. A node without connections keeps what it had. */
   #store (): void {
     if (this.#links.size === 0) return
+    if (this.#placement !== null) {
+      // As a sighting of this node itself, which every release can read and none uses.
+      this.#events.onSighting(this.#owner.id, { start: this.#owner.start, nonce: this.#placement, order: 0 })
+      this.#placement = null
+    }
     const places = toRemember(this.#remembered, this.#situation)
     const addresses = dialable([...this.#claims.values(), ...places.map(({ address }) => address)])
     const text = textOf(addresses)

@@ -1,16 +1,18 @@
 import type { MemberId } from '../../core/model/entry.ts'
 import { isHeir } from '../../core/members/heirs.ts'
 import { isQuorum } from '../../core/model/view.ts'
+import type { Environment } from '../../base/env.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { Identity } from '../network.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Sighting } from '../../store/layout.ts'
+import { Challenges } from './challenges.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
 import { isMember } from './owner.ts'
-import { Sightings } from './sightings.ts'
+import { Sightings, SIGHTINGS_MAX } from './sightings.ts'
 
 /** As many sessions as a cluster can have other members. Beyond, only members get one. */
 const SESSIONS_MAX = fixedLimits.sessions.value
@@ -27,10 +29,15 @@ export class Admission {
   #sightings: Sightings
   /** Of observers: there may be many, so they are not kept, and do not make those of members go. */
   readonly #observerSightings = new Sightings(new Map(), () => {})
+  readonly #env: Environment
+  readonly #challenges: Challenges
+  /** The nodes that have accepted this start of this node, each with its own start at the last time. No observers. */
+  readonly #acceptedBy = new Map<MemberId, number>()
 
   /** `links`: those that there are. */
   constructor (
     settings: Pick<Settings, 'cluster' | 'secrets' | 'observersMax'>,
+    env: Environment,
     owner: LinkOwner,
     links: ReadonlyMap<MemberId, Link>,
     events: Pick<LinkEvents, 'onSighting'>
@@ -38,6 +45,8 @@ export class Admission {
     this.#settings = settings
     this.#hasSecret = settings.secrets.length > 0
     this.#observersMax = settings.observersMax
+    this.#env = env
+    this.#challenges = new Challenges(env)
     this.#owner = owner
     this.#links = links
     this.#events = events
@@ -49,9 +58,38 @@ export class Admission {
     this.#sightings = this.#recall(sightings)
   }
 
+  /** A later start is no proof that the connected one is gone: it waits until that one has answered, or has not. */
+  defers (peer: Identity, resume: () => void): boolean {
+    const link = this.#links.get(peer.id)
+    const sightings = this.#sightingsOf(peer)
+    if (link === undefined || peer.start <= link.session.peer.start || sightings.isStale(peer)) return false
+    this.#challenges.begin(link, hasAnswered => {
+      if (hasAnswered) sightings.noteClone(peer)
+      resume()
+    })
+    return true
+  }
+
+  onSession ({ session: { peer } }: Link): void {
+    // Not before: a clone that refuses this node in turn must leave no trace.
+    this.#sightingsOf(peer).note(peer)
+    if (peer.observer) return
+    this.#acceptedBy.delete(peer.id)
+    this.#acceptedBy.set(peer.id, peer.start)
+    const [oldest] = this.#acceptedBy.keys()
+    if (this.#acceptedBy.size > SIGHTINGS_MAX) this.#acceptedBy.delete(oldest as MemberId)
+  }
+
+  onClose (link: Link): void {
+    const { peer } = link.session
+    this.#challenges.onClose(link)
+    this.#sightingsOf(peer).noteSession(peer, this.#env.now() - link.openedAt)
+  }
+
   /** Why a peer is not let in; null if it is. */
   judge (peer: Identity): ErrorCode | null {
-    const sightings = peer.observer ? this.#observerSightings : this.#sightings
+    const sightings = this.#sightingsOf(peer)
+    if (!this.#links.has(peer.id)) sightings.reinstate(peer)
     if (sightings.isStale(peer)) return codes.staleIdentity
     const isOther = (cluster: string): boolean =>
       cluster !== '' &&
@@ -70,7 +108,6 @@ export class Admission {
     if (others >= most && knownView?.members.includes(peer.id) !== true) {
       return codes.queueFull
     }
-    sightings.note(peer)
     return null
   }
 
@@ -88,7 +125,17 @@ export class Admission {
    * it is.
    */
   believes (peer: Identity, isConfigured: boolean): boolean {
-    return this.#owner.knownView?.members.includes(peer.id) === true || isConfigured || this.#hasSecret
+    const members = this.#owner.knownView?.members ?? []
+    // The peer may itself be a clone.
+    const connected = this.#links.get(peer.id)?.session.peer
+    if (this.#sightingsOf(peer).isStale(peer) || (connected ?? peer).start !== peer.start) return false
+    // A node that accepted this start has met a clone since. That counts only if the clone has taken this node's place.
+    const accepted = this.#acceptedBy.get(peer.id)
+    if (accepted !== undefined && (accepted !== peer.start || this.#isAtHome)) return false
+    if (members.includes(peer.id)) return true
+    // A node that is no member of any cluster may have met a clone first.
+    if (peer.cluster === '' && members.some(id => this.#acceptedBy.has(id))) return false
+    return isConfigured || this.#hasSecret
   }
 
   /** Adds to an error what to do about it, where two clusters have met. */
@@ -106,6 +153,10 @@ export class Admission {
       knownView.members.length > 1 &&
       isQuorum([self, ...this.#links.keys()], knownView, true)
     )
+  }
+
+  #sightingsOf ({ observer }: Identity): Sightings {
+    return observer ? this.#observerSightings : this.#sightings
   }
 
   #recall (sightings: ReadonlyMap<MemberId, Sighting>): Sightings {

@@ -28,6 +28,8 @@ export class Link {
   told = ''
   /** This node has ended the session. */
   isDropped = false
+  /** When the session began, by the monotonic clock. */
+  readonly openedAt: number
   readonly #env: Environment
   readonly #since: number
   /** When the last frame, or more of one, came, by this node's clock. */
@@ -58,7 +60,7 @@ export class Link {
     this.inbox = new Inbox(version, this.outbox, frameBytesMax)
     this.#env = env
     this.#since = env.wall()
-    this.#heard = env.now()
+    this.#heard = this.openedAt = env.now()
   }
 
   /** A frame has come. */

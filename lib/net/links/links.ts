@@ -66,15 +66,16 @@ export class Links implements NetworkHandler {
     this.#owner = owner
     this.#events = events
     this.#addresses = new Addresses(network, settings, env, resolver, owner, this.#links, events)
-    this.#admission = new Admission(settings, owner, this.#links, events)
+    this.#admission = new Admission(settings, env, owner, this.#links, events)
     this.#isObserver = settings.role === 'observer'
     this.#level = settings.level
   }
 
   start ({ sightings, addresses }: LinkMemory): void {
-    this.#admission.remember(sightings)
+    const { id } = this.#owner
+    this.#admission.remember(new Map([...sightings].filter(([peer]) => peer !== id)))
     this.#network.start(this)
-    this.#addresses.start(addresses)
+    this.#addresses.start(addresses, sightings.get(id)?.nonce)
   }
 
   /** Stops looking for peers. The network has to be closed, too. */
@@ -185,6 +186,8 @@ export class Links implements NetworkHandler {
     }
   }
 
+  defers (peer: Identity, resume: () => void): boolean { return this.#admission.defers(peer, resume) }
+
   judge (peer: Identity): ErrorCode | null { return this.#admission.judge(peer) }
 
   frameBytesMaxOf (peer: Identity): number { return this.#admission.frameBytesMaxOf(peer) }
@@ -199,6 +202,7 @@ export class Links implements NetworkHandler {
     const { peer, address, outbound, version } = session
     const link = new Link(session, this.#env, () => this.frameBytesMaxOf(peer))
     this.#links.set(peer.id, link)
+    this.#admission.onSession(link)
     this.#trace?.record('up', {
       peer: peer.id,
       name: peer.name,
@@ -244,6 +248,7 @@ export class Links implements NetworkHandler {
     const link = this.#links.get(session.peer.id)
     if (link?.session !== session) return
     this.#links.delete(session.peer.id)
+    this.#admission.onClose(link)
     debug('lost %s: %s', session.peer.id.slice(0, 8), error.message)
     this.#trace?.record('down', { peer: session.peer.id, code: error.code, message: error.message })
     const byPeer = error.code === codes.connectionLost && !link.isDropped

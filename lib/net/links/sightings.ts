@@ -6,6 +6,9 @@ import type { Sighting } from '../../store/layout.ts'
 /** More peers than a node has; those that were first seen longest ago leave. */
 export const SIGHTINGS_MAX = fixedLimits.sightings.value
 
+/** A clone is stopped sooner than this by the members that are connected to its original. */
+const PROBATION_MS = 5000
+
 /**
  * The newest start that a node has seen of each peer, and its nonce. By these it recognises a node that runs on a copy
  * of another's disk, or on an old state of its own: what that one had promised since is forgotten, so it may take no
@@ -14,6 +17,10 @@ export const SIGHTINGS_MAX = fixedLimits.sightings.value
 export class Sightings {
   readonly #seen: Map<string, Sighting>
   readonly #onChange: (id: string, sighting: Sighting | null) => void
+  /** By id: the newest start, until it has had a session of `PROBATION_MS`. Not stored. */
+  readonly #unconfirmed = new Map<string, Identity>()
+  /** The starts that ran beside an earlier one, by `keyOf()`. Not stored. */
+  readonly #clones = new Set<string>()
   #order: number
 
   /** `onChange` is told what to keep of a peer: null if nothing more. */
@@ -25,6 +32,7 @@ export class Sightings {
 
   /** Whether this cannot be the node that was seen, in the same start or a later one. */
   isStale (peer: Identity): boolean {
+    if (this.#clones.size > 0 && peer.history.some(nonce => this.#clones.has(keyOf(peer.id, nonce)))) return true
     const seen = this.#seen.get(peer.id)
     if (seen === undefined) return false
     if (peer.start < seen.start) return true
@@ -34,9 +42,38 @@ export class Sightings {
   }
 
   note (peer: Identity): void {
-    const { id, start, history } = peer
-    const seen = this.#seen.get(id)
-    if (seen !== undefined && seen.start >= start) return
+    const seen = this.#seen.get(peer.id)
+    if (seen !== undefined && seen.start >= peer.start) return
+    this.#unconfirmed.set(peer.id, peer)
+    this.#set(peer)
+  }
+
+  /** An earlier start has answered after this one appeared. This one is stale from now on, with its later starts. */
+  noteClone ({ id, history }: Identity): void {
+    this.#clones.add(keyOf(id, history[0] as string))
+    const [oldest] = this.#clones
+    if (this.#clones.size > SIGHTINGS_MAX) this.#clones.delete(oldest as string)
+  }
+
+  /** A session with this start has ended after `ms`. */
+  noteSession ({ id, start }: Identity, ms: number): void {
+    if (ms >= PROBATION_MS && this.#unconfirmed.get(id)?.start === start) this.#unconfirmed.delete(id)
+  }
+
+  /**
+   * Goes back to `peer` if the newest start is unconfirmed and descends from it: that was a clone, which arrived while
+   * the original had no session with this node. A restored disk never qualifies, because its start has a new nonce.
+   */
+  reinstate (peer: Identity): void {
+    const later = this.#unconfirmed.get(peer.id)
+    if (later === undefined || later.start <= peer.start) return
+    if (later.history[later.start - peer.start] !== peer.history[0]) return
+    this.noteClone(later)
+    this.#unconfirmed.delete(peer.id)
+    this.#set(peer)
+  }
+
+  #set ({ id, start, history }: Identity): void {
     const sighting = { start, nonce: history[0] as string, order: ++this.#order }
     this.#seen.delete(id)
     this.#seen.set(id, sighting)
@@ -48,8 +85,13 @@ export class Sightings {
     const [oldest] = this.#seen.keys()
     if (oldest === undefined) return
     this.#seen.delete(oldest)
+    this.#unconfirmed.delete(oldest)
     this.#onChange(oldest, null)
   }
+}
+
+function keyOf (id: string, nonce: string): string {
+  return `${id} ${nonce}`
 }
 
 /** How a node fails whose disk is not the newest of its id. */

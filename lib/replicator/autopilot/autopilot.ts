@@ -254,10 +254,13 @@ export class Autopilot implements Restarter {
     const probe = new Probe({ network: run.network, settings, env, resolver, cluster: state.cluster, peers })
     const { statuses, expulsions } = probe
     let [last, since, isReported]: [RejoinVerdict | null, number, boolean] = [null, 0, false]
+    let hadSuccessor = false
     try {
       while (!run.stopping) {
         const successorAway = last === 'successor-away' ? (env.now() - since) / this.#options.deadAfterMs : 0
-        const verdict = decideRejoin({ kind, name, state, statuses, expulsions, successorAway, wall: env.wall() })
+        hadSuccessor ||= last === 'successor' && env.now() - since > 2 * settings.failureTimeoutMs
+        const verdict =
+          decideRejoin({ kind, name, state, statuses, expulsions, successorAway, hadSuccessor, wall: env.wall() })
         if (verdict === 'set-aside' || verdict === 'expelled') return verdict
         if (verdict !== last) [last, since, isReported] = [verdict, env.now(), false]
         this.#describeWait = () => describeWait(verdict, error, probe.missing)

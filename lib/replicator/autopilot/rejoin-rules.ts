@@ -4,6 +4,7 @@ import { isHeir } from '../../core/members/heirs.ts'
 import type { Expulsion } from '../../core/model/autopilot.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { StatusMessage } from '../../core/model/messages.ts'
+import { nameOf } from '../../core/model/view.ts'
 import { namesakeOf, workingView } from '../../core/views/autopilot-rules.ts'
 import type { AsideKind, AutopilotState } from './volume.ts'
 
@@ -30,6 +31,8 @@ export interface RejoinFacts {
   readonly wall: number
   /** For how long the verdict has been `'successor-away'`, as a share of `deadAfterMs`. */
   readonly successorAway: number
+  /** The verdict has been `'successor'` for longer than a half-open connection of this node can last. */
+  readonly hadSuccessor?: boolean
 }
 
 export type RejoinVerdict = 'set-aside' | 'expelled' | 'no-majority' | 'too-soon' | 'successor' | 'successor-away'
@@ -44,8 +47,11 @@ export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
   if (kind === 'damaged' && repairedAt !== null && Math.abs(facts.wall - repairedAt) < REPAIR_INTERVAL_MS) {
     return 'too-soon'
   }
-  const successor = view.members.includes(self) ? null : namesakeOf(view, name, self)
+  const isSeen = (member: MemberId): boolean =>
+    statuses.has(member) || view.members.some(id => statuses.get(id)?.connected.includes(member))
+  // A clone with the name of its original would replace that at its next restart.
+  const hasOriginal = name !== '' && nameOf(view, self) === name && (isSeen(self) || facts.hadSuccessor === true)
+  const successor = view.members.includes(self) ? hasOriginal ? self : null : namesakeOf(view, name, self)
   if (successor === null) return 'set-aside'
-  const isSeen = statuses.has(successor) || view.members.some(id => statuses.get(id)?.connected.includes(successor))
-  return isSeen ? 'successor' : facts.successorAway < 1 ? 'successor-away' : 'set-aside'
+  return isSeen(successor) ? 'successor' : facts.successorAway < 1 ? 'successor-away' : 'set-aside'
 }

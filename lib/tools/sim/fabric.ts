@@ -119,13 +119,34 @@ export class Fabric {
     })
   }
 
-  /** Introduces the dialler to the node at this address. */
-  handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean } {
+  /** Whether a process runs on this machine. */
+  isUp (machine: string): boolean {
+    return this.#networks.has(machine)
+  }
+
+  /** True if a side cannot judge the other yet. The dialler's process then calls `resume`, unless a side dies. */
+  defers (dialler: SimNetwork, address: Address, resume: () => void): boolean {
+    const acceptor = this.#acceptorAt(dialler, address)
+    if (acceptor === null) return false
+    const [near, far] = [dialler.handler, acceptor.handler] as [NetworkHandler, NetworkHandler]
+    const diallerDefers = (): boolean => acceptor.accepts && near.defers?.(far.identify(), resume) === true
+    const onWelcome = (): void => {
+      dialler.process.schedule(0, 'is welcomed', () => { if (!diallerDefers()) resume() })
+    }
+    return far.defers?.(near.identify(), onWelcome) === true || diallerDefers()
+  }
+
+  #acceptorAt (dialler: SimNetwork, address: Address): SimNetwork | null {
     const [here, there] = [dialler.process.name, this.machineAt(address.host) ?? '']
     const acceptor = this.#networks.get(there)
-    if (acceptor === undefined || !acceptor.accepts || this.isCut(here, there) || this.isCut(there, here)) {
-      return { id: null, up: false }
-    }
+    return acceptor?.accepts === true && !this.isCut(here, there) && !this.isCut(there, here) ? acceptor : null
+  }
+
+  /** Introduces the dialler to the node at this address. */
+  handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean } {
+    const acceptor = this.#acceptorAt(dialler, address)
+    if (acceptor === null) return { id: null, up: false }
+    const [here, there] = [dialler.process.name, acceptor.process.name]
 
     const [ours, theirs] = [dialler.handler?.identify(), acceptor.handler?.identify()] as [Identity, Identity]
     const mismatch = mismatchOf(ours, theirs)

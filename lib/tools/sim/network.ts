@@ -1,5 +1,7 @@
+import type { Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { ErrorCode } from '../../base/errors.ts'
+import { fixedLimits } from '../../config/limits.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../net/network.ts'
 import type { Listener } from '../../net/stream-network.ts'
 import { isAt, RECHECK_MS } from '../../net/whereabouts.ts'
@@ -15,7 +17,9 @@ export interface Wires {
   delay (from: string, to: string, bytes: number): number
   isCut (from: string, to: string): boolean
   tellEnd (session: SimSession): void
+  defers (dialler: SimNetwork, address: Address, resume: () => void): boolean
   handshake (dialler: SimNetwork, address: Address): { id: string | null, up: boolean }
+  isUp (machine: string): boolean
   machineAt (host: string): string | null
 }
 
@@ -196,6 +200,20 @@ export class SimSession implements Session {
     this.owner.process.schedule(0, 'closes', () => {
       this.end(reason, reason === codes.timeout ? 'told' : 'in order')
     })
+  }
+
+  /** A machine that has been restarted answers with a reset. */
+  ping (onAnswer: () => void): void {
+    const { fabric, process: here } = this.owner
+    const other = this.other as SimSession
+    const there = other.owner.process
+    const isOpen = (): boolean => !fabric.isCut(here.name, there.name) && !fabric.isCut(there.name, here.name)
+    const reply = (fn: () => void): void => {
+      here.schedule(fabric.delay(there.name, here.name, 0), 'gets a reply', () => { if (isOpen() && this.live) fn() })
+    }
+    if (there.alive) {
+      there.schedule(fabric.delay(here.name, there.name, 0), 'is pinged', () => { if (!other.over) reply(onAnswer) })
+    } else if (fabric.isUp(there.name)) reply(() => { this.end(codes.connectionLost) })
   }
 
   /** The connection is up, as seen from here. */
@@ -380,10 +398,19 @@ export class SimNetwork implements ServedNetwork {
   #handshake (dialled: Dialled, done: (id: string | null, up: boolean) => void): void {
     const { address } = dialled
     const roundTrip = 2 * this.fabric.delay(this.process.name, this.fabric.machineAt(address.host) ?? address.host, 0)
+    let timer: Timer | null = null
+    let isOver = false
+    const end = (isTimeout: boolean): void => {
+      timer?.cancel()
+      if (isOver || this.#closed || dialled.stopped) return
+      isOver = true
+      const { id, up } = isTimeout ? { id: null, up: false } : this.fabric.handshake(this, address)
+      done(id, up)
+    }
     this.process.schedule(roundTrip, 'dials', () => {
       if (this.#closed || dialled.stopped) return
-      const { id, up } = this.fabric.handshake(this, address)
-      done(id, up)
+      if (!this.fabric.defers(this, address, () => { end(false) })) return end(false)
+      timer = this.process.setTimer(() => { end(true) }, fixedLimits.handshakeMs.value)
     })
   }
 

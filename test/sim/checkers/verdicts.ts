@@ -150,7 +150,7 @@ function strangeRecords (machine: SimMachine): string[] {
   }
   for (const [kind, count] of Object.entries(origins)) if (count > fixedLimits.origins.value) problems.push(`${name} keeps ${count} origins of ${kind}`)
   if (keys > 131_072) problems.push(`${name} keeps ${keys} keys`)
-  if (sightings > 256) problems.push(`${name} keeps ${sightings} sightings`)
+  if (sightings > 257) problems.push(`${name} keeps ${sightings} sightings`)
   return problems
 }
 

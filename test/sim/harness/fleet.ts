@@ -30,6 +30,8 @@ export class Fleet {
   readonly reads = { stale: [] as string[], answered: 0 }
   readonly events: Array<AutopilotEvent & { machine: string }> = []
   readonly clusterIds = new Set<string>()
+  /** Machines that are behind no load balancer. */
+  readonly withoutClients = new Set<SimMachine>()
   readonly acknowledged: string[] = []
   /** The fewest members that any view has had. */
   fewestMembers = Infinity
@@ -197,7 +199,8 @@ export class Fleet {
   startReads (): void {
     const { world, machines } = this.cluster
     world.schedule(WRITE_MS, 'reads', () => { this.startReads() })
-    const [key, running] = [this.acknowledged.at(-1), machines.filter(({ up }) => up)]
+    const key = this.acknowledged.at(-1)
+    const running = machines.filter(machine => machine.up && !this.withoutClients.has(machine))
     if (key === undefined || running.length === 0) return
     const { db, name } = world.random.pick(running)
     db.get(key).then(value => {
@@ -211,6 +214,7 @@ export class Fleet {
     const { world, machines } = this.cluster
     world.schedule(WRITE_MS, 'writes', () => { this.#write(number + 1) })
     const ready = machines.filter(machine => machine.up && machine.replicator.status === 'ready')
+      .filter(machine => !this.withoutClients.has(machine))
     if (ready.length === 0) return
     const key = `key ${number}`
     world.random.pick(ready).db.put(key, key).then(() => {

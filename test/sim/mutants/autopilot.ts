@@ -9,6 +9,20 @@ const membership = 'lib/core/views/membership.ts'
 
 const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
   {
+    name: 'a clone displaces a member that still answers',
+    file: 'lib/net/links/admission.ts',
+    find: 'if (hasAnswered) sightings.noteClone(peer)',
+    replace: '',
+    test: random
+  },
+  {
+    name: 'a clone of a cluster dials the originals',
+    file: 'lib/net/links/addresses.ts',
+    find: 'mayBeClone ? [] : stored',
+    replace: 'stored',
+    test: 'test/sim/clones.test.ts'
+  },
+  {
     name: 'autopilot lets all closing members leave',
     file: rules,
     find: 'closing.slice(0, Math.max(0, holders.length - target))',

@@ -91,7 +91,7 @@ export function setUp (options: ReplicatorOptions = {}, resolver: Partial<Resolv
       events.push(`error ${(error as ReplicatorError).code}`)
     },
     onRefused: code => { events.push(`refused ${code}`) },
-    onSighting: (peer, sighting) => { sightings.set(peer, sighting) },
+    onSighting: (peer, sighting) => { if (peer !== owner.id) sightings.set(peer, sighting) },
     onAddresses: addresses => { kept.push(addresses.map(textOf).sort()) }
   })
   for (const address of readOptions({ port: 1000, ...options }).peers) links.addConfigured(address, false)

@@ -1,0 +1,24 @@
+import type { Settings } from '../../config/options.ts'
+import { crc32c } from '../../wire/crc32c.ts'
+import type { Address } from '../network.ts'
+import { keyOf } from './dial-set.ts'
+
+/** Hex digits of each of the two checksums. */
+const DIGITS = 8
+
+/** A fingerprint of where a node is configured to run: a checksum of its address, then one of its peers. */
+export function placementOf (own: Address | null, peers: readonly Address[], names: Settings['discovery']): string {
+  const listed = [...peers.map(keyOf), ...names.map(name => JSON.stringify(name, Object.keys(name).sort()))]
+  return checksumOf(own === null ? '' : keyOf(own)) + checksumOf(listed.sort().join(' '))
+}
+
+/** Whether a node has other peers than `before`, and another address or none. It may then be a clone. */
+export function isElsewhere (now: string, before: string): boolean {
+  const [address, peers] = [now.slice(0, DIGITS), now.slice(DIGITS)]
+  const none = checksumOf('')
+  return peers !== none && !before.endsWith(peers) && (address === none || !before.startsWith(address))
+}
+
+function checksumOf (text: string): string {
+  return crc32c(new TextEncoder().encode(text)).toString(16).padStart(DIGITS, '0')
+}
