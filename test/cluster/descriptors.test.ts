@@ -10,8 +10,8 @@ const skip = process.platform === 'win32'
 
 test('LevelDB is reopened after it has run out of file descriptors', { timeout, skip }, async t => {
   const script = join(bundle({ program: 'test/support/descriptors-process.ts' }), 'program.js')
-  for (const free of ['0', '1']) {
-    const command = ['-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath, script, await tempDirectory(t), free]
+  for (const fault of ['write-ahead log', 'compaction']) {
+    const command = ['-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath, script, await tempDirectory(t), fault]
     const { stdout } = await promisify(execFile)('sh', command)
     t.deepEqual(JSON.parse(stdout), {
       during: 'notready',
@@ -20,6 +20,6 @@ test('LevelDB is reopened after it has run out of file descriptors', { timeout, 
       values: ['kept', 'written'],
       lost: 0,
       iterator: 'LEVEL_ITERATOR_NOT_OPEN'
-    }, `${free} free`)
+    }, fault)
   }
 })

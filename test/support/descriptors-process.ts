@@ -4,7 +4,7 @@ import { devNull } from 'node:os'
 import { ClassicLevel } from 'classic-level'
 import { Replicator } from '../../index.ts'
 
-const [location = '', free] = process.argv.slice(2)
+const [location = '', fault] = process.argv.slice(2)
 const warnings: string[] = []
 const logger = { debug () {}, info () {}, error () {}, warn (message: string) { warnings.push(message) } }
 const db = new ClassicLevel(location, { writeBufferSize: 65_536 })
@@ -15,21 +15,47 @@ const { id } = replicator.stats()
 const iterator = db.iterator()
 db.snapshot()
 
-const held: number[] = []
-try {
-  for (;;) held.push(openSync(devNull, 'r'))
-} catch (error) {
-  if ((error as NodeJS.ErrnoException).code !== 'EMFILE') throw error
-}
-for (const fd of held.splice(0, Number(free))) closeSync(fd)
 const value = 'x'.repeat(30_000)
 const acknowledged: string[] = []
-// With one free descriptor, LevelDB can begin a write-ahead log, and fails in the background at a table.
-for (let i = 0; i < 200 && replicator.status === 'ready'; i++) {
-  await db.put(`key ${i}`, value).then(() => acknowledged.push(`key ${i}`), () => {})
+async function writeWhileReady (count: number, before = () => {}): Promise<void> {
+  for (let i = 0; i < count && replicator.status === 'ready'; i++) {
+    before()
+    await db.put(`key ${i}`, value).then(() => acknowledged.push(`key ${i}`), () => {})
+  }
+}
+
+const held: number[] = []
+/** Call it often: work that was under way gives descriptors back. */
+function takeAll (): void {
+  try {
+    for (;;) held.push(openSync(devNull, 'r'))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EMFILE') throw error
+  }
+}
+function releaseAll (): void {
+  for (const fd of held.splice(0)) closeSync(fd)
+}
+
+if (fault === 'write-ahead log') await writeWhileReady(200, takeAll)
+else {
+  const beyond = Buffer.alloc(64, 0xff)
+  // A compaction that is under way may take the place of the one that is to fail, so this can need several rounds.
+  for (let round = 0; round < 50 && replicator.status === 'ready'; round++) {
+    // Two tables that overlap. A range behind all keys only writes the memtable.
+    for (let i = 0; i < 2; i++) {
+      await writeWhileReady(1)
+      await db.compactRange(beyond, beyond, { keyEncoding: 'buffer' })
+    }
+    takeAll()
+    await db.compactRange('a', 'z')
+    // LevelDB keeps the error, so a write fails although descriptors are free again.
+    releaseAll()
+    await writeWhileReady(1)
+  }
 }
 const during = replicator.status
-for (const fd of held) closeSync(fd)
+releaseAll()
 
 await db.put('after', 'written')
 console.log(JSON.stringify({
