@@ -1,5 +1,7 @@
 import { codes } from '../../../lib/base/errors.ts'
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
+import { toText } from '../../../lib/tools/sim/disk.ts'
+import { progressKey } from '../../../lib/store/layout.ts'
 import { isIdle } from '../checkers/log-view.ts'
 import { isDamage } from '../checkers/node-errors.ts'
 
@@ -25,6 +27,7 @@ export class TornTails {
     const { tornKey } = machine.disk
     // The node looks at it no more than at what was there before.
     if (tornKey !== null && isIdle(machine.disk, tornKey)) machine.disk.mend()
+    if (tornKey === toText(progressKey)) keepDamaged(machine, tornKey)
     const { torn } = machine.disk
     const written = writtenOn(machine)
     machine.start()
@@ -47,6 +50,13 @@ export class TornTails {
       this.#onRefused(machine)
     })
   }
+}
+
+/** A node has to start with a damaged record of a scrub's progress. The value stays, but the disk is no longer torn. */
+function keepDamaged ({ disk }: SimMachine, key: string): void {
+  const value = disk.get(key) ?? null
+  disk.mend()
+  disk.sync(disk.write([{ key, value }]))
 }
 
 function writtenOn ({ disk }: SimMachine): number {
