@@ -293,11 +293,13 @@ test('nodes that have known a cluster found none', { timeout }, async t => {
 
 test('a process may die at any moment of setting data aside', { timeout }, async t => {
   const [fleet, a] = await Fleet.founded(14)
+  t.ok(await fleet.until(() => a.disk.autopilot.state != null), 'it has stored the name of its cluster')
   a.kill()
   fleet.damage(a)
   const { store } = a.image()
   // Each start gets further than the one before.
   for (let ms = 0; a.disk.autopilot.moving == null; ms += 3) {
+    if (ms > 1000) throw new Error('No start begins to move the data')
     fleet.start(a)
     await fleet.wait(100 + ms)
     a.kill()
