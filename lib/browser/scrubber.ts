@@ -20,6 +20,7 @@ export class Scrubber implements Pick<Full, keyof Full> {
   observe (): void {}
   async end (): Promise<void> {}
   async confirm (): Promise<void> {}
+  comparedReader (): ReturnType<Full['comparedReader']> { return { read: async () => null } }
 
   async * overwritten (): ReturnType<Full['overwritten']> { return { dropped: 0, unreadable: 0 } }
 

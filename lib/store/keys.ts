@@ -40,7 +40,7 @@ export function isOwnedBy (owner: keyof typeof hiddenOwners, key: Uint8Array): b
 }
 
 /** A range without the node's own records, which lie between the user's keys and the hidden space. */
-export function replicatedRanges (gte: Uint8Array, lt: Uint8Array): ByteRange[] {
+export function replicatedRanges (gte: Uint8Array, lt: Uint8Array): Array<{ gte: Uint8Array, lt: Uint8Array }> {
   return isReserved(gte) || compareBytes(lt, HIDDEN) <= 0 ? [{ gte, lt }] : [{ gte, lt: RESERVED }, { gte: HIDDEN, lt }]
 }
 

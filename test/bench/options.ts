@@ -13,6 +13,7 @@ const presets = {
   warmUpMs: { full: 300, quick: 150, about: 'before writes are measured' },
   windowMs: { full: 1500, quick: 500, about: 'for which writes are measured' },
   machineMs: { full: 1000, quick: 300, about: 'for which syncs and round trips are measured' },
+  snapshotEntries: { full: 1_000_000, quick: 100_000, about: "of 100 bytes in an archive's snapshot" },
   readEntries: { full: 100_000, quick: 30_000, about: 'of 100 bytes in the stores that are read' },
   readMs: { full: 100, quick: 50, about: 'for which a store is read, in turn with the other' },
   readTurns: { full: 6, quick: 3, about: 'of each store' },

@@ -1,6 +1,7 @@
 /** All scenarios, in the order in which a run measures them: what is compared is measured close to each other. */
 import type { Scenario } from './scenario.ts'
 import { archive } from './scenarios/archive.ts'
+import { archiveSnapshot } from './scenarios/archive-snapshot.ts'
 import { catchUp } from './scenarios/catch-up.ts'
 import { changes } from './scenarios/changes.ts'
 import { compare } from './scenarios/compare.ts'
@@ -21,4 +22,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]

@@ -1,6 +1,5 @@
 import { withSignal } from '../../base/wait.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
-import { HIDDEN_END } from '../../store/keys.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { History } from './catalog.ts'
 import type { Head } from './content.ts'
@@ -33,6 +32,8 @@ export class Writer {
   readonly #onLate: () => void
   readonly reach = new Reach()
   #cursor: Cursor | null = null
+  /** The last snapshot was begun, and not finished. */
+  #isUnfinished = false
 
   /** `onLate`: `isLate` has become true. */
   constructor (replicator: Replicated, folder: Folder, uploader: Uploader, inventory: Inventory, onLate: () => void) {
@@ -114,11 +115,13 @@ export class Writer {
     const kernel = requireKernel(this.#replicator)
     // A check takes time in proportion to the data, and gives up on a silent member by itself. But it first waits for
     // a database that is not open, whose closing may in turn wait for this archive.
-    const check = (run: (signal: AbortSignal) => Promise<void>): Promise<void> => withSignal([signal], signal =>
+    const check = <T>(run: (signal: AbortSignal) => Promise<T>): Promise<T> => withSignal([signal], signal =>
       kernel.db.status === 'open' ? run(signal) : this.#uploader.inTime(run(signal), ending, 'The cluster'))
-    await check(signal => kernel.verify(null, signal))
-    const assertUndamaged = kernel.watchDamage()
-    const feed: AsyncIterable<Item> = kernel.follow([new Uint8Array(0), HIDDEN_END], signal)
+    // While a key is disputed, each attempt would otherwise leave the parts before that key in the folder.
+    if (this.#isUnfinished) await check(signal => kernel.verify(null, signal))
+    const feed: AsyncIterable<Item> = await check(checking => kernel.followVerified(checking, signal))
+    this.#isUnfinished = true
+    let assertUndamaged = kernel.watchDamage()
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content] = ['', 0, new ContentWriter()]
     try {
@@ -126,7 +129,11 @@ export class Writer {
         const { done, value: item } = await this.#uploader.inTime(items.next(), ending, 'The cluster')
         if (done === true) throw new RangeError('The feed has ended')
         const range = 'entries' in item ? item.range : null
-        if (range !== null && range.gte === undefined) [id, part, content] = [randomId(), 0, new ContentWriter()]
+        if (range !== null && range.gte === undefined) {
+          // The first piece, also after a repair: the feed then begins its state again.
+          [id, part, content] = [randomId(), 0, new ContentWriter()]
+          assertUndamaged = kernel.watchDamage()
+        }
         content.add(item.number, item.time, '', encodeOperations(operationsIn(item)))
         const isLast = range !== null && range.lt === undefined
         if (!isLast && content.length < FILE_BYTES) continue
@@ -142,6 +149,7 @@ export class Writer {
         // An outage of the folder must not waste the parts that it has taken.
         const attempts = part++ > 0 ? Infinity : ATTEMPTS
         await this.#store(file, content, isLast ? { next: item.position } : {}, ending, attempts)
+        this.#isUnfinished = !isLast
         if (isLast) return forgetOrigin(this.#replicator.db, this.#folder)
         content = new ContentWriter()
       }

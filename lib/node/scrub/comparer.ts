@@ -32,6 +32,8 @@ export interface Step extends Verdict {
   readonly end: Uint8Array
   /** This node's entries among them. */
   readonly entries: readonly DataEntry[]
+  /** The committed position at which this node has those entries. */
+  readonly position: number
   /** The peers that took part. */
   readonly compared: readonly MemberId[]
   /** Those of them whose entries are the same as this node's. */
@@ -49,6 +51,9 @@ interface Reading {
   /** No entry is newer than this position. */
   readonly high: number
 }
+
+/** As `readEntries()` takes it. */
+type ReadSize = readonly [costMax: number, costEnough?: number]
 
 interface Answers {
   readonly digests: Map<MemberId, RangeDigest>
@@ -100,9 +105,13 @@ export class Comparer {
     this.#recorded.check()
   }
 
-  /** Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. */
-  step (range: KeyRange, peers: readonly MemberId[], timeoutMs: number): Promise<Step | null> {
-    return this.#inTurn(() => this.#read(range, STEP_BYTES, own => this.#compare(own, peers, timeoutMs)))
+  /**
+   * Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. With
+   * `bytes`, their cost is between that and twice as much, wherever a read of the store ends.
+   */
+  step (range: KeyRange, peers: readonly MemberId[], timeoutMs: number, bytes?: number): Promise<Step | null> {
+    const size: ReadSize = bytes === undefined ? [STEP_BYTES] : [2 * bytes, bytes]
+    return this.#inTurn(() => this.#read(range, size, own => this.#compare(own, peers, timeoutMs)))
   }
 
   /** Lets the node serve its data again. A step of another pass that is repairing entries ends first. */
@@ -122,7 +131,7 @@ export class Comparer {
 
   /** The answer to a peer's request. */
   digest ({ range, position, withEntries }: ScrubMessage & { type: 'compare' }): Promise<RangeDigest | null> {
-    return this.#read(range, 2 * STEP_BYTES, async ({ history, entries, high }) => {
+    return this.#read(range, [2 * STEP_BYTES], async ({ history, entries, high }) => {
       const at = Math.max(position, high)
       // A member that is still catching up would keep the others waiting.
       if (!this.isUpToDate && this.#core.end < at) return null
@@ -166,7 +175,7 @@ export class Comparer {
     const wrong = verdict.outvoted.filter(({ members }) => members.includes(self))
     if (wrong.length > 0 && !await this.#repair(history, entries, wrong)) return null
     const hasMajority = digests.length + 1 >= majority(members)
-    return { ...verdict, end, entries, compared, agreeing, late: answers.late, hasMajority }
+    return { ...verdict, end, entries, position, compared, agreeing, late: answers.late, hasMajority }
   }
 
   /** Resolves with the digests whose position this node has reached. */
@@ -221,13 +230,13 @@ export class Comparer {
 
   /** Reads the first entries of a range, and records their changes for as long as `use` runs. */
   async #read<Result> (
-    range: KeyRange, costMax: number, use: (reading: Reading) => Promise<Result | null>
+    range: KeyRange, size: ReadSize, use: (reading: Reading) => Promise<Result | null>
   ): Promise<Result | null> {
     if (!this.canCompare) return null
     const history = new RangeHistory(this.#core, range)
     this.#histories.add(history)
     try {
-      const { entries, end } = await this.#readStore(range, costMax)
+      const { entries, end } = await this.#readStore(range, size)
       history.range = [range[0], end]
       return await use({ history, entries, high: Math.max(this.#core.applying, history.position) })
     } finally {
@@ -236,11 +245,11 @@ export class Comparer {
   }
 
   /** Fails the node if the store refuses several times in a row. */
-  async #readStore (range: KeyRange, costMax: number): ReturnType<typeof readEntries> {
+  async #readStore (range: KeyRange, size: ReadSize): ReturnType<typeof readEntries> {
     const { store, env } = this.#host
     let failures = 0
     try {
-      return await retry(() => readEntries(store, range, costMax), {
+      return await retry(() => readEntries(store, range, ...size), {
         when: error => !(error instanceof ReplicatorError) && ++failures < READ_ATTEMPTS,
         pause: backoff(env, READ_RETRY_MS, Infinity),
         signal: this.#ended

@@ -34,9 +34,12 @@ export function replicatedParts ([from, to]: KeyRange): KeyRange[] {
     .filter(part => compareBytes(...part) < 0)
 }
 
-/** Reads the first entries of a range, at least one, up to a cost of `costMax`. They are all entries before `end`. */
+/**
+ * Reads the first entries of a range, at least one, up to a cost of `costMax`. They are all entries before `end`.
+ * From a cost of `costEnough` on, it ends with a chunk of the store, so that the next call reads no entry again.
+ */
 export async function readEntries (
-  store: Store, range: KeyRange, costMax: number
+  store: Store, range: KeyRange, costMax: number, costEnough = Infinity
 ): Promise<{ entries: DataEntry[], end: Uint8Array }> {
   const entries: DataEntry[] = []
   let cost = 0
@@ -50,9 +53,16 @@ export async function readEntries (
         if (cost > costMax && previous !== undefined) return { entries, end: key }
         entries.push(entry)
       }
+      if (cost >= costEnough) return { entries, end: successorOf((entries.at(-1) as DataEntry)[0]) }
     }
   }
   return { entries, end: range[1] }
+}
+
+function successorOf (key: Uint8Array): Uint8Array {
+  const next = new Uint8Array(key.length + 1)
+  next.set(key)
+  return next
 }
 
 function disorderError (): ReplicatorError {

@@ -41,6 +41,18 @@ export interface PassOptions {
   readonly signal: AbortSignal
   /** Called after each step that counts, with its first key. */
   readonly onCounted?: (from: Uint8Array, step: Step) => void
+  /** Ends the run after the first step that counts, whose entries cost about this. At most `STEP_BYTES`. */
+  readonly oneStepBytes?: number
+  /** Makes several runs one pass. Default: a new one. */
+  readonly peers?: PassPeers
+}
+
+/** What a pass remembers of its peers from step to step. */
+export class PassPeers {
+  /** Those that the next step asks; null: all that are connected. */
+  asked: readonly MemberId[] | null = null
+  /** Those that were told to repair themselves, and have not answered yet. */
+  readonly repairing = new Set<MemberId>()
 }
 
 export interface PassResult {
@@ -92,7 +104,7 @@ export class Passes {
   async run (options: PassOptions): Promise<PassResult> {
     const { self } = this.#host.core() ?? { self: '' }
     const tally = new Tally(this.connected)
-    const repairs = new Set<MemberId>()
+    const repairs = options.peers?.repairing ?? new Set<MemberId>()
     const all: Array<Promise<unknown>> = []
     const outcome = await this.#sweep(options, tally, async (from, outvoted) => {
       for (const peer of outvoted) {
@@ -191,13 +203,13 @@ export class Passes {
 
   /** `onStep` gets the first key of each step, and the members that it has outvoted. */
   async #sweep (
-    { ranges, needs, accepts, patienceMs, pace, signal, onCounted }: PassOptions,
+    { ranges, needs, accepts, patienceMs, pace, signal, onCounted, oneStepBytes, peers: known }: PassOptions,
     tally: Tally,
     onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>) => Promise<void> | void
   ): Promise<PassResult['outcome']> {
     const { env, settings } = this.#host
     // A peer that misses a step is not waited for again, unless the pass cannot go on without it.
-    let peers: readonly MemberId[] = this.connected
+    let peers: readonly MemberId[] = known?.asked ?? this.connected
     let cost = 0
     for (let [from, to] of ranges) {
       for (let failures = 0, since = env.now(); compareBytes(from, to) < 0;) {
@@ -209,7 +221,7 @@ export class Passes {
         const isPossible =
           this.#comparer.isUpToDate && (needs === 'anybody' || connected.length + 1 >= majority(members))
         const timeoutMs = settings.failureTimeoutMs * Math.min(2 ** (failures + 1), TIMEOUT_FACTOR_MAX)
-        const step = isPossible ? await this.#comparer.step([from, to], peers, timeoutMs) : null
+        const step = isPossible ? await this.#comparer.step([from, to], peers, timeoutMs, oneStepBytes) : null
         cost = costOf(step?.entries ?? [])
         // A step that became void may have found this node outvoted.
         if (step === null && this.#host.isDamaged() && this.#repair === null) this.#repairLater(from, 0)
@@ -225,6 +237,8 @@ export class Passes {
             onCounted?.(from, step)
             from = step.end
             peers = step.compared
+            if (known !== undefined) known.asked = peers
+            if (oneStepBytes !== undefined) return 'done'
             failures = 0
             continue
           }

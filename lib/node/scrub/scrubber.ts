@@ -10,6 +10,8 @@ import type { RecoveredDisk } from '../../store/recovery.ts'
 import { decodeRepair } from '../../store/scrub-records.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
 import { Calls } from './calls.ts'
+import type { ConfirmOptions } from './compared-reader.ts'
+import { ComparedReader } from './compared-reader.ts'
 import { Comparer, STEP_BYTES } from './comparer.ts'
 import { Confirmer } from './confirmer.ts'
 import { checkExpiryIndex } from './expiry-index.ts'
@@ -191,14 +193,22 @@ export class Scrubber {
    * and repairs it. Rejects if it may still be wrong.
    */
   async confirm (range: KeyRange | null, signal?: AbortSignal): Promise<void> {
-    if (this.#passes.members.length === 0) return
-    await this.#forCaller(signal, async signal => {
-      const ranges = [range ?? ALL_DATA]
+    await this.#confirm({ ranges: [range ?? ALL_DATA] }, signal)
+  }
+
+  /** Like `confirm()`, for a caller that needs the entries too. */
+  comparedReader (signal: AbortSignal): Pick<ComparedReader, 'read'> {
+    return new ComparedReader(this.#host.core()?.self ?? '', options => this.#confirm(options, signal))
+  }
+
+  async #confirm (options: ConfirmOptions, signal: AbortSignal | undefined): Promise<PassResult | null> {
+    if (this.#passes.members.length === 0) return null
+    return await this.#forCaller(signal, async signal => {
       const patienceMs = this.#host.settings.readTimeoutMs
-      const { outcome, tally } =
-        await this.#passes.run({ ranges, needs: 'anybody', patienceMs, pace: fullSpeed, signal })
+      const pass = await this.#passes.run({ ...options, needs: 'anybody', patienceMs, pace: fullSpeed, signal })
+      const { outcome, tally } = pass
       if (tally.disputedKeys > 0) throw noMajorityError()
-      if (outcome !== 'stalled' && !this.#host.isDamaged()) return
+      if (outcome !== 'stalled' && !this.#host.isDamaged()) return pass
       throw new ReplicatorError(codes.timeout, 'The data of this node could not be compared with a member in time')
     })
   }

@@ -91,6 +91,14 @@ const readOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
   ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
 })
 
+/** What the kernel may ask of a feed. */
+interface Raw {
+  /** Replaces the range of the options, and may be hidden. */
+  readonly range: KeyRange
+  /** The state is compared with the other members as it is read. Keys and values are not copied: do not change them. */
+  readonly isCompared: boolean
+}
+
 interface Feed<K, V> {
   readonly node: Node
   readonly news: AsyncGenerator<News[], void, void>
@@ -141,8 +149,8 @@ export class Changes {
     this.#pieceBytes = pieceBytes
   }
 
-  /** Ends at once when its caller does, also while it waits. `raw` replaces the range, and may be hidden. */
-  follow<K, V> (options: ChangesOptions<K, V>, raw?: KeyRange): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+  /** Ends at once when its caller does, also while it waits. */
+  follow<K, V> (options: ChangesOptions<K, V>, raw?: Raw): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
     const { signal } = readOptions(options)
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
@@ -208,9 +216,10 @@ export class Changes {
   }
 
   async #begin<K, V> (
-    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: KeyRange
+    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: Raw
   ): Promise<Feed<K, V>> {
-    const decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
+    let decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
+    if (raw?.isCompared === true) decoder = { ...decoder, key: bytes => bytes as K, value: bytes => bytes as V }
     const { range } = decoder
     const place = since === undefined ? null : decodePlace(since, range)
     if (!isRangeInPart(this.#part, range)) {
@@ -220,8 +229,10 @@ export class Changes {
       )
     }
     const { node, ...followed } = await this.#followed(stop, live)
+    const compared = raw?.isCompared === true ? node.scrubber.comparedReader(stop) : undefined
+    const news = follow({ ...followed, compared }, raw?.range ?? range, place, stop, live)
     // The positions of a raw range are those of the whole database.
-    return { node, news: follow(followed, raw ?? range, place, stop, live), ahead: [], range, decoder }
+    return { node, news, ahead: [], range, decoder }
   }
 
   /** The log itself behind a `position` of the whole database. */

@@ -1,6 +1,7 @@
 import type { Entry } from '../../core/model/entry.ts'
 import { lastPosition } from '../../core/model/entry.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
+import type { ComparedEntries, ComparedReader } from '../../node/scrub/compared-reader.ts'
 import { isOneKey, replicatedRanges } from '../../store/keys.ts'
 import type { Store } from '../../store/store.ts'
 import { compareBytes } from '../../wire/bytes.ts'
@@ -33,6 +34,8 @@ export interface Followed {
   lineAt (position: number): string | null
   /** How long the expiring keys of a range last, by their hex digits. */
   lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>>
+  /** The source of the state, in place of the store, for as long as it has a member to compare with. */
+  readonly compared?: Pick<ComparedReader, 'read'> | undefined
 }
 
 /**
@@ -41,12 +44,13 @@ export interface Followed {
  * `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
-  { hub, store, pieceBytes, watchTrust, sync, lineAt, lastingIn }: Followed,
+  followed: Followed,
   range: KeyRange,
   since: Place | null,
   stop: AbortSignal,
   isLive = true
 ): AsyncGenerator<News[], void, void> {
+  const { hub, watchTrust, sync, lineAt } = followed
   const watch = hub.watch(range)
   // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
   watch.isLate = since !== null && since.first <= hub.applied
@@ -77,7 +81,7 @@ export async function * follow (
         /** Others may write faster than the consumer reads. */
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
-          const piece: Piece = await readPiece(hub, store, lastingIn, [place.next, range[1]], pieceBytes)
+          const piece: Piece = await readPiece(followed, [place.next, range[1]])
           if (!isTrusted()) {
             // Earlier pieces may be wrong too, and no repair is in the log: the state begins again.
             place = null
@@ -149,6 +153,8 @@ export async function * follow (
 /** Of an empty log. */
 const NO_LINE = '0'.repeat(16)
 
+type Found = Omit<ComparedEntries, 'position'> & { readonly position?: number }
+
 interface Piece {
   readonly entries: readonly DataEntry[]
   /** Where the next piece begins; null if this was the last. */
@@ -162,54 +168,62 @@ interface Piece {
  * Writes go on while the store is read: what is found has some of them, and lacks others. The log has all writes of
  * that time: with them on top, it is the state after the last one.
  */
-async function readPiece (
-  hub: Hub, store: Store, lastingIn: Followed['lastingIn'], [from, to]: KeyRange, pieceBytes: number
-): Promise<Piece> {
+async function readPiece (followed: Followed, [from, to]: KeyRange): Promise<Piece> {
+  const { hub, lastingIn, compared, pieceBytes } = followed
   const { applied, resets } = hub
-  const { found, next } = compareBytes(from, to) < 0
-    ? await readEntries(store, [from, to], pieceBytes)
-    : { found: new Map<string, DataEntry>(), next: null }
+  const { entries: stored, next, position = 0 }: Found = compareBytes(from, to) < 0
+    ? await compared?.read([from, to], pieceBytes) ?? await readEntries(followed, [from, to])
+    : { entries: [], next: null }
   const range: KeyRange = [from, next ?? to]
-  for (const [hex, lasts] of await lastingIn(range)) {
-    const entry = found.get(hex)
-    if (entry !== undefined) found.set(hex, [entry[0], entry[1], lasts])
-  }
-  const high = Math.max(hub.applying, hub.applied)
+  const lasting = await lastingIn(range)
+  const high = Math.max(hub.applying, hub.applied, position)
   await hub.reach(high)
   const { time } = hub
-  let isChanged = false
+  const changes: Operation[] = []
   for (let first = applied + 1; first <= high;) {
     const { touches, last } = await hub.touches(first, high, range)
-    for (const change of touches.flatMap(({ changes }) => changes)) {
-      isChanged = true
-      if (change.type === 'put') found.set(toHex(change.key), [change.key, change.value, change.lasts])
-      else found.delete(toHex(change.key))
-    }
+    for (const change of touches.flatMap(({ changes }) => changes)) changes.push(change)
     first = last + 1
   }
   if (resets !== hub.resets) throw new GapError()
-  const entries = [...found.values()]
-  return { entries: isChanged ? entries.sort((a, b) => compareBytes(a[0], b[0])) : entries, next, high, time }
+  const entries = overlay(stored, lasting, changes)
+  return { entries, next, high, time }
+}
+
+/** The entries with their lifetimes, and with the changes on top. */
+function overlay (
+  entries: readonly DataEntry[], lasting: ReadonlyMap<string, Lasting>, changes: readonly Operation[]
+): readonly DataEntry[] {
+  if (lasting.size === 0 && changes.length === 0) return entries
+  const found = new Map<string, DataEntry>()
+  for (const [key, value] of entries) {
+    const hex = toHex(key)
+    found.set(hex, [key, value, lasting.get(hex)])
+  }
+  for (const change of changes) {
+    if (change.type === 'put') found.set(toHex(change.key), [change.key, change.value, change.lasts])
+    else found.delete(toHex(change.key))
+  }
+  const merged = [...found.values()]
+  return changes.length > 0 ? merged.sort((a, b) => compareBytes(a[0], b[0])) : merged
 }
 
 /** Reads about as many entries as a piece may have. `next`: the key after them, if there is one. */
-async function readEntries (
-  store: Store, [from, to]: KeyRange, pieceBytes: number
-): Promise<{ found: Map<string, DataEntry>, next: Uint8Array | null }> {
-  const found = new Map<string, DataEntry>()
+async function readEntries ({ store, pieceBytes }: Followed, [from, to]: KeyRange): Promise<Found> {
   if (isOneKey(from, to)) {
     const value = await store.get(from)
-    return { found: value === undefined ? found : found.set(toHex(from), [new Uint8Array(from), value]), next: null }
+    return { entries: value === undefined ? [] : [[new Uint8Array(from), value]], next: null }
   }
+  const entries: Array<[Uint8Array, Uint8Array]> = []
   let bytes = 0
   for (const range of replicatedRanges(from, to)) {
     for await (const chunk of store.entries(range, 256)) {
       for (const entry of chunk) {
-        if (bytes > pieceBytes) return { found, next: entry[0] }
-        found.set(toHex(entry[0]), entry)
+        if (bytes > pieceBytes) return { entries, next: entry[0] }
+        entries.push(entry)
         bytes += entry[0].length + entry[1].length + 32
       }
     }
   }
-  return { found, next: null }
+  return { entries, next: null }
 }

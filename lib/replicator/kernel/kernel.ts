@@ -10,11 +10,15 @@ import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import type { Scrubber } from '../../node/scrub/scrubber.ts'
+import { HIDDEN_END } from '../../store/keys.ts'
+import { goingEnd, goingStart } from '../../store/layout.ts'
 import { RawSnapshot } from './raw-snapshot.ts'
 import type { Lifecycle } from '../life/lifecycle.ts'
 import type { Reporter } from '../reporter.ts'
 import type { Runner } from '../runner.ts'
 import type { ReplicatorStatus } from '../stats.ts'
+
+type RawFeed = AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>>
 
 /** Notices writes to a range without reading them. It begins as touched. */
 export interface RangeWatch {
@@ -122,10 +126,20 @@ export class Kernel {
   }
 
   /** Like `replicator.changes()`, in bytes, for a range that may reach into the hidden space. */
-  follow (
-    range: KeyRange, signal?: AbortSignal
-  ): AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>> {
-    return this.#parts.feeds().follow({ keyEncoding: 'view', valueEncoding: 'view', signal }, range)
+  follow (range: KeyRange, signal?: AbortSignal, isCompared = false): RawFeed {
+    return this.#parts.feeds().follow({ keyEncoding: 'view', valueEncoding: 'view', signal }, { range, isCompared })
+  }
+
+  /**
+   * `verify()` and `follow()` of all data in one read: the pieces of the state are the entries that the members have
+   * just compared. The tables and the expiry records are checked first, which `checking` aborts.
+   */
+  async followVerified (checking: AbortSignal, signal?: AbortSignal): Promise<RawFeed> {
+    if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), checking)
+    const { integrity, scrubber } = this.#runner.node
+    await integrity.checkRanges(null, checking)
+    await scrubber.confirm([goingStart, goingEnd], checking)
+    return this.follow([new Uint8Array(0), HIDDEN_END], signal, true)
   }
 
   /** Watches a range until `signal` aborts. `next()` rejects then, and when the node stops. */

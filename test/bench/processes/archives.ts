@@ -13,6 +13,8 @@ export interface ArchiveMethods {
   startArchive (folder: string): Promise<void>
   /** Resolves when everything is in the folder: how far it was behind at worst, and how many bytes the logs take. */
   stopArchive (folder: string): Promise<{ behindMs: number, logBytes: number }>
+  /** Reads all entries as bytes, and resolves with their number. */
+  readAll (): Promise<number>
   /** Into a new database. Resolves with how long that took. */
   restoreArchive (folder: string, location: string): Promise<number>
 }
@@ -35,6 +37,12 @@ export function archiveMethods (replicator: DatabaseReplicator<Level>): ArchiveM
       const logs = (await readdir(folder)).filter(name => name.includes('.log.'))
       const sizes = await Promise.all(logs.map(async name => (await stat(join(folder, name))).size))
       return { behindMs, logBytes: sizes.reduce((sum, size) => sum + size, 0) }
+    },
+    async readAll () {
+      const iterator = replicator.db.iterator({ keyEncoding: 'buffer', valueEncoding: 'buffer' })
+      while ((await iterator.nextv(1000)).length > 0);
+      await iterator.close()
+      return iterator.count
     },
     async restoreArchive (folder, location) {
       const into = await openLevel(location)

@@ -89,4 +89,8 @@ const exchanging: Target[] = [
     ratio(`exchange, peak ${what} of a first copy / of a tenth of it`, (find) => find('exchange-memory', 'all', key) / find('exchange-memory', 'a tenth', key), { atMost: 2 }))
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...exchanging]
+const archiving: Target[] = [
+  ratio("CPU of an archive's snapshot on all members / of a plain read", (find) => find('archive-snapshot', 'snapshot', 'plainReads'), { atMost: 6 })
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...exchanging, ...archiving]

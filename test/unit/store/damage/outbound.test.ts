@@ -53,18 +53,14 @@ tape('an archive snapshot waits while the members differ without a majority', { 
 tape('an archive snapshot begins again if the node is repaired meanwhile', { timeout }, async t => {
   const folder = await tempDirectory(t)
   const { b } = await damagedCluster(t)
-  // The damage comes after the check, and is repaired after it has been read.
+  // The node is repaired after its last piece has been read.
   const { integrity } = nodeOf(b.replicator)
   const checkRanges = integrity.checkRanges.bind(integrity)
-  const verify = integrity.verify.bind(integrity)
-  integrity.verify = async (range, signal) => {
-    integrity.verify = verify
-    await verify(range, signal)
+  let checks = 0
+  integrity.checkRanges = async (ranges, signal) => {
+    if (++checks !== 2) return await checkRanges(ranges, signal)
     await plant(b.replicator, 'key', 'wrong')
-    integrity.checkRanges = async () => {
-      integrity.checkRanges = checkRanges
-      await b.replicator.scrub()
-    }
+    await b.replicator.scrub()
   }
   // Several parts, so that the tables are checked again before the last.
   await fill(b.db, 'later', Math.ceil(3 * FILE_BYTES / 2 ** 21), 'v'.repeat(2 ** 20))
