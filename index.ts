@@ -25,7 +25,9 @@ export type { TraceEvent } from './lib/node/trace.ts'
 export type { AutopilotStats, ReplicatorStats, ReplicatorStatus, PeerStats } from './lib/replicator/stats.ts'
 export type { ExchangeStats, LinkStats, SiteStats } from './lib/replicator/exchange-stats.ts'
 export type { SlowMember } from './lib/node/slow-members.ts'
-export type { ScrubbedMember, ScrubOptions, ScrubReport, ScrubStats, ScrubSummary } from './lib/node/scrub/report.ts'
+export type {
+  DamageReport, ScrubbedMember, ScrubOptions, ScrubReport, ScrubStats, ScrubSummary
+} from './lib/node/scrub/report.ts'
 export type { ReplicaDigest } from './lib/store/survey.ts'
 export type { Change, Changed, ChangesOptions, Piece } from './lib/replicator/feeds/changes.ts'
 export type { Transaction } from './lib/replicator/transactions/transaction.ts'

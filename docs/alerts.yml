@@ -129,13 +129,22 @@ groups:
 
       - alert: QuorumLevelReplicaDamaged
         # The first scrub may repair a node before it is first scraped, which increase() would miss.
+        # The scrape of a day ago may have failed, so the last one before it counts.
         expr: |
           quorum_level_scrub_repaired_keys_total > 0
-          unless quorum_level_scrub_repaired_keys_total == quorum_level_scrub_repaired_keys_total offset 1d
+          unless quorum_level_scrub_repaired_keys_total == last_over_time(quorum_level_scrub_repaired_keys_total[7d] offset 1d)
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} held wrong data in the last day, and was repaired"
           description: Check its disk, and that nothing writes to its database past the replicator.
+
+      - alert: QuorumLevelDataSetAside
+        # Every node that is connected with the damaged one reports it. A restart or a failed scrape does not end the alert.
+        expr: group by (job, level_database, node, code) (last_over_time(quorum_level_damage_timestamp_seconds{state="set-aside"}[10m]))
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.node }} has set damaged data aside ({{ $labels.code }})"
+          description: The page of any member has the cause. Check the node's disk, then run "npx quorum-level scrub NODE --acknowledge".
 
       - alert: QuorumLevelReplicasDiffer
         expr: max by (job, level_database) (quorum_level_scrub_disputed_keys) > 0

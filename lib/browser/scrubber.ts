@@ -4,8 +4,16 @@ import type { Scrubber as Full } from '../node/scrub/scrubber.ts'
 
 /** Takes the place of the scrubber: a page checks nothing, and declines the requests of other members. */
 export class Scrubber implements Pick<Full, keyof Full> {
-  readonly stats =
-    { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+  readonly stats = {
+    last: null,
+    checkedAt: null,
+    running: false,
+    repairing: false,
+    overdue: false,
+    repairedKeys: 0,
+    disputedKeys: 0,
+    damage: []
+  }
 
   readonly onMessage: Full['onMessage']
 

@@ -330,7 +330,7 @@ export function removedError (): ReplicatorError {
 
 /** This node cannot belong to the cluster that it has reached. */
 export function reachedError (
-  why: 'hasData' | 'role' | 'schema', role: 'member' | 'witness' | 'observer', isFounder = false
+  why: 'hasData' | 'role' | 'schema', role: 'member' | 'witness' | 'observer', isFounder = false, hasAutopilot = false
 ): ReplicatorError {
   const isWitness = role === 'witness'
   if (why === 'schema') {
@@ -355,8 +355,10 @@ export function reachedError (
   }
   return new ReplicatorError(codes.hasData, isWitness
     ? 'A witness needs an empty database, and this one has data'
-    : 'This node would join a cluster, and its database has data of its own: begin with an empty one, ' +
-      `or ${isFounder ? "leave the option 'founders' out and " : ''}say overwrite: true to have them deleted`)
+    : 'This node would join a cluster, and its database has data of its own: begin with an empty one' +
+      (hasAutopilot
+        ? ''
+        : `, or ${isFounder ? "leave the option 'founders' out and " : ''}say overwrite: true to have them deleted`))
 }
 
 /** A cluster never goes back to an earlier level. */

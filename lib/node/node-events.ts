@@ -3,6 +3,7 @@ import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { View } from '../core/model/view.ts'
 import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import type { LinkEvents } from '../net/links/owner.ts'
+import type { DamageRecord } from '../store/damage.ts'
 
 /** What a node tells its replicator. */
 export interface NodeEvents extends Omit<
@@ -15,6 +16,8 @@ export interface NodeEvents extends Omit<
   onApplied(): void
   /** The program listens for that. */
   hearsChanges(): boolean
+  /** The set-asides of damaged data that this node still reports. */
+  setAsides?(): readonly DamageRecord[]
   /** This node has learned of a newer view. */
   onView(view: View): void
   onSync(progress: Progress): void

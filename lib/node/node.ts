@@ -33,6 +33,7 @@ import type { NodeEvents, NodeLife } from './node-events.ts'
 import { OwnerSession } from './owner-session.ts'
 import type { WritePause } from './readiness.ts'
 import { areEnough, Readiness } from './readiness.ts'
+import { fitRemedy } from './remedy.ts'
 import { Requests } from './requests.ts'
 import { scrubHostOf } from './scrub-host.ts'
 import { Seeding } from './seeding.ts'
@@ -143,6 +144,7 @@ export class Node {
         },
         onInput: input => {
           this.input(input)
+          if (input.type === 'up') this.scrubber.notices?.onUp(input.peer)
         },
         onScrub: (from, message) => { this.scrubber.onMessage(from, message) },
         onOutput: () => {
@@ -276,10 +278,12 @@ export class Node {
       if (this.#isRestarting) this.laterFailures.push(error)
       return
     }
+    fitRemedy(error, this.#settings)
     const passing = this.#life.restart?.(error) ?? null
     this.#failure = passing ?? error
     this.#isRestarting = passing !== null
     if (error.code === codes.corruption) this.#directory?.guard?.markDamaged(error)
+    this.scrubber.notices?.onFailed(error)
     this.#tracer.onFailed(error)
     debug('%s failed: %s', this.standing.label, error.message)
     if (passing === null) this.#events.onFailed(error)

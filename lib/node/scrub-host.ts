@@ -23,6 +23,9 @@ export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Pa
   return {
     ...parts,
     core: () => standing.core,
+    self: () => standing,
+    peers: () => links.traffic.map(({ session }) => session.peer),
+    setAsides: () => events.setAsides?.() ?? [],
     send: (to, message) => { links.sendScrub(to, message) },
     checkTables: options => node.integrity.checkTables(options),
     repair: operations => (standing.disk as Disk).repair(operations),

@@ -16,6 +16,8 @@ export class Trust {
   #inherited: ReplicatorError | null = needsCopyError()
   /** The core of a store that was set aside: what it knows says nothing about the present one. */
   #revoked: Core | null = null
+  /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
+  #wasEmptied = false
 
   /** Why the data may not be served; null if they may. Local reads call this, so an open state allocates nothing. */
   get refusal (): ReplicatorError | null {
@@ -28,6 +30,7 @@ export class Trust {
     if (node.isRestarting || standing.lacksCopy) return needsCopyError()
     if (core === null || core === this.#revoked) return failure ?? this.#inherited
     if (failure?.code === codes.corruption) return failure
+    if (this.#wasEmptied && core.knownView === null) return needsCopyError()
     if (core.isDamaged) return new ReplicatorError(codes.incomplete, `This node cannot be read: ${REPAIRING}`)
     return standing.complete ? null : copyingError()
   }
@@ -51,6 +54,7 @@ export class Trust {
   revoke (): void {
     this.#inherited = needsCopyError()
     this.#revoked = this.#node?.core ?? null
+    this.#wasEmptied = true
   }
 
   /** For a read in several steps. Returns a function that tells whether a scrub has outvoted this node since. */

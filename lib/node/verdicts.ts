@@ -3,6 +3,7 @@ import type { AutopilotEffect } from '../core/model/autopilot.ts'
 import type { Effect } from '../core/model/effects.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Settings } from '../config/options.ts'
+import { damageRemedy } from '../store/store-error.ts'
 import type { Changes } from './changes.ts'
 import { conflictError, deniedError, reachedError, removedError } from './changes.ts'
 import { beginsWithout } from './core-config.ts'
@@ -48,7 +49,7 @@ export class Verdicts {
             codes.diverged,
             `The data of this node differ from those of ${verdict.peer} at position ${verdict.position}, ` +
               'so it has stopped. ' +
-              'Compare digest() on the other members: if these agree, delete the database of this node, and replace it'
+              `Compare digest() on the other members, and go on only if these agree. ${damageRemedy}`
           )
         )
         break
@@ -70,8 +71,10 @@ export class Verdicts {
           this.#host.fail(removedError())
         }
         break
-      case 'refused':
-        this.#host.fail(reachedError(verdict.why, this.#settings.role, beginsWithout(this.#settings)))
+      case 'refused': {
+        const { role, autopilot } = this.#settings
+        this.#host.fail(reachedError(verdict.why, role, beginsWithout(this.#settings), autopilot !== null))
+      }
     }
   }
 }

@@ -353,6 +353,17 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
+   * Ends the warning that this node has set damaged data aside, on all nodes. The data stay where they are. Resolves
+   * with the number of set-asides that it ends.
+   */
+  async acknowledgeDamage (): Promise<number> {
+    await this.#lifecycle.until('node')
+    const count = await this.#workingRunner.autopilot?.acknowledge() ?? 0
+    if (count > 0) this.#runner.node.scrubber.notices?.announce()
+    return count
+  }
+
+  /**
    * Reads, decides and writes, isolated from all other writes: `fn` reads one state of the database, and its writes
    * happen after it has returned, all at once. If other writes have changed what it has read, it runs again. Resolves
    * with what `fn` returns; rejects with what it throws, and then nothing is written. Other errors are those of a

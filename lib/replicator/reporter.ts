@@ -72,6 +72,7 @@ export class Reporter {
       },
       onApplied: () => { if (this.#program.hasListener('change')) this.emit('change') },
       hearsChanges: () => this.#program.hasListener('change'),
+      setAsides: () => this.#host.autopilot()?.setAsides ?? [],
       onSync: (progress) => { this.emit('sync', { ...progress }) },
       ...this.connectionEvents,
       onError: (error) => {

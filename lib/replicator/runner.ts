@@ -1,5 +1,5 @@
 import type { ListenOptions } from 'node:net'
-import { Autopilot } from './autopilot/autopilot.ts'
+import { Autopilot, needsAutopilot } from './autopilot/autopilot.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Interception } from '../database/intercept.ts'
 import { intercept } from '../database/intercept.ts'
@@ -17,6 +17,7 @@ import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
 import { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
+import { fitRemedy } from '../node/remedy.ts'
 import { NodeGate } from './node-gate.ts'
 import { Notices } from './notices.ts'
 import type { Program } from './reporter.ts'
@@ -98,7 +99,7 @@ export class Runner {
       isOpening: () => db.status === 'opening',
       log: text => { this.notices.log(text) }
     })
-    this.autopilot = settings.autopilot === null ? null : this.#makeAutopilot(settings)
+    this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
     this.#settings = this.autopilot?.settings ?? settings
     this.#restarter = internals.restarter?.({
       db,
@@ -234,7 +235,10 @@ export class Runner {
     const run = this.lifecycle.onOpenAttempt()
     const autopilot = run.stopping ? null : this.autopilot
     const open = (): Promise<boolean> => autopilot?.openStore(attempt) ?? attempt().then(() => true)
-    return this.#busy.open(open, () => this.lifecycle.isCloseCalled || run.stopping)
+    return this.#busy.open(open, () => this.lifecycle.isCloseCalled || run.stopping).catch((error: unknown) => {
+      fitRemedy(error, this.#settings)
+      throw error
+    })
   }
 
   #makeLifecycle (): Lifecycle {
@@ -263,6 +267,7 @@ export class Runner {
         this.notices.log(`autopilot: ${event.message}`, isRoutine ? 'info' : 'warn')
         this.reporter.emit('autopilot', event)
       },
+      warn: message => { this.notices.log(`autopilot: ${message}`, 'warn') },
       onError: error => { this.reporter.emitError(error) }
     })
   }

@@ -223,6 +223,18 @@ gauge(
 )
 gauge('scrub_disputed_keys', 'Entries on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
 counter('scrub_repaired_keys_total', 'Entries that were repaired on the node.', ({ scrub }) => scrub.repairedKeys)
+gauge(
+  'damage_timestamp_seconds',
+  'When a node last set damaged data aside, or was stopped by damage; missing once that is acknowledged.',
+  ({ scrub }) => {
+    // The newest of each series: the reports are oldest first.
+    const series = scrub.damage.map(({ id, name, state, code, at }): [string, Value] => {
+      const labels = { node: name || id, state, code }
+      return [JSON.stringify(labels), [labels, at / 1000]]
+    })
+    return [...new Map(series).values()]
+  }
+)
 
 const members = (read: (peer: PeerStats) => number) => ({ members, peers }: ReplicatorStats): Value[] => {
   return peers.filter(({ id }) => members.includes(id)).map(peer => [{ peer: peer.id, name: peer.name }, read(peer)])

@@ -25,8 +25,16 @@ interface ScrubbedNode {
   readonly self: { readonly scrub?: OwnScrub } | null
 }
 
-export const noScrub: ScrubStats =
-  { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0 }
+export const noScrub: ScrubStats = {
+  last: null,
+  checkedAt: null,
+  running: false,
+  repairing: false,
+  overdue: false,
+  repairedKeys: 0,
+  disputedKeys: 0,
+  damage: []
+}
 
 export function describeScrub (
   { last, overdue, repairedKeys, disputedKeys }: ScrubStats, onlyFiles = false

@@ -25,8 +25,9 @@ type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
-  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, scrub: noScrub, slowMembers: [] }
-  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers }
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [] }
+  const scrub = { ...noScrub, ...stats.scrub }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */

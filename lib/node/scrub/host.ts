@@ -4,6 +4,7 @@ import type { Core } from '../../core/core.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { Unconfirmed } from '../../core/model/unconfirmed.ts'
 import type { Settings } from '../../config/options.ts'
+import type { DamageRecord } from '../../store/damage.ts'
 import type { Store } from '../../store/store.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
@@ -23,6 +24,11 @@ export interface ScrubHost {
   readonly settings: Pick<Settings, 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'failureTimeoutMs' | 'readTimeoutMs'>
   /** Null until the node has read its disk. */
   core (): Core | null
+  self (): { readonly id: MemberId, readonly name: string }
+  /** The connected nodes, with the names that they give. */
+  peers (): ReadonlyArray<{ readonly id: MemberId, readonly name: string }>
+  /** The set-asides of damaged data that this node still reports, oldest first. */
+  setAsides (): readonly DamageRecord[]
   send (to: MemberId, message: ScrubMessage): void
   /** Null for a store without tables. Fails the node, and rejects, if a table is damaged. */
   checkTables (options: { signal: AbortSignal, pace: Pace }): Promise<TableCount | null>

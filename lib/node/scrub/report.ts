@@ -1,3 +1,5 @@
+import type { DamageRecord } from '../../store/damage.ts'
+
 export interface ScrubOptions {
   /** Ends the scrub, which then rejects with LEVEL_ABORTED. A repair that has begun goes on. */
   signal?: AbortSignal | undefined
@@ -32,6 +34,15 @@ export interface ScrubbedMember {
   repairedKeys: number
 }
 
+/** Damage in the files of one node. */
+export interface DamageReport extends DamageRecord {
+  /** The node as it is now: one that has set its data aside has a new id. */
+  id: string
+  name: string
+  /** `'stopped'`: it still has the damaged data. `'set-aside'`: it has moved them away, to take a new copy. */
+  state: 'stopped' | 'set-aside'
+}
+
 /** The result of `replicator.scrub()`. */
 export interface ScrubReport extends ScrubSummary {
   /** False if a member that holds data could not be checked, or not repaired. */
@@ -42,6 +53,8 @@ export interface ScrubReport extends ScrubSummary {
   members: ScrubbedMember[]
   /** Up to 100 of the user's keys that are disputed, or were damaged, as they are stored. Disputed keys come first. */
   differingKeys: Uint8Array[]
+  /** As in `stats().scrub`, at the end of this scrub. */
+  damage: DamageReport[]
 }
 
 /** The state of the scrubber of one node. */
@@ -60,4 +73,9 @@ export interface ScrubStats {
   repairedKeys: number
   /** The entries without a majority, as far as they were found by the last complete scrub or since. */
   disputedKeys: number
+  /**
+   * The damage that has stopped this node, a member or a connected node, and their set-asides; oldest first. A
+   * set-aside is listed for 30 days, also after restarts, or until `acknowledgeDamage()` is called on its node.
+   */
+  damage: DamageReport[]
 }

@@ -14,6 +14,7 @@ import type { ConfirmOptions } from './compared-reader.ts'
 import { ComparedReader } from './compared-reader.ts'
 import { Comparer, STEP_BYTES } from './comparer.ts'
 import { Confirmer } from './confirmer.ts'
+import { DamageNotices } from './damage-notices.ts'
 import { checkExpiryIndex } from './expiry-index.ts'
 import type { Pace, ScrubHost, TableCount } from './host.ts'
 import { Jobs } from './jobs.ts'
@@ -23,7 +24,7 @@ import type { PassOptions, PassResult } from './passes.ts'
 import { ALL_DATA, noMajorityError, Passes } from './passes.ts'
 import type { Instant } from './progress.ts'
 import { Progress } from './progress.ts'
-import type { ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
+import type { DamageReport, ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
 import { Responder } from './responder.ts'
 
 /** The first scrub begins this long after the start, when the node has usually found its cluster. */
@@ -54,6 +55,8 @@ const noFindings: Findings = { keys: 0, bytes: 0, damagedKeys: 0, repairedKeys: 
 
 /** Decides when this node checks its tables and compares its data, and keeps the results. See `spec/scrub.md`. */
 export class Scrubber {
+  /** Absent in a browser. */
+  readonly notices?: DamageNotices
   readonly #host: ScrubHost
   readonly #jobs: Jobs
   readonly #calls: Calls
@@ -75,6 +78,7 @@ export class Scrubber {
 
   constructor (host: ScrubHost) {
     this.#host = host
+    this.notices = new DamageNotices(host)
     const jobs = this.#jobs = new Jobs(host)
     const calls = this.#calls = new Calls(host, jobs.signal)
     const journal = this.#journal = new Journal(host)
@@ -128,6 +132,7 @@ export class Scrubber {
 
   onMessage (from: MemberId, message: ScrubMessage): void {
     if (this.#jobs.signal.aborted) return
+    this.notices?.onMessage(from, message)
     if (message.type === 'compared' || message.type === 'checked') this.#calls.onAnswer(from, message)
     else if (message.type !== 'scrubbed') this.#responder.onRequest(from, message, this.#passes.members.includes(from))
     else if (this.#passes.members.includes(from)) this.#onCompared(message.tookMs, message.findings)
@@ -143,7 +148,8 @@ export class Scrubber {
       repairing: this.#host.isDamaged(),
       overdue: Math.max(tablesAgeMs, comparisonAgeMs) > 2 * this.#host.settings.scrubIntervalMs,
       repairedKeys: this.#passes.repairedKeys,
-      disputedKeys: this.#passes.disputedKeys
+      disputedKeys: this.#passes.disputedKeys,
+      damage: this.notices?.reports ?? []
     }
   }
 
@@ -177,13 +183,15 @@ export class Scrubber {
         damagedKeys: tally.damaged.get(id) ?? 0,
         repairedKeys: tally.repaired.get(id) ?? 0
       }))
-      const why = whyIncomplete(this.#host.core(), members)
+      const { damage } = this.stats
+      const why = whyIncomplete(this.#host.core(), members, damage)
       return {
         complete: why === '',
         why,
         ...summaryOf(tables, { at, startedAt, endedAt: env.wall(), result: tally.findings }),
         members,
-        differingKeys: tally.differingKeys
+        differingKeys: tally.differingKeys,
+        damage
       }
     })
   }
@@ -386,7 +394,7 @@ export class Scrubber {
   #pause (ms: number, signal: AbortSignal): Promise<void> { return sleep(this.#jobs.timers, ms, signal) }
 }
 
-function whyIncomplete (core: Core | null, members: readonly ScrubbedMember[]): string {
+function whyIncomplete (core: Core | null, members: readonly ScrubbedMember[], damage: readonly DamageReport[]): string {
   const view = core?.knownView ?? null
   if (core === null || view === null || !(core.observes || view.members.includes(core.self))) {
     return 'this node is in no cluster yet'
@@ -397,6 +405,8 @@ function whyIncomplete (core: Core | null, members: readonly ScrubbedMember[]): 
   }
   return members.flatMap(({ id, name, compared, tables, damagedKeys, repairedKeys }) => {
     const label = name || id
+    const stop = damage.find(report => report.id === id && report.state === 'stopped')
+    if (stop !== undefined) return `${label} was not compared, since its data are damaged (${stop.cause})`
     if (damagedKeys > repairedKeys) return `${label} was not repaired`
     return !compared ? `${label} was not compared` : tables === null ? `${label} has not checked its tables` : []
   }).join(', ')

@@ -19,12 +19,15 @@ import type { Node } from '../../node/node.ts'
 import type { Trust } from '../../node/trust.ts'
 import type { Settings } from '../../config/options.ts'
 import type { AutopilotStats } from '../stats.ts'
+import type { DamageRecord } from '../../store/damage.ts'
+import { damageIn } from '../../store/damage.ts'
 import { neglectError, storeError } from '../../store/store-error.ts'
 import { DirectoryVolume } from './directory-volume.ts'
 import { MemoryVolume } from './memory-volume.ts'
 import { Probe } from './probe.ts'
 import type { RejoinVerdict } from './rejoin-rules.ts'
-import { decideRejoin, kindOf } from './rejoin-rules.ts'
+import { decideRejoin, isFullDisk, kindOf } from './rejoin-rules.ts'
+import { emptyState, reportedSetAsides, withSetAside } from './set-aside-records.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** How often a node that has stopped looks at what its probe has heard. */
@@ -44,7 +47,17 @@ export interface AutopilotHost {
   /** Resolves when no file of the node's directory is being written. */
   directorySettled (): Promise<void> | undefined
   onAction (event: AutopilotEvent): void
+  warn (message: string): void
   onError (error: Error): void
+}
+
+/** Why a node is restarted: to set its data aside, or to delete removed data for their room. */
+type Cure = AsideKind | 'full'
+
+/** An observer has no option `autopilot`, but sets a damaged LevelDB aside in the same way. */
+export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Internals): boolean {
+  return settings.autopilot !== null ||
+    (settings.role === 'observer' && internals.volume === undefined && locationOf(db) !== null)
 }
 
 /**
@@ -54,7 +67,8 @@ export interface AutopilotHost {
 export class Autopilot implements Restarter {
   /** For each node. They follow what is remembered: a node that has known a cluster joins that, and founds none. */
   readonly settings: Settings
-  readonly #options: AutopilotConfig
+  /** Null on an observer, which has no files of autopilot until it first finds damage. */
+  readonly #options: AutopilotConfig | null
   readonly #host: AutopilotHost
   readonly #volume: Volume
   readonly #actions: Record<AutopilotAction, number> =
@@ -71,32 +85,50 @@ export class Autopilot implements Restarter {
   #damage: unknown = null
   #restarting: Promise<void> = Promise.resolve()
   #isReleasing = false
+  /** A node of this replicator has been a ready member. */
+  #wasMember = false
   #describeWait: () => string = () => ''
 
   /** Before the database is intercepted. Throws LEVEL_NOT_SUPPORTED for a database whose data cannot be set aside. */
   constructor (settings: Settings, host: AutopilotHost) {
-    const options = this.#options = settings.autopilot as AutopilotConfig
+    const options = this.#options = settings.autopilot
     this.#host = host
     this.#volume = host.internals.volume ?? volumeOf(host.db)
     this.#guard = new StoreGuard(host.db, () => host.interception().isDetached)
     this.#waiting = new HeldCalls(host.env, settings)
     const state = (): AutopilotState | null => this.#state
-    this.settings = {
-      ...settings,
-      get cluster () { return settings.cluster || (state()?.cluster ?? '') },
-      get mayFound () { return settings.mayFound && state() === null },
-      get autopilot () { return { ...options, expulsions: state()?.expulsions ?? [] } }
-    }
+    this.settings = options === null
+      ? settings
+      : {
+          ...settings,
+          get cluster () { return settings.cluster || (state()?.cluster ?? '') },
+          get mayFound () { return settings.mayFound && state() === null },
+          get autopilot () { return { ...options, expulsions: state()?.expulsions ?? [] } }
+        }
   }
 
   /** What this node waits for, for people; empty if autopilot has nothing to add to what the node says. */
   waitingFor (node: Node): string {
     if (node.isRestarting) return this.#describeWait()
-    if (this.#state === null || node.core?.knownView !== null) return ''
+    if (this.#options === null || this.#state === null || node.core?.knownView !== null) return ''
     return `${node.waitingFor}. This node has known a cluster, and founds none until its whole directory is deleted`
   }
 
-  get stats (): AutopilotStats {
+  get setAsides (): DamageRecord[] { return reportedSetAsides(this.#state, this.#host.env.wall()) }
+
+  /** Ends the reports of all set-asides so far, durably. Resolves with their number. */
+  async acknowledge (): Promise<number> {
+    const { setAsides } = this
+    if (this.#state === null || setAsides.length === 0) return 0
+    await this.#save({ ...this.#state, setAsides: undefined }).catch((error: unknown) => {
+      this.#state &&= { ...this.#state, setAsides }
+      throw neglectError("Autopilot's state could not be stored", error)
+    })
+    return setAsides.length
+  }
+
+  get stats (): AutopilotStats | null {
+    if (this.#options === null) return null
     return { members: this.#options.members, deadAfterMs: this.#options.deadAfterMs, actions: { ...this.#actions } }
   }
 
@@ -106,14 +138,13 @@ export class Autopilot implements Restarter {
 
   /** Opens the storage. Resolves with false if it is damaged, and stays closed until its files are set aside. */
   async openStore (open: () => Promise<void>): Promise<boolean> {
-    await this.#load()
-    const kind = await this.#volume.interrupted()
-    if (kind !== null) await this.#setAside(kind)
+    const kind = await this.#interrupted()
+    if (kind !== null) this.#reportSetAside(kind, await this.#setAside(kind), null)
     try {
       await open()
       return true
     } catch (error) {
-      if (kindOf(error) !== 'damaged' || !this.#state?.cluster) throw error
+      if (this.#cureFor(error) === null) throw error
       this.#damage = error
       return false
     }
@@ -127,9 +158,8 @@ export class Autopilot implements Restarter {
     }
     // The database may have been opened before it was wrapped.
     try {
-      await this.#load()
-      const kind = await this.#volume.interrupted()
-      if (kind !== null) await this.#replaceStore(kind)
+      const kind = await this.#interrupted()
+      if (kind !== null) this.#reportSetAside(kind, await this.#whileDetached(() => this.#setAside(kind)), null)
     } catch (error) {
       throw storeError("Autopilot's files could not be read", error)
     }
@@ -137,21 +167,24 @@ export class Autopilot implements Restarter {
 
   restart (run: Run, error: ReplicatorError): ReplicatorError | null {
     const { node } = run
-    const kind = kindOf(error)
     this.remember(node)
-    const state = this.#state
-    if (kind === null || !state?.cluster || state.expulsions.some(({ id }) => id === state.id)) return null
+    const kind = this.#cureFor(error)
+    const { isOpenedHere, isDetached, store } = this.#host.interception()
+    const cannotReopen = this.#options === null && !isDetached && (!isOpenedHere || store.isShared === true)
+    if (kind === null || cannotReopen) {
+      this.#nameDamagedData(error)
+      return null
+    }
     // If the restart fails, its error takes the place of this one.
     if (error.code === codes.corruption) this.#host.trust.revoke()
     this.#describeWait = () => 'autopilot is restarting this node'
     this.#restarting = this.#restart(run, kind, error)
       .catch(async (cause: unknown) => {
         await run.network.close()
-        node.failForGood(cause === error ? error : storeError(FAILED, cause))
+        node.failForGood(this.#nameDamagedData(cause === error ? error : storeError(FAILED, cause)))
       })
       .finally(() => { this.#waiting.check() })
-    const why = kind === 'removed' ? 'it was removed from its cluster' : 'its data are damaged'
-    const message = `Autopilot is restarting this node, because ${why}: try again, or use another node`
+    const message = `Autopilot is restarting this node, because ${reasons[kind]}: try again, or use another node`
     return new ReplicatorError(codes.unreachable, message, { cause: error })
   }
 
@@ -168,7 +201,9 @@ export class Autopilot implements Restarter {
   }
 
   /** The replicator's records are being purged: the database is to be a new one. */
-  async forget (): Promise<void> { await this.#volume.writeState(null) }
+  async forget (): Promise<void> {
+    if (await this.#isInUse()) await this.#volume.writeState(null)
+  }
 
   hold (run: Run, isWrite: boolean): Promise<void> {
     return this.#waiting.hold(run, isWrite, () => this.#describeWait())
@@ -177,11 +212,12 @@ export class Autopilot implements Restarter {
   /** Stores what this node knows of its cluster, if that is new. */
   remember (node: Node): void {
     const { knownView, autopilot } = node.core ?? {}
-    if (knownView == null) return
+    if (knownView == null || this.#options === null) return
+    this.#wasMember ||= node.ready
     this.#save({
+      ...this.#state ?? emptyState,
       cluster: knownView.cluster,
       id: node.id,
-      repairedAt: this.#state?.repairedAt ?? null,
       expulsions: autopilot?.expulsions ?? []
     }).catch((error: unknown) => { this.#host.onError(neglectError("Autopilot's state could not be stored", error)) })
   }
@@ -197,6 +233,32 @@ export class Autopilot implements Restarter {
       wait: node.core?.autopilot?.waitingFor ?? ''
     }
     this.#report({ action, member: { ...member }, message: messages[action] })
+  }
+
+  async #isInUse (): Promise<boolean> {
+    return this.#options !== null || (await this.#volume.isInUse?.() ?? true)
+  }
+
+  async #interrupted (): Promise<AsideKind | null> {
+    if (!await this.#isInUse()) return null
+    await this.#load()
+    return await this.#volume.interrupted()
+  }
+
+  /** Null if this failure is left to a person. */
+  #cureFor (error: unknown): Cure | null {
+    // An observer with a stale identity may share its database with a process that still runs.
+    if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
+    const state = this.#state
+    if (state === null || state.expulsions.some(({ id }) => id === state.id)) return null
+    return kindOf(error) ?? (isFullDisk(error) && this.#volume.kept?.('removed') != null ? 'full' : null)
+  }
+
+  /** Damaged data are evidence, so only a person deletes them for their room. */
+  #nameDamagedData (error: ReplicatorError): ReplicatorError {
+    const path = isFullDisk(error) ? this.#volume.kept?.('damaged') : null
+    if (path != null) error.message += `. The damaged data in ${path} take room: move them elsewhere, or delete them`
+    return error
   }
 
   #load (): Promise<void> {
@@ -220,32 +282,42 @@ export class Autopilot implements Restarter {
   }
 
   /** Rejects with `error` if the node is to stay out. */
-  async #restart (run: Run, kind: AsideKind, error: ReplicatorError): Promise<void> {
+  async #restart (run: Run, kind: Cure, error: ReplicatorError): Promise<void> {
     // The node ends when its failure has been reported.
     await nextTurnOf(this.#host.env)
     await run.node.ended()
+    if (this.#options === null) {
+      await this.#outlastShortage(() => this.#load())
+      // An observer may have followed another cluster since it last stored one.
+      const cluster = run.node.core?.knownView?.cluster ?? this.settings.cluster
+      this.#state = { ...this.#state ?? emptyState, cluster, id: run.node.id }
+    }
     const verdict = await this.#awaitVerdict(run, kind, error)
     if (verdict === 'expelled') throw error
     if (verdict === null) return
-    const state = this.#state as AutopilotState
-    // Durable first: a node without data must not found a cluster.
-    await this.#save(state, true)
-    const path = await this.#replaceStore(kind)
-    if (kind === 'damaged') await this.#save({ ...state, repairedAt: this.#host.env.wall() })
-    const why = kind === 'damaged' ? `its data are damaged (${error.code})` : 'it was removed from its cluster'
-    const where = path === null ? 'deleted' : `kept in ${path}`
-    this.#report({
-      action: 'set-aside',
-      member: { id: state.id, name: this.settings.name },
-      message: `this node joins again with a new copy, because ${why}; its old data are ${where}`,
-      error,
-      ...path === null ? {} : { path }
-    })
+    if (kind === 'full') await this.#whileDetached(() => this.#deleteRemoved())
+    else await this.#replaceData(kind, error)
     if (await run.replaceNetwork()) run.replaceNode()
   }
 
+  async #replaceData (kind: AsideKind, error: ReplicatorError): Promise<void> {
+    // Durable first: a node without data must not found a cluster, and a start that finishes the move needs its cause.
+    await this.#save({ ...this.#state as AutopilotState, pending: damageIn(error) ?? undefined }, true)
+    const path = await this.#whileDetached(() => this.#setAside(kind))
+    const needsRoom =
+      kind === 'removed' && await this.#outlastShortage(async () => this.#volume.hasRoomForCopy?.()) === false
+    if (needsRoom) await this.#outlastShortage(() => this.#deleteRemoved())
+    this.#reportSetAside(kind, needsRoom ? null : path, error)
+  }
+
+  /** Only after a majority has been seen to work without this node. */
+  async #deleteRemoved (): Promise<void> {
+    await this.#volume.deleteRemoved?.()
+    this.#host.warn('the data in autopilot/removed were deleted, since the disk has no room for two copies')
+  }
+
   /** Resolves with null if the run stops first. */
-  async #awaitVerdict (run: Run, kind: AsideKind, error: ReplicatorError): Promise<'set-aside' | 'expelled' | null> {
+  async #awaitVerdict (run: Run, kind: Cure, error: ReplicatorError): Promise<'set-aside' | 'expelled' | null> {
     if (!await run.replaceNetwork()) return null
     const { settings, settings: { name } } = this
     const { env, internals: { resolver }, addedPeers } = this.#host
@@ -255,15 +327,18 @@ export class Autopilot implements Restarter {
     const { statuses, expulsions } = probe
     let [last, since, isReported]: [RejoinVerdict | null, number, boolean] = [null, 0, false]
     let hadSuccessor = false
+    const isObserver = this.#options === null
+    const wasMember = this.#wasMember
+    const facts = { kind, name, state, statuses, expulsions, isObserver, isStale: isStale(error), wasMember }
+    const deadAfterMs = this.#options?.deadAfterMs ?? Infinity
     try {
       while (!run.stopping) {
-        const successorAway = last === 'successor-away' ? (env.now() - since) / this.#options.deadAfterMs : 0
+        const successorAway = last === 'successor-away' ? (env.now() - since) / deadAfterMs : 0
         hadSuccessor ||= last === 'successor' && env.now() - since > 2 * settings.failureTimeoutMs
-        const verdict =
-          decideRejoin({ kind, name, state, statuses, expulsions, successorAway, hadSuccessor, wall: env.wall() })
+        const verdict = decideRejoin({ ...facts, successorAway, hadSuccessor, wall: env.wall() })
         if (verdict === 'set-aside' || verdict === 'expelled') return verdict
         if (verdict !== last) [last, since, isReported] = [verdict, env.now(), false]
-        this.#describeWait = () => describeWait(verdict, error, probe.missing)
+        this.#describeWait = () => describeWait(verdict, error, probe.missing, isObserver)
         if (!isReported && env.now() - since >= PATIENCE_MS) {
           isReported = true
           this.#report({ action: 'wait', member: { id: state.id, name }, message: this.#describeWait(), error })
@@ -276,19 +351,36 @@ export class Autopilot implements Restarter {
     }
   }
 
-  async #replaceStore (kind: AsideKind): Promise<string | null> {
+  /** Closes the storage, does `work`, and opens the storage again. */
+  async #whileDetached<Result> (work: () => Promise<Result>): Promise<Result> {
     const interception = this.#host.interception()
     if (!interception.isDetached) await this.#outlastShortage(async () => { await this.#volume.assertClosable?.() })
     await interception.detach(() => this.#guard.closeResources())
     await this.#host.directorySettled()
-    const path = await this.#outlastShortage(() => this.#setAside(kind))
+    const result = await this.#outlastShortage(work)
     await this.#outlastShortage(() => interception.attach())
-    return path
+    return result
   }
 
   #setAside (kind: AsideKind): Promise<string | null> {
     this.#host.trust.revoke()
-    return this.#volume.setAside(kind)
+    return this.#volume.setAside(kind, async () => {
+      if (kind === 'damaged') await this.#save(withSetAside(this.#state ?? emptyState, this.#host.env.wall()), true)
+    })
+  }
+
+  /** `error`: null if an earlier start began the move. */
+  #reportSetAside (kind: AsideKind, path: string | null, error: ReplicatorError | null): void {
+    const record = kind === 'damaged' ? this.#state?.setAsides?.at(-1) : undefined
+    const why = `${reasons[kind]}${record === undefined ? '' : ` (${record.code}: ${record.cause})`}`
+    const where = path === null ? 'deleted' : `kept in ${path}`
+    this.#report({
+      action: 'set-aside',
+      member: { id: this.#state?.id ?? '', name: this.settings.name },
+      message: `this node joins again with a new copy, because ${why}; its old data are ${where}`,
+      ...error === null ? {} : { error },
+      ...path === null ? {} : { path }
+    })
   }
 
   /** Repeats a step that fails for a shortage, until the database closes. */
@@ -305,26 +397,39 @@ export class Autopilot implements Restarter {
 
 const FAILED = 'Autopilot could not set the data of this node aside'
 
-function describeWait (verdict: RejoinVerdict, error: ReplicatorError, missing: readonly string[]): string {
+const reasons: Readonly<Record<Cure, string>> =
+  { damaged: 'its data are damaged', removed: 'it was removed from its cluster', full: 'its disk is full' }
+
+const isStale = (error: unknown): boolean => damageIn(error)?.code === codes.staleIdentity
+
+function describeWait (
+  verdict: RejoinVerdict, error: ReplicatorError, missing: readonly string[], isObserver: boolean
+): string {
   const stopped = `this node has stopped (${error.code}), and keeps its data`
   if (verdict === 'too-soon') return `${stopped} until an hour after the last damage: check its disk`
   if (verdict !== 'no-majority') {
     return `${stopped}: another node has taken its name, and has not been away for deadAfterMs`
   }
   const unreached = missing.length === 0 ? '' : ` (not connected: ${missing.join(', ')})`
-  return `${stopped} until a majority of its cluster works without them${unreached}`
+  const until = isObserver ? 'a live member answers' : 'a majority of its cluster works without them'
+  return `${stopped} until ${until}${unreached}`
+}
+
+/** Null unless it is a whole LevelDB. */
+function locationOf (db: AnyLevel): string | null {
+  const { location } = db as { readonly location?: unknown }
+  const isLevelDb = privateApi(db).parent == null && db.supports.additionalMethods['compactRange'] === true
+  return isLevelDb && typeof location === 'string' ? location : null
 }
 
 function volumeOf (db: AnyLevel): Volume {
-  const { location } = db as { readonly location?: unknown }
   const level = privateApi(db)
   if (level.parent == null && !db.supports.permanence) {
     const clear = level._clear.bind(level)
     return new MemoryVolume(() => clear({ reverse: false, limit: -1, keyEncoding: 'view' } as never))
   }
-  if (level.parent == null && typeof location === 'string' && db.supports.additionalMethods['compactRange'] === true) {
-    return new DirectoryVolume(db, location)
-  }
+  const location = locationOf(db)
+  if (location !== null) return new DirectoryVolume(db, location)
   throw new ReplicatorError(
     codes.notSupported,
     "The option 'autopilot' needs a whole database, in a directory (classic-level) or in memory: " +

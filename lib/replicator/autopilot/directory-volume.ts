@@ -5,6 +5,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { isShortage } from '../../base/shortage.ts'
 import { EXPULSIONS_MAX } from '../../core/model/autopilot.ts'
+import { readCause, readRecords } from '../../store/damage.ts'
 import { GUARD_FILES } from '../../store/leveldb/guard.ts'
 import { restoreInfoLog } from '../../store/leveldb/lock.ts'
 import { parseName } from '../../store/segment.ts'
@@ -15,10 +16,12 @@ import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 const STORE_FILE = /^(CURRENT|IDENTITY|LOG(\.old)?|(MANIFEST|OPTIONS)-\d+|\d+\.(log|ldb|sst|dbtmp))$/
 /** The directory of the replicator's log. It may be a link or a mount point, so only the node's files move. */
 const LOG_DIRECTORY = 'quorum-level'
-const ID = /^[0-9a-f]{32}$/
+/** Empty where a node could not read it from its damaged store. */
+const ID = /^([0-9a-f]{32})?$/
 
 type StoreClass = new (location: string, options?: object) => AnyLevel
 
+const isStoreFile = (name: string): boolean => STORE_FILE.test(name) || name === 'LOCK'
 const isNodeFile = (name: string): boolean => parseName(name) !== null || GUARD_FILES.includes(name)
 
 /** The directory of a LevelDB. Autopilot's files are in a subdirectory, since it may be a mount point. */
@@ -36,6 +39,10 @@ export class DirectoryVolume implements Volume {
     this.#given = location
     this.#own = path.join(this.#location, 'autopilot')
     this.#Store = storeClassOf(db)
+  }
+
+  async isInUse (): Promise<boolean> {
+    return await unless(['ENOENT', 'ENOTDIR'], fs.promises.stat(path.join(this.#own, 'lock'))) !== undefined
   }
 
   async lock (): Promise<void> {
@@ -88,19 +95,54 @@ export class DirectoryVolume implements Volume {
   }
 
   /** Can be repeated after a crash at any point: the partial directory is there until all files are in it. */
-  async setAside (kind: AsideKind): Promise<string> {
+  async setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string> {
     const user = await this.#probe()
     if (user !== null) throw user === 'shared' ? sharedError() : user
     const [partial, whole] = [path.join(this.#own, `${kind}.partial`), path.join(this.#own, kind)]
     await makeDirectory(path.join(partial, LOG_DIRECTORY))
+    await onBegun()
     // CURRENT goes last: LevelDB deletes the tables of a directory without it.
     await moveFiles(this.#location, partial, name => STORE_FILE.test(name) && name !== 'CURRENT')
     await moveFiles(path.join(this.#location, LOG_DIRECTORY), path.join(partial, LOG_DIRECTORY), isNodeFile)
     await moveFiles(this.#location, partial, name => name === 'CURRENT')
-    await dropOlder(whole, partial, name => STORE_FILE.test(name) || name === 'LOCK')
+    await dropOlder(whole, partial, isStoreFile)
     // No shortage may come after the rename: a repetition would replace the data by an empty set-aside.
     await syncDirectory(this.#own, () => untilFree(() => fs.promises.rename(partial, whole)))
     return whole
+  }
+
+  kept (kind: AsideKind): string | null {
+    const directory = path.join(this.#own, kind)
+    try {
+      return fs.lstatSync(directory).isDirectory() && fs.readdirSync(directory).some(isStoreFile) ? directory : null
+    } catch {
+      // What cannot be listed can neither be named with certainty, nor deleted.
+      return null
+    }
+  }
+
+  async hasRoomForCopy (): Promise<boolean> {
+    const files = await this.#removedFiles()
+    const sizes = await Promise.all(files.map(async file => (await fs.promises.lstat(file)).size))
+    const disk = await unless(['ENOSYS', 'ENOTSUP'], fs.promises.statfs(this.#location))
+    // Some network file systems report no size.
+    if (disk === undefined || disk.blocks === 0) return true
+    return disk.bavail * disk.bsize >= sizes.reduce((sum, size) => sum + size, 0)
+  }
+
+  async deleteRemoved (): Promise<void> {
+    for (const file of await this.#removedFiles()) await untilFree(() => fs.promises.unlink(file))
+    const removed = path.join(this.#own, 'removed')
+    for (const directory of [path.join(removed, LOG_DIRECTORY), removed]) {
+      await unless(['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST'], fs.promises.rmdir(directory))
+    }
+  }
+
+  /** LevelDB's files come last, so that `kept()` still finds data whose deletion was interrupted. */
+  async #removedFiles (): Promise<string[]> {
+    const removed = path.join(this.#own, 'removed')
+    const files = await filesIn(removed, isStoreFile)
+    return files.length === 0 ? [] : [...await filesIn(path.join(removed, LOG_DIRECTORY), isNodeFile), ...files]
   }
 
   get #stateFile (): string { return path.join(this.#own, 'state.json') }
@@ -137,6 +179,15 @@ function storeClassOf (db: AnyLevel): StoreClass {
   let prototype = Object.getPrototypeOf(db) as object
   while (Object.getPrototypeOf(prototype) !== AbstractLevel.prototype) prototype = Object.getPrototypeOf(prototype)
   return prototype.constructor as StoreClass
+}
+
+/** None if the directory is missing, or is a link. */
+async function filesIn (directory: string, isWanted: (name: string) => boolean): Promise<string[]> {
+  if ((await unless(['ENOENT'], fs.promises.lstat(directory)))?.isDirectory() !== true) return []
+  const entries = await fs.promises.readdir(directory, { withFileTypes: true })
+  return entries
+    .filter(entry => !entry.isDirectory() && isWanted(entry.name))
+    .map(({ name }) => path.join(directory, name))
 }
 
 async function moveFiles (from: string, to: string, isWanted: (name: string) => boolean): Promise<void> {
@@ -181,11 +232,12 @@ function sharedError (): ReplicatorError {
 function parseState (text: string): AutopilotState {
   const unknown: AutopilotState = { cluster: '', id: '', repairedAt: null, expulsions: [] }
   try {
-    const { cluster, id, repairedAt, expulsions } = JSON.parse(text) as AutopilotState
+    const { cluster, id, repairedAt, expulsions, setAsides, pending } = JSON.parse(text) as AutopilotState
     const isValid = ID.test(cluster) && ID.test(id) && (repairedAt === null || Number.isFinite(repairedAt)) &&
       expulsions.length <= EXPULSIONS_MAX &&
       expulsions.every(({ id, epoch }) => ID.test(id) && Number.isSafeInteger(epoch) && epoch >= 0)
-    return isValid ? { cluster, id, repairedAt, expulsions } : unknown
+    const damage = { setAsides: setAsides && readRecords(setAsides), pending: readCause(pending) ?? undefined }
+    return isValid ? { cluster, id, repairedAt, expulsions, ...damage } : unknown
   } catch {
     return unknown
   }

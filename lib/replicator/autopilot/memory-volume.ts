@@ -1,4 +1,4 @@
-import type { AutopilotState, Volume } from './volume.ts'
+import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** For a database that ends with its process. Data that are set aside are deleted. */
 export class MemoryVolume implements Volume {
@@ -19,7 +19,8 @@ export class MemoryVolume implements Volume {
 
   async interrupted (): Promise<null> { return null }
 
-  async setAside (): Promise<null> {
+  async setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<null> {
+    await onBegun()
     await this.#clear()
     return null
   }

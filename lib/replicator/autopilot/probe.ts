@@ -15,7 +15,7 @@ export interface ProbeOptions {
   readonly settings: Settings
   readonly env: Environment
   readonly resolver: Resolver | undefined
-  /** Only nodes of this cluster, or of an heir, are heard. */
+  /** Only nodes of this cluster, or of an heir, are heard; empty: of any. */
   readonly cluster: string
   readonly peers: readonly Address[]
 }
@@ -31,8 +31,9 @@ export class Probe {
 
   constructor ({ network, settings, env, resolver, cluster, peers }: ProbeOptions) {
     const [id, nonce] = [toHex(env.randomBytes(16)), toHex(env.randomBytes(nonceBytes))]
+    const isObserver = settings.role === 'observer'
     const owner =
-      { id, start: 1, history: [nonce], name: settings.name, cluster, knownView: null, isObserver: false, floor: 1 }
+      { id, start: 1, history: [nonce], name: settings.name, cluster, knownView: null, isObserver, floor: 1 }
     // Errors of connections show in `missing`.
     const ignore = (): void => {}
     this.#links = new Links(network, settings, env, resolver, owner, {

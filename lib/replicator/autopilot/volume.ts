@@ -1,4 +1,5 @@
 import type { Expulsion } from '../../core/model/autopilot.ts'
+import type { DamageCause, DamageRecord } from '../../store/damage.ts'
 
 /** Why data are set aside. The newest copy of each kind is kept. */
 export type AsideKind = 'damaged' | 'removed'
@@ -12,10 +13,16 @@ export interface AutopilotState {
   /** When it last set damaged data aside, in milliseconds since 1970; null: never. */
   readonly repairedAt: number | null
   readonly expulsions: readonly Expulsion[]
+  /** The set-asides of damaged data that nobody has acknowledged, oldest first. */
+  readonly setAsides?: readonly DamageRecord[] | undefined
+  /** The cause of a set-aside that is about to begin. */
+  readonly pending?: DamageCause | undefined
 }
 
 /** The place of a database, as autopilot needs it. */
 export interface Volume {
+  /** Whether autopilot has any files here. Default: it has. */
+  isInUse? (): Promise<boolean>
   /** Keeps other processes out, also while the store is closed. Rejects with LEVEL_LOCKED. Idempotent. */
   lock (): Promise<void>
   unlock (): Promise<void>
@@ -27,6 +34,15 @@ export interface Volume {
   interrupted (): Promise<AsideKind | null>
   /** While the store is open: rejects if others may share it, so that closing it is not safe. */
   assertClosable? (): Promise<void>
-  /** While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. */
-  setAside (kind: AsideKind): Promise<string | null>
+  /**
+   * While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. Awaits
+   * `onBegun` at a time when a crash would leave it `interrupted()`.
+   */
+  setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string | null>
+  /** Where data of this kind are kept; null if none are. */
+  kept? (kind: AsideKind): string | null
+  /** Whether the free space would hold the removed data once more. */
+  hasRoomForCopy? (): Promise<boolean>
+  /** Deletes the removed data. Damaged data are never deleted for room. */
+  deleteRemoved? (): Promise<void>
 }

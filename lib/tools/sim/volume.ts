@@ -29,9 +29,10 @@ export class SimVolume implements Volume {
 
   async interrupted (): Promise<AsideKind | null> { return this.#disk.autopilot.moving ?? null }
 
-  async setAside (kind: AsideKind): Promise<string> {
+  async setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string> {
     const disk = this.#disk
     disk.autopilot = { ...disk.autopilot, moving: kind }
+    await onBegun()
     await sleep(this.#process, STEP_MS)
     const { store, files, autopilot } = disk.image()
     disk.replace({ store: [], files: [], autopilot: { ...autopilot, moving: null, [kind]: { store, files } } })

@@ -53,7 +53,7 @@ test('a member that is put back to an old image fails, for good', { timeout }, a
   await again.replicator.close()
 
   const restored = third(t, board, image)
-  t.match(await failure(restored.replicator), /^LEVEL_STALE_IDENTITY: .*delete its database/)
+  t.match(await failure(restored.replicator), /^LEVEL_STALE_IDENTITY: .*Delete the database of this node/)
   t.equal((await rejection(restored.db.put('x', '1')))?.code, 'LEVEL_STALE_IDENTITY')
   t.equal((await rejection(restored.db.get('a')))?.code, 'LEVEL_STALE_IDENTITY')
   await a.db.put('b', '2')

@@ -54,6 +54,11 @@ export const scrub: Route = ({ replicator }, request) => {
   }
 }
 
+export const acknowledge: Route = ({ replicator }, request) => {
+  object({})(request, 'request')
+  return { change: {}, run: async () => ({ acknowledged: await replicator.acknowledgeDamage() }) }
+}
+
 export const overwritten: Route = ({ kernel }, request) => {
   object({})(request, 'request')
   return {

@@ -98,6 +98,7 @@ export interface Replies {
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
+  acknowledge: [line: never, end: { acknowledged: number }]
   overwritten: [
     line: { at: number, kind: 'value' | 'expiry' | 'hidden', key: Bytes, value: Bytes },
     end: { dropped: number, unreadable: number }
@@ -106,7 +107,8 @@ export interface Replies {
 
 export type RouteName = keyof Replies
 
-export const changingRoutes: ReadonlySet<RouteName> = new Set(['put', 'del', 'clear', 'remove', 'recover'])
+export const changingRoutes: ReadonlySet<RouteName> =
+  new Set(['put', 'del', 'clear', 'remove', 'recover', 'acknowledge'])
 
 export function bytesOf (json: Bytes): Buffer {
   return typeof json === 'string' ? Buffer.from(json) : Buffer.from(json.base64, 'base64')

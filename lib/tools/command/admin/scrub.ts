@@ -1,4 +1,5 @@
 import type { Replies } from '../../../add-ons/monitor/admin/protocol.ts'
+import { describeDamage } from '../../../add-ons/monitor/damage.ts'
 import { counted, duration, size } from '../../../add-ons/monitor/format.ts'
 import { command } from '../command.ts'
 import type { Output } from '../output.ts'
@@ -16,16 +17,19 @@ export const scrub = command({
   words: 'NODE',
   options: {
     overwritten: { what: 'run no scrub, but show the entries that repairs have overwritten on this node' },
+    acknowledge: { what: 'run no scrub, but end the warning that this node has set damaged data aside' },
     ...tokenOption
   },
   examples: [
     ['scrub db1:9000', 'after trouble with a disk'],
     ['scrub db1:9000 --json | jq .repairedKeys', 'for a script'],
-    ['scrub db2:9000 --overwritten', 'what db2 had before it was repaired']
+    ['scrub db2:9000 --overwritten', 'what db2 had before it was repaired'],
+    ['scrub db2:9000 --acknowledge', 'after the disk of db2 was checked']
   ],
   async run ([node = ''], options, output) {
     const client = await Client.of(node, options)
     if (options.overwritten) return await showOverwritten(client, output)
+    if (options.acknowledge) return await acknowledge(client, output)
     const report = await client.call('scrub', {})
     const rows = report.members.map(member => {
       const { compared, tables, damagedKeys, repairedKeys } = member
@@ -36,6 +40,14 @@ export const scrub = command({
     return report.complete && report.disputedKeys === 0
   }
 })
+
+async function acknowledge (client: Client, output: Output): Promise<boolean> {
+  const result = await client.call('acknowledge', {})
+  const none = 'This node reports no set-aside of its own: name the node that the warning is about'
+  const { acknowledged } = result
+  await output.tell(result, acknowledged === 0 ? none : `Acknowledged ${counted(acknowledged, 'set-aside')}`)
+  return true
+}
 
 /** Resolves with false if the list lacks entries. */
 async function showOverwritten (client: Client, output: Output): Promise<boolean> {
@@ -66,14 +78,17 @@ function checkedIn ({ startedAt, endedAt, tables, tableBytes, keys, bytes, membe
   return `Checked ${counted(tables, 'table')} (${size(tableBytes)}) of this node${compared} in ${took}`
 }
 
-function foundIn ({ complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys }: Report): string {
+function foundIn (report: Report): string {
+  // Nodes of earlier versions tell of no damage.
+  const { complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys, endedAt, damage = [] } = report
   const lines = [
     ...complete ? [] : [`The scrub is incomplete: ${printableInLine(why)}`],
     ...damagedKeys === 0 ? [] : [`Repaired ${repairedKeys} of ${counted(damagedKeys, 'damaged key')}`],
     ...disputedKeys === 0
       ? []
       : [`The members differ on ${counted(disputedKeys, 'key')}, without a majority. Write or delete each again`],
-    ...differingKeys.map(key => `  ${shortened(printableJson(key))}`)
+    ...differingKeys.map(key => `  ${shortened(printableJson(key))}`),
+    ...damage.map(report => printableInLine(describeDamage(report, endedAt)))
   ]
   return lines.length === 0 ? 'No damage was found' : lines.join('\n')
 }

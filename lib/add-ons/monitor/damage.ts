@@ -1,0 +1,18 @@
+/** What the monitor says about nodes whose files were damaged. */
+import type { DamageReport } from '../../../index.ts'
+import { timeOf } from './format.ts'
+import type { Remark } from './health.ts'
+
+/** `failed`: the ids of the nodes whose own state already says why they have stopped. */
+export function remarksOnDamage (reports: readonly DamageReport[], failed: readonly string[], now: number): Remark[] {
+  return reports
+    .filter(({ id, state }) => state === 'set-aside' || !failed.includes(id))
+    .map(report => ({ health: 'fair', text: describeDamage(report, now) }))
+}
+
+export function describeDamage ({ id, name, state, at, code, cause }: DamageReport, now: number): string {
+  const [label, when] = [name || id.slice(0, 8) || 'This node', `${timeOf(at, now)} UTC`]
+  if (state === 'stopped') return `${label} found its data damaged at ${when}, and stopped. ${cause} (${code})`
+  return `${label} set damaged data aside at ${when}. ${cause} (${code}). ` +
+    'Check its disk, then run quorum-level scrub --acknowledge on it'
+}

@@ -1,0 +1,24 @@
+import type { Settings } from '../config/options.ts'
+import { damageRemedy } from '../store/store-error.ts'
+
+type NodeKind = Pick<Settings, 'role' | 'autopilot' | 'consistency'>
+
+/**
+ * The store knows no roles, and gives the remedy for a plain member. This rewrites it, in the error and its causes, for
+ * a node that would refuse the option `replaces`, or gets no copy.
+ */
+export function fitRemedy (error: unknown, settings: NodeKind): void {
+  if (!(error instanceof Error)) return
+  fitRemedy(error.cause, settings)
+  if (!error.message.includes(damageRemedy)) return
+  const fit = (text = ''): string => text.replace(damageRemedy, remedyFor(settings))
+  error.stack = fit(error.stack)
+  error.message = fit(error.message)
+}
+
+function remedyFor ({ role, autopilot, consistency }: NodeKind): string {
+  if (role === 'witness') return damageRemedy.replace('gets a copy from', 'votes again with')
+  if (role === 'member' && autopilot === null && consistency !== 'eventual') return damageRemedy
+  return 'Delete the database of this node, and start it again: then it gets a copy from the others' +
+    (consistency === 'eventual' ? ', without the writes that it had not sent' : '')
+}

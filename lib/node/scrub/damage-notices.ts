@@ -1,0 +1,109 @@
+import type { MemberId } from '../../core/model/entry.ts'
+import { nameOf } from '../../core/model/view.ts'
+import type { DamageRecord } from '../../store/damage.ts'
+import { damageIn, readRecords } from '../../store/damage.ts'
+import type { ScrubMessage } from '../../wire/scrub-messages.ts'
+import type { ScrubHost } from './host.ts'
+import type { DamageReport } from './report.ts'
+
+/** What one node says of its own files. Each list is oldest first. */
+interface Notice {
+  readonly setAside: readonly DamageRecord[]
+  /** Has one record if damage has stopped the node. */
+  readonly stopped: readonly DamageRecord[]
+}
+
+const KEY = 'damage'
+const NO_LINE = '0'.repeat(16)
+const JSON_BYTES_MAX = 32 * 1024
+
+/** Tells the peers of the damage in this node's files, and keeps what they tell. See `spec/scrub.md`, "Notices". */
+export class DamageNotices {
+  readonly #host: ScrubHost
+  readonly #heard = new Map<MemberId, Notice>()
+  #stopped: DamageRecord[] = []
+
+  constructor (host: ScrubHost) {
+    this.#host = host
+  }
+
+  /** Of this node, the members and the connected nodes; oldest first. */
+  get reports (): DamageReport[] {
+    const host = this.#host
+    const view = host.core()?.knownView ?? null
+    this.#forgetDeparted()
+    const peers = this.#heard.size === 0 ? [] : host.peers()
+    const heard = [...this.#heard].flatMap(([id, notice]) => {
+      const name = view?.members.includes(id) === true ? nameOf(view, id) : peers.find(peer => peer.id === id)?.name
+      return reportsOf({ id, name: name ?? '' }, notice)
+    })
+    return [...reportsOf(host.self(), this.#own), ...heard].sort((a, b) => a.at - b.at)
+  }
+
+  /** A new session begins without a notice: the peer repeats what still holds. */
+  onUp (peer: MemberId): void {
+    this.#heard.delete(peer)
+    if (this.#host.setAsides().length > 0) this.#host.send(peer, encodeNotice(this.#own))
+  }
+
+  /** Call it before the links stop. */
+  onFailed (error: Error): void {
+    const damage = damageIn(error)
+    if (damage === null) return
+    this.#stopped = [{ at: Math.floor(this.#host.env.wall()), ...damage }]
+    this.announce()
+  }
+
+  announce (): void {
+    const message = encodeNotice(this.#own)
+    for (const { id } of this.#host.peers()) this.#host.send(id, message)
+  }
+
+  onMessage (from: MemberId, message: ScrubMessage): void {
+    const notice = decodeNotice(message)
+    if (notice === null) return
+    this.#forgetDeparted()
+    this.#heard.set(from, notice)
+  }
+
+  get #own (): Notice {
+    const setAside = this.#host.setAsides()
+    // A failure whose data are set aside by now is one event, not two.
+    return { setAside, stopped: this.#stopped.filter(({ at }) => !setAside.some(later => later.at >= at)) }
+  }
+
+  #forgetDeparted (): void {
+    if (this.#heard.size === 0) return
+    const known = new Set([...this.#host.core()?.knownView?.members ?? [], ...this.#host.peers().map(({ id }) => id)])
+    for (const id of this.#heard.keys()) if (!known.has(id)) this.#heard.delete(id)
+  }
+}
+
+function reportsOf ({ id, name }: Pick<DamageReport, 'id' | 'name'>, { setAside, stopped }: Notice): DamageReport[] {
+  return [
+    ...setAside.map(record => ({ id, name, state: 'set-aside' as const, ...record })),
+    ...stopped.map(record => ({ id, name, state: 'stopped' as const, ...record }))
+  ]
+}
+
+/** A COMPARED with the id 0 answers no request, so a node that knows no notices ignores it. */
+function encodeNotice (notice: Notice): ScrubMessage {
+  const encoder = new TextEncoder()
+  const entries = [[encoder.encode(KEY), encoder.encode(JSON.stringify(notice))] as const]
+  const digest = { end: new Uint8Array(0), position: 0, line: NO_LINE, checksum: 0, entries }
+  return { type: 'compared', id: 0, digest }
+}
+
+/** Null for any other message, and for a malformed notice. */
+function decodeNotice (message: ScrubMessage): Notice | null {
+  if (message.type !== 'compared' || message.id !== 0) return null
+  const decoder = new TextDecoder()
+  const [key, value] = message.digest?.entries[0] ?? []
+  if (value === undefined || value.length > JSON_BYTES_MAX || decoder.decode(key) !== KEY) return null
+  try {
+    const { setAside, stopped } = JSON.parse(decoder.decode(value)) as Record<keyof Notice, unknown>
+    return { setAside: readRecords(setAside), stopped: readRecords(stopped).slice(-1) }
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,42 @@
+/** Damage in a node's files: which failures mean it, and the record that is kept of one. */
+import { codes } from '../base/errors.ts'
+
+/** The longest `cause`, and the most records that a node keeps and announces. */
+export const CAUSE_CHARS = 300
+export const RECORDS_MAX = 8
+
+const damageCodes: readonly unknown[] = [codes.logCorrupt, codes.logTorn, codes.staleIdentity, codes.corruption]
+
+export interface DamageCause {
+  /** The code of the error that stopped the node, such as `LEVEL_CORRUPTION`. */
+  code: string
+  /** The first sentence of that error. */
+  cause: string
+}
+
+export interface DamageRecord extends DamageCause {
+  /** Milliseconds since 1970, by the clock of the damaged node. */
+  at: number
+}
+
+/** Null unless this error, or the cause of a failed store, says that the node's files are damaged or outdated. */
+export function damageIn (error: unknown): DamageCause | null {
+  const { code, cause, message } = (error ?? {}) as { code?: unknown, cause?: unknown, message?: unknown }
+  if (!damageCodes.includes(code)) return code === codes.storeFailed ? damageIn(cause) : null
+  return { code: String(code), cause: String(message).replace(/\. [A-Z].*/s, '').slice(0, CAUSE_CHARS) }
+}
+
+/** For parsed JSON. Null if it is no cause. */
+export function readCause (json: unknown): DamageCause | null {
+  const { code, cause } = (json ?? {}) as Partial<Record<keyof DamageCause, unknown>>
+  const isValid = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) && typeof cause === 'string'
+  return isValid ? { code, cause: cause.slice(0, CAUSE_CHARS) } : null
+}
+
+/** For parsed JSON. Leaves out what is no record, and any further fields. */
+export function readRecords (json: unknown): DamageRecord[] {
+  return (Array.isArray(json) ? json : []).slice(-RECORDS_MAX).flatMap((item: { at?: unknown } | null) => {
+    const [cause, at] = [readCause(item), item?.at]
+    return cause !== null && typeof at === 'number' && !Number.isNaN(new Date(at).getTime()) ? { at, ...cause } : []
+  })
+}
