@@ -131,6 +131,7 @@ const cases: Case[] = [
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
   { alert: 'QuorumLevelDiskNearlyFull', series: { 'quorum_level_disk_free_bytes{instance="a"}': '9x60' }, minutes: 6 },
   { alert: 'QuorumLevelReplicaDamaged', series: both('scrub_repaired_keys_total', '', '3x60'), minutes: 2 },
+  { alert: 'QuorumLevelDataSetAside', series: both('damage_timestamp_seconds', ',node="a",state="set-aside",code="C"', '1x9 stale'), minutes: 12 },
   { alert: 'QuorumLevelReplicasDiffer', series: both('scrub_disputed_keys', '', '1x60'), minutes: 2 },
   { alert: 'QuorumLevelScrubOverdue', series: both('scrub_overdue', '', '1x60'), minutes: 16 },
   { alert: 'QuorumLevelArchiveBehind', series: both('archive_behind_seconds', '', '1000x60'), minutes: 6 },
@@ -207,6 +208,9 @@ const calm: Record<string, Omit<Case, 'alert'>> = {
     },
     minutes: 40
   },
+  'a set-aside was acknowledged': {
+    series: both('damage_timestamp_seconds', ',node="a",state="set-aside",code="C"', '1x9 stale'), minutes: 25
+  },
   'two members need each other': { series: both('failure_tolerance', '', '0x60'), minutes: 40 },
   'a new node has no cluster yet': {
     series: node('n', { info: [',cluster="",role="member"', 1], status: [',status="ready"', 0], members: ['', 0], live_members: ['', 0] }),
@@ -246,3 +250,17 @@ for (const [setup, scrape] of Object.entries(setups)) {
     t.equal(status, 0, `${tests.length} cases${status === 0 ? '' : `: ${output}`}`)
   })
 }
+
+test('a repair raises its alert for one day, and a failed scrape does not raise it again', { timeout }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorum-level-alerts-'))
+  t.teardown(() => { rmSync(folder, { recursive: true }) })
+  // One value in five minutes. The repair is at 0:55, and the scrape at 30:00 fails.
+  const series = { series: 'quorum_level_scrub_repaired_keys_total{instance="a"}', values: '0x10 3x348 stale 3x320' }
+  const checks = Object.entries({ '1h': 1, '24h': 1, '26h': 0, '54h': 0, '55h': 0 }).map(([time, count]) => ({
+    expr: 'count(ALERTS{alertname="QuorumLevelReplicaDamaged"}) or vector(0)', eval_time: time, exp_samples: [{ labels: '{}', value: count }]
+  }))
+  const tests = [{ interval: '5m', input_series: [series], promql_expr_test: checks }]
+  writeFileSync(join(folder, 'test.yml'), JSON.stringify({ rule_files: [rules], evaluation_interval: '1h', tests }))
+  const { status, output } = promtool(['test', 'rules', join(folder, 'test.yml')])
+  t.equal(status, 0, output)
+})

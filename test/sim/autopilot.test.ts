@@ -12,6 +12,8 @@ const timeout = 300_000
 
 const membersAt = (machine: SimMachine): number => machine.replicator.stats().members.length
 const waitingAt = (machine: SimMachine): string => machine.replicator.stats().waitingFor
+const damageAt = (machine: SimMachine): string[] =>
+  machine.replicator.stats().scrub.damage.map(({ name, state, code }) => `${name} ${state} ${code}`)
 const actionsOf = (fleet: Fleet): string[] => fleet.events.splice(0).map(({ action }) => action).sort()
 
 async function grown (seed: number, added: number): Promise<[Fleet, ...SimMachine[]]> {
@@ -313,6 +315,77 @@ test('a process may die at any moment of setting data aside', { timeout }, async
   t.ok(await fleet.settle())
   t.deepEqual(a.disk.autopilot.damaged?.store, store)
   t.deepEqual(await fleet.lost(), [])
+  t.ok(fleet.takeActions().includes('m1 set-aside'), 'a start that finishes the move reports it')
+  t.deepEqual(fleet.deployed.map(damageAt), Array(3).fill(['m1 set-aside LEVEL_LOG_CORRUPT']), 'once, with its cause')
+  t.equal(typeof a.disk.autopilot.state?.repairedAt, 'number', 'the hourly limit knows of it')
+})
+
+test('every member reports a set-aside, until it is acknowledged or 30 days old', { timeout }, async t => {
+  const [fleet, a, b, c] = await Fleet.founded(18)
+  const assertReports = async (expected: string[], when: string): Promise<void> => {
+    await fleet.settle()
+    await fleet.wait(100)
+    t.deepEqual([a, b, c].map(damageAt), [expected, expected, expected], when)
+  }
+  const damage = (machine: SimMachine): void => {
+    nodeOf(machine.replicator).fail(new ReplicatorError(codes.corruption, 'A block is bad. Do something'))
+  }
+  damage(a)
+  await fleet.wait(50)
+  t.deepEqual(damageAt(b), ['m1 stopped LEVEL_CORRUPTION'])
+  await assertReports(['m1 set-aside LEVEL_CORRUPTION'], 'after the repair')
+  for (const machine of [a, b, c]) machine.cutPower()
+  for (const machine of [a, b, c]) fleet.start(machine)
+  await assertReports(['m1 set-aside LEVEL_CORRUPTION'], 'after a power cut')
+  const { complete, damage: [report] } = await fleet.cluster.until(c.replicator.scrub())
+  t.deepEqual([complete, report?.name, report?.cause], [true, 'm1', 'A block is bad'], 'in the result of a scrub')
+
+  t.equal(await fleet.cluster.until(b.replicator.acknowledgeDamage()), 0, 'another node cannot end it')
+  fleet.separate([c], [a, b])
+  await fleet.wait(3 * FAILURE_MS)
+  t.equal(await fleet.cluster.until(a.replicator.acknowledgeDamage()), 1)
+  fleet.cluster.heal()
+  await assertReports([], 'it ends also on a member that was away')
+  a.cutPower()
+  fleet.start(a)
+  await assertReports([], 'for good')
+
+  damage(b)
+  await assertReports(['m2 set-aside LEVEL_CORRUPTION'], 'the next one')
+  for (const machine of [a, b, c]) machine.jumpClock(30 * 86_400_000)
+  await assertReports([], 'after 30 days')
+})
+
+test('a node that starts on an earlier identity of its name is as quick as an empty one', { timeout }, async t => {
+  for (const isDamaged of [false, true]) {
+    const [fleet, a] = await Fleet.founded(19)
+    a.kill()
+    if (isDamaged) fleet.damage(a)
+    const earlier = a.image()
+    a.wipe()
+    fleet.start(a)
+    await fleet.settle()
+    a.kill()
+    a.restore(earlier)
+    fleet.start(a)
+    t.ok(await fleet.settle(DEAD_AFTER_MS / 2), fleet.describe())
+    t.deepEqual(await fleet.lost(), [])
+  }
+})
+
+test('a damaged node whose state file is damaged too is known by its name', { timeout }, async t => {
+  const [fleet, a] = await Fleet.founded(20)
+  a.kill()
+  fleet.damage(a)
+  a.restore({ ...a.image(), autopilot: { state: { cluster: '', id: '', repairedAt: null, expulsions: [] } } })
+  a.options = { name: 'stranger' }
+  fleet.start(a)
+  await fleet.wait(3000)
+  t.deepEqual(fleet.takeActions(), ['m1 wait'], 'a cluster without that name is no evidence')
+  a.kill()
+  a.options = {}
+  fleet.start(a)
+  t.ok(await fleet.settle(DEAD_AFTER_MS / 2), fleet.describe())
 })
 
 test('sublevels, feeds, tasks and locks go on when the node restarts', { timeout }, async t => {

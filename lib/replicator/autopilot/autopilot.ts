@@ -314,6 +314,8 @@ export class Autopilot implements Restarter {
   async #deleteRemoved (): Promise<void> {
     await this.#volume.deleteRemoved?.()
     this.#host.warn('the data in autopilot/removed were deleted, since the disk has no room for two copies')
+    // The full disk may have refused the last state.
+    await this.#save(this.#state as AutopilotState, true)
   }
 
   /** Resolves with null if the run stops first. */

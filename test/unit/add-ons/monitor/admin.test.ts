@@ -28,7 +28,8 @@ const requests: Record<RouteName, object> = {
   recover: { members: ['a'] },
   locks: {},
   scrub: {},
-  overwritten: {}
+  overwritten: {},
+  acknowledge: {}
 }
 
 async function open (node: string, route: string, body: unknown, headers: object = { [TOKEN_HEADER]: TOKEN }, method = 'POST'): Promise<IncomingMessage> {

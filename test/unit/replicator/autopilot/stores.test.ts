@@ -1,5 +1,5 @@
 /** Autopilot on real stores: what the simulator does not have. */
-import { existsSync } from 'node:fs'
+import fs, { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -14,6 +14,7 @@ import { archive, restore } from '../../../../lib/add-ons/archive/index.ts'
 import { codes, ReplicatorError } from '../../../../lib/base/errors.ts'
 import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
+import { corruptionError, storeError } from '../../../../lib/store/store-error.ts'
 import { nodeOf } from '../../../support/hidden.ts'
 import type { TestCluster, TestNode } from '../../../support/toolkit.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
@@ -246,4 +247,105 @@ test('an exchange goes on after a restart', { timeout }, async t => {
   await Promise.all([a.db.put('out', 'value'), db.put('in', 'value')])
   await eventually(async () => await db.has('out') && await a.db.has('in'))
   t.equal(a.replicator.stats().autopilot?.actions['set-aside'], 1)
+})
+
+function failAsFull ({ replicator }: TestNode, syscall = 'write'): void {
+  nodeOf(replicator).fail(storeError('A write has failed', Object.assign(new Error('ENOSPC'), { code: 'ENOSPC', syscall })))
+}
+
+async function setAsideAs (node: TestNode, code: typeof codes.removed | typeof codes.corruption): Promise<void> {
+  nodeOf(node.replicator).fail(new ReplicatorError(code, 'By a test'))
+  await node.replicator.ready()
+}
+
+test('on a full disk, removed data go while a majority works, and damaged data are named', { timeout }, async t => {
+  const { a, b, start } = await cluster(t, { store: 'disk', ...pilot() })
+  const at = (path: string): string => join(a.directory as string, 'autopilot', path)
+  await a.db.put('key', 'value')
+  await setAsideAs(a, codes.corruption)
+  await setAsideAs(a, codes.removed)
+  await writeFile(at('removed/notes.txt'), 'of the user')
+  const { id } = a.replicator.stats()
+
+  await b.db.close()
+  failAsFull(a)
+  await eventually(() => a.replicator.stats().autopilot?.actions.wait === 1)
+  t.ok(existsSync(at('removed/CURRENT')), 'not without a majority')
+  start('b')
+  t.equal(await eventually(() => a.db.get('key').catch(() => null)), 'value')
+  t.deepEqual([await readdir(at('removed')), a.replicator.stats().id], [['notes.txt'], id], 'the same node goes on')
+
+  failAsFull(a)
+  t.ok(a.replicator.stats().failure?.message.includes(`The damaged data in ${at('damaged')} take room`))
+  t.ok(existsSync(at('damaged/CURRENT')))
+})
+
+test('removed data go at once if a copy would not fit beside them; a failed fsync stays final', { timeout }, async t => {
+  const { a, b } = await cluster(t, { store: 'disk', ...pilot() })
+  await setAsideAs(b, codes.removed)
+  const { statfs } = fs.promises
+  defer(t, () => { fs.promises.statfs = statfs })
+  fs.promises.statfs = (async (path: string) => ({ ...await statfs(path), bavail: 0 })) as typeof statfs
+  const events = eventsOf(a)
+  await setAsideAs(a, codes.removed)
+  t.match(events[0]?.message ?? '', /its old data are deleted/)
+  t.notOk(existsSync(join(a.directory as string, 'autopilot', 'removed')))
+  failAsFull(b, 'fdatasync')
+  t.equal(b.replicator.status, 'failed')
+})
+
+test('an observer sets a damaged store aside when a live member answers, and members report it', { timeout }, async t => {
+  const { a, nodes, board, start } = await cluster(t, { store: 'disk', minConsensus: 1 })
+  const observe = (): TestNode => start('web', { ...pilot(), autopilot: undefined, minConsensus: undefined, role: 'observer' })
+  await a.db.put('key', 'value')
+  const first = observe()
+  const directory = first.directory as string
+  await first.replicator.ready()
+  await first.db.close()
+  t.notOk(existsSync(join(directory, 'autopilot')), 'a sound one has no files of autopilot')
+
+  await writeFile(join(directory, 'CURRENT'), 'damaged')
+  for (const { port } of nodes) board.refuse(first.port, port)
+  const web = observe()
+  await eventually(() => web.replicator.stats().waitingFor.includes('until a live member answers'))
+  t.equal(await readFile(join(directory, 'CURRENT'), 'utf8'), 'damaged')
+  for (const { port } of nodes) board.allow(first.port, port)
+  const seen = new Set<unknown>()
+  while (!seen.has('value')) {
+    try {
+      seen.add(web.db.getSync('key'))
+    } catch (error) {
+      seen.add((error as ReplicatorError).code)
+    }
+    await new Promise(resolve => setImmediate(resolve))
+  }
+  t.deepEqual([...seen], ['LEVEL_INCOMPLETE', 'value'], 'no read sees the empty store')
+  t.equal(await readFile(join(directory, 'autopilot', 'damaged', 'CURRENT'), 'utf8'), 'damaged')
+  t.equal(web.replicator.stats().autopilot, null)
+  await eventually(() => a.replicator.stats().scrub.damage.some(({ name, state }) => name === 'web' && state === 'set-aside'))
+
+  await web.db.close()
+  const again = observe()
+  await again.replicator.ready()
+  t.equal(again.replicator.stats().scrub.damage.length, 1, 'a restart keeps the report')
+  failAsDamaged(again)
+  await eventually(() => again.replicator.stats().waitingFor.includes('until an hour after the last damage'))
+})
+
+test('the remedy for damage names only options that the node takes', { timeout }, async t => {
+  const kinds: Array<[ReplicatorOptions, RegExp]> = [
+    [{}, /as the option 'replaces': then it gets a copy/],
+    [{ role: 'witness' }, /as the option 'replaces': then it votes again/],
+    [{ role: 'observer' }, /this node, and start it again: then it gets a copy/],
+    [{ name: 'a', autopilot: { members: 3 } }, /this node, and start it again: then it gets a copy/],
+    [{ consistency: 'eventual' }, /start it again: .*without the writes that it had not sent/]
+  ]
+  for (const [options, remedy] of kinds) {
+    const db = new MemoryLevel()
+    const replicator = Replicator(db, options).on('error', () => {})
+    await db.open()
+    nodeOf(replicator).fail(corruptionError(new Error('bad block')))
+    t.match(replicator.stats().failure?.message ?? '', remedy)
+    await db.close()
+  }
 })
