@@ -394,7 +394,9 @@ export class Scrubber {
   #pause (ms: number, signal: AbortSignal): Promise<void> { return sleep(this.#jobs.timers, ms, signal) }
 }
 
-function whyIncomplete (core: Core | null, members: readonly ScrubbedMember[], damage: readonly DamageReport[]): string {
+function whyIncomplete (
+  core: Core | null, members: readonly ScrubbedMember[], damage: readonly DamageReport[]
+): string {
   const view = core?.knownView ?? null
   if (core === null || view === null || !(core.observes || view.members.includes(core.self))) {
     return 'this node is in no cluster yet'

@@ -91,7 +91,8 @@ test('each change is logged, without token, keys or values', { timeout }, async 
     'remove {"member":"b","force":false}',
     'remove failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
     'recover {"members":["a"]}',
-    'recover failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}'
+    'recover failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
+    'acknowledge {}'
   ])
   t.deepEqual(new Set(logged.map(line => line.split(' ')[3])), changingRoutes)
   for (const path of ['', 'status.json', 'node.json']) t.notOk((await (await fetch(`http://${node}/${path}`)).text()).includes(TOKEN))
