@@ -4,6 +4,8 @@ import { codes } from '../base/errors.ts'
 /** The longest `cause`, and the most records that a node keeps and announces. */
 export const CAUSE_CHARS = 300
 export const RECORDS_MAX = 8
+/** A set-aside that nobody acknowledges is reported for this long. */
+const REPORT_MS = 30 * 86_400_000
 
 const damageCodes: readonly unknown[] = [codes.logCorrupt, codes.logTorn, codes.staleIdentity, codes.corruption]
 
@@ -24,6 +26,10 @@ export function damageIn (error: unknown): DamageCause | null {
   const { code, cause, message } = (error ?? {}) as { code?: unknown, cause?: unknown, message?: unknown }
   if (!damageCodes.includes(code)) return code === codes.storeFailed ? damageIn(cause) : null
   return { code: String(code), cause: String(message).replace(/\. [A-Z].*/s, '').slice(0, CAUSE_CHARS) }
+}
+
+export function unexpired (setAsides: readonly DamageRecord[], wall: number): DamageRecord[] {
+  return setAsides.filter(({ at }) => wall - at < REPORT_MS)
 }
 
 /** For parsed JSON. Null if it is no cause. */

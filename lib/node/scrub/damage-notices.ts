@@ -1,7 +1,7 @@
 import type { MemberId } from '../../core/model/entry.ts'
 import { nameOf } from '../../core/model/view.ts'
 import type { DamageRecord } from '../../store/damage.ts'
-import { damageIn, readRecords } from '../../store/damage.ts'
+import { damageIn, readRecords, unexpired } from '../../store/damage.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
 import type { ScrubHost } from './host.ts'
 import type { DamageReport } from './report.ts'
@@ -33,9 +33,9 @@ export class DamageNotices {
     const view = host.core()?.knownView ?? null
     this.#forgetDeparted()
     const peers = this.#heard.size === 0 ? [] : host.peers()
-    const heard = [...this.#heard].flatMap(([id, notice]) => {
+    const heard = [...this.#heard].flatMap(([id, { setAside, stopped }]) => {
       const name = view?.members.includes(id) === true ? nameOf(view, id) : peers.find(peer => peer.id === id)?.name
-      return reportsOf({ id, name: name ?? '' }, notice)
+      return reportsOf({ id, name: name ?? '' }, { setAside: unexpired(setAside, host.env.wall()), stopped })
     })
     return [...reportsOf(host.self(), this.#own), ...heard].sort((a, b) => a.at - b.at)
   }

@@ -20,14 +20,14 @@ import type { Trust } from '../../node/trust.ts'
 import type { Settings } from '../../config/options.ts'
 import type { AutopilotStats } from '../stats.ts'
 import type { DamageRecord } from '../../store/damage.ts'
-import { damageIn } from '../../store/damage.ts'
+import { damageIn, unexpired } from '../../store/damage.ts'
 import { neglectError, storeError } from '../../store/store-error.ts'
 import { DirectoryVolume } from './directory-volume.ts'
 import { MemoryVolume } from './memory-volume.ts'
 import { Probe } from './probe.ts'
 import type { RejoinVerdict } from './rejoin-rules.ts'
 import { decideRejoin, isFullDisk, kindOf } from './rejoin-rules.ts'
-import { emptyState, reportedSetAsides, withSetAside } from './set-aside-records.ts'
+import { emptyState, withSetAside } from './set-aside-records.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** How often a node that has stopped looks at what its probe has heard. */
@@ -114,7 +114,7 @@ export class Autopilot implements Restarter {
     return `${node.waitingFor}. This node has known a cluster, and founds none until its whole directory is deleted`
   }
 
-  get setAsides (): DamageRecord[] { return reportedSetAsides(this.#state, this.#host.env.wall()) }
+  get setAsides (): DamageRecord[] { return unexpired(this.#state?.setAsides ?? [], this.#host.env.wall()) }
 
   /** Ends the reports of all set-asides so far, durably. Resolves with their number. */
   async acknowledge (): Promise<number> {
@@ -160,6 +160,10 @@ export class Autopilot implements Restarter {
     try {
       const kind = await this.#interrupted()
       if (kind !== null) this.#reportSetAside(kind, await this.#whileDetached(() => this.#setAside(kind)), null)
+      // A crash came between the end of a move and its event.
+      if (this.#state?.isUnreported === true) {
+        this.#reportSetAside('damaged', this.#volume.kept?.('damaged') ?? null, null)
+      }
     } catch (error) {
       throw storeError("Autopilot's files could not be read", error)
     }
@@ -214,12 +218,12 @@ export class Autopilot implements Restarter {
     const { knownView, autopilot } = node.core ?? {}
     if (knownView == null || this.#options === null) return
     this.#wasMember ||= node.ready
-    this.#save({
+    this.#saveInBackground({
       ...this.#state ?? emptyState,
       cluster: knownView.cluster,
       id: node.id,
       expulsions: autopilot?.expulsions ?? []
-    }).catch((error: unknown) => { this.#host.onError(neglectError("Autopilot's state could not be stored", error)) })
+    })
   }
 
   /** What the core has done. */
@@ -279,6 +283,12 @@ export class Autopilot implements Restarter {
     // The caller gets the error.
     this.#saving = saved.catch(() => {})
     await saved
+  }
+
+  #saveInBackground (state: AutopilotState): void {
+    this.#save(state).catch((error: unknown) => {
+      this.#host.onError(neglectError("Autopilot's state could not be stored", error))
+    })
   }
 
   /** Rejects with `error` if the node is to stay out. */
@@ -383,6 +393,7 @@ export class Autopilot implements Restarter {
       ...error === null ? {} : { error },
       ...path === null ? {} : { path }
     })
+    if (this.#state?.isUnreported === true) this.#saveInBackground({ ...this.#state, isUnreported: undefined })
   }
 
   /** Repeats a step that fails for a shortage, until the database closes. */

@@ -232,11 +232,15 @@ function sharedError (): ReplicatorError {
 function parseState (text: string): AutopilotState {
   const unknown: AutopilotState = { cluster: '', id: '', repairedAt: null, expulsions: [] }
   try {
-    const { cluster, id, repairedAt, expulsions, setAsides, pending } = JSON.parse(text) as AutopilotState
+    const { cluster, id, repairedAt, expulsions, setAsides, pending, isUnreported } = JSON.parse(text) as AutopilotState
     const isValid = ID.test(cluster) && ID.test(id) && (repairedAt === null || Number.isFinite(repairedAt)) &&
       expulsions.length <= EXPULSIONS_MAX &&
       expulsions.every(({ id, epoch }) => ID.test(id) && Number.isSafeInteger(epoch) && epoch >= 0)
-    const damage = { setAsides: setAsides && readRecords(setAsides), pending: readCause(pending) ?? undefined }
+    const damage = {
+      setAsides: setAsides && readRecords(setAsides),
+      pending: readCause(pending) ?? undefined,
+      isUnreported: isUnreported === true || undefined
+    }
     return isValid ? { cluster, id, repairedAt, expulsions, ...damage } : unknown
   } catch {
     return unknown

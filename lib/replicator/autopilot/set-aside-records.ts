@@ -1,11 +1,8 @@
-/** How a set-aside of damaged data enters autopilot's state, and leaves it. Pure. */
+/** How a set-aside of damaged data enters autopilot's state. Pure. */
 import { codes } from '../../base/errors.ts'
-import type { DamageCause, DamageRecord } from '../../store/damage.ts'
+import type { DamageCause } from '../../store/damage.ts'
 import { RECORDS_MAX } from '../../store/damage.ts'
 import type { AutopilotState } from './volume.ts'
-
-/** A set-aside that nobody acknowledges is reported for this long. */
-export const REPORT_MS = 30 * 86_400_000
 
 export const emptyState: AutopilotState = { cluster: '', id: '', repairedAt: null, expulsions: [] }
 
@@ -14,11 +11,8 @@ const unknownCause: DamageCause = { code: codes.corruption, cause: 'The cause of
 /** The state once a set-aside has begun. Idempotent, since a move that was interrupted begins again. */
 export function withSetAside (state: AutopilotState, wall: number): AutopilotState {
   const { pending, setAsides = [] } = state
-  if (pending === undefined && setAsides.length > 0) return state
+  if (pending === undefined && state.isUnreported === true) return state
   const record = { at: Math.floor(wall), ...pending ?? unknownCause }
-  return { ...state, repairedAt: record.at, setAsides: [...setAsides, record].slice(-RECORDS_MAX), pending: undefined }
-}
-
-export function reportedSetAsides (state: AutopilotState | null, wall: number): DamageRecord[] {
-  return state?.setAsides?.filter(({ at }) => wall - at < REPORT_MS) ?? []
+  const records = [...setAsides, record].slice(-RECORDS_MAX)
+  return { ...state, repairedAt: record.at, setAsides: records, pending: undefined, isUnreported: true }
 }

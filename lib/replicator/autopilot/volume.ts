@@ -17,6 +17,8 @@ export interface AutopilotState {
   readonly setAsides?: readonly DamageRecord[] | undefined
   /** The cause of a set-aside that is about to begin. */
   readonly pending?: DamageCause | undefined
+  /** The last of `setAsides` has begun, and its event has not been emitted. */
+  readonly isUnreported?: true | undefined
 }
 
 /** The place of a database, as autopilot needs it. */
