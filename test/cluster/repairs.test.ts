@@ -9,7 +9,7 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import type { Status } from '../../lib/add-ons/monitor/index.ts'
-import { deskOf, fill, TOKEN } from '../support/admin.ts'
+import { deskOf, TOKEN } from '../support/admin.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import type { Settings } from '../support/cluster/monitored-node.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -47,7 +47,7 @@ test('a repair shows on the page, in status and in an alert, however often all n
   }
 
   const seed = new ClassicLevel(join(folder, 'a'))
-  await fill(seed, 'key', 20_000)
+  await seed.batch(Array.from({ length: 20_000 }, (_, i) => ({ type: 'put' as const, key: `key${i}`, value: 'v' })))
   await seed.close()
   await startAll()
   await stopAll('SIGTERM')
