@@ -12,7 +12,7 @@ const nodeFrom = (entry: string): string =>
 const pages = [
   { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 164_500 },
   { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 200_500 },
-  { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 5000 }
+  { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 7000 }
 ]
 
 const kilobytes = (bytes: number): string => `${(bytes / 1000).toFixed(1)} kB`

@@ -33,6 +33,7 @@ const presets = {
   scalingWaiters: { full: 200, quick: 20, about: 'for one lock, and then ten times as many' },
   scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
+  liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
   exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
   exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },

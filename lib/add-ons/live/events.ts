@@ -1,46 +1,28 @@
 import { isUtf8 } from 'node:buffer'
 import type { Changed, DatabaseReplicator, Piece } from '../../../index.ts'
 import type { Bytes, Change, LiveEvent } from './format.ts'
-import type { Range } from './shape.ts'
 
-export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'status' | 'sync' | 'task'>
+export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'status' | 'sync' | 'task' | 'transaction'>
 
-export interface Feed {
-  readonly range: Range
-  readonly since: string | undefined
-  readonly signal: AbortSignal
-  seal (position: string): string
-  /** Resolves when the client can take more. */
-  send (text: string): Promise<void>
-}
-
-/** Sends the changes of a range until `signal` aborts. The caller has awaited `sync()`. */
-export async function sendEvents (source: Source, { range, since, signal, seal, send }: Feed): Promise<never> {
-  const sendItem = (item: Changed<Buffer, Buffer> | Piece<Buffer, Buffer>): Promise<void> => {
-    since = item.position
-    const changes = item.entries?.map(([key, value]) => toChange(key, value)) ??
-      (item as Changed<Buffer, Buffer>).changes.map(({ key, value }) => toChange(key, value))
-    // Only the first piece of a state begins where the range does.
-    const isFirst = item.range !== undefined && (item.range.gte === undefined || range.gte?.equals(item.range.gte))
-    const reset = isFirst === true ? toText({ type: 'reset' }) : ''
-    return send(reset + toText({ type: 'changes', position: seal(since), changes }))
-  }
-  for (;;) {
-    for await (const item of source.changes<Buffer, Buffer>({ ...range, since, signal, live: false })) {
-      await sendItem(item)
-    }
-    await send(toText({ type: 'ready' }))
-    for await (const item of source.changes<Buffer, Buffer>({ ...range, since, signal })) {
-      await sendItem(item)
-      // The log has left this client behind, or was replaced. Only a feed that ends tells when the copy is whole again.
-      if (item.entries !== undefined) break
-    }
-  }
-}
+export type Item = Changed<Buffer, Buffer> | Piece<Buffer, Buffer>
 
 /** JSON has no raw line breaks, so no key or value can end the event. */
-export function toText (event: LiveEvent): string {
-  return `data: ${JSON.stringify(event)}\n\n`
+export function encodeEvent (event: LiveEvent): Buffer {
+  return Buffer.from(`data: ${JSON.stringify(event)}\n\n`)
+}
+
+/** Encodes the changes once. The returned function makes the event with one client's sealed position. */
+export function encodeChanges (item: Item): (position: string) => Buffer {
+  const changes = item.entries?.map(([key, value]) => toChange(key, value)) ??
+    (item as Changed<Buffer, Buffer>).changes.map(({ key, value }) => toChange(key, value))
+  const tail = Buffer.from(`","changes":${JSON.stringify(changes)}}\n\n`)
+  return position => {
+    // A sealed position is base64url: it needs no escapes, and has one byte for each character.
+    const head = `data: {"type":"changes","position":"${position}`
+    const event = Buffer.allocUnsafe(head.length + tail.length)
+    event.set(tail, event.write(head, 'latin1'))
+    return event
+  }
 }
 
 function toChange (key: Buffer, value: Buffer | undefined): Change {

@@ -9,11 +9,54 @@ export type Bytes = string | [base64: string]
 export type Change = [key: Bytes, value?: Bytes]
 
 export type LiveEvent =
-  /** The first event. `resumed`: the position is of this user and range. */
-  | { type: 'open', format: number, user: string, resumed: boolean, heartbeatMs: number }
+  /** The first event. `resumed`: the position is of this user and range. `receipt`: the answer to a push. */
+  | { type: 'open', format: number, user: string, resumed: boolean, heartbeatMs: number, receipt?: Receipt | undefined }
   /** Empty the copy: the whole range comes again. */
   | { type: 'reset' }
   /** Apply these and store the position, atomically. With the position '', the stream cannot be resumed here. */
   | { type: 'changes', position: string, changes: Change[] }
   /** The copy is complete, and has every write that was acknowledged before the request. */
   | { type: 'ready' }
+
+export const PUSH_BYTES_MAX = 64 * 1024
+export const PUSH_MUTATIONS_MAX = 100
+
+/** One call of a mutator. */
+export interface Call {
+  /** Rises on each device. */
+  n: number
+  /** Random. It exposes a number that a restored browser profile has used twice. */
+  id: string
+  name: string
+  /** JSON text, so that no body parser or middleware can refuse or change the arguments. */
+  args?: string | undefined
+}
+
+/** The body of a POST. Without a device it has no mutations, and asks for a device id. */
+export interface Push { user: string, device: string | null, mutations: Call[] }
+
+/**
+ * An object: all mutations of the push are decided, and the next `ready` has their effects. 'forgotten': the server has
+ * no record of the device, and this request ran nothing. 'unknown': the record does not match the push.
+ */
+export type Receipt = { device: string, rejected: Array<[n: number, reason: string]> } | 'forgotten' | 'unknown'
+
+/** What a mutator can do, in the page and on the server. Its writes happen together, or not at all. */
+export interface MutatorTransaction<K = any, V = any> {
+  get (key: K): Promise<V | undefined>
+  put (key: K, value: V): void
+  del (key: K): void
+  /** Throws, and so discards the writes. The page is told the reason. */
+  reject (reason: string): never
+}
+
+/** Functions by name. `server` is undefined in the page. */
+export type Mutators<Server = any> = Record<string, (tx: MutatorTransaction, args: any, server?: Server) => unknown>
+
+export function argsOf ({ args }: Call): unknown {
+  return args === undefined ? undefined : JSON.parse(args)
+}
+
+export function isMutators (value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.values(value).every(each => typeof each === 'function')
+}

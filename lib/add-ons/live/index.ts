@@ -1,36 +1,46 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
-import { codes, isReadTimeout } from '../../base/errors.ts'
+import type { ServerResponse } from 'node:http'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import type { Source } from './events.ts'
-import { sendEvents, toText } from './events.ts'
+import { encodeEvent } from './events.ts'
+import { FanOut } from './fan-out.ts'
 import { FORMAT } from './format.ts'
+import { Mutations } from './mutations.ts'
 import { Positions } from './positions.ts'
+import type { HttpRequest, NodeRequest } from './requests.ts'
+import { fromFetch, fromNode, readPush } from './requests.ts'
 import type { Range, Shape, StreamOptions } from './shape.ts'
-import { readShape } from './shape.ts'
+import { prefixOf, readShape } from './shape.ts'
 import type { Reply } from './sinks.ts'
 import { fetchSink, hijack, nodeSink } from './sinks.ts'
 import { Stream } from './stream.ts'
 
+export type { Mutators, MutatorTransaction } from './format.ts'
+export type { MutatorContext } from './mutations.ts'
 export type { StreamOptions } from './shape.ts'
 
 export interface LiveOptions {
   /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
   secret: string | Uint8Array
+  /** A sublevel outside all streams, where the last mutation of each device is recorded. `mutators` need it. */
+  devices?: AnyLevel | undefined
+  /** A mutator that runs for longer is rejected, and reported to `onError`. Default: 5,000. */
+  mutatorTimeoutMs?: number | undefined
+  /** The origins of other sites whose pages may send mutations, such as 'https://example.com'. Default: none. */
+  origins?: readonly string[] | undefined
   /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
   heartbeatMs?: number | undefined
   /** Further requests get 503. Default: 10,000. */
   streamsMax?: number | undefined
   /** Further requests of a user other than '' get 429. Default: 100. */
   streamsPerUserMax?: number | undefined
-  /** Gets what has ended a stream, other than a shutdown or a cluster that is away. Default: `console.error`. */
+  /**
+   * Gets the errors of mutators, and what has ended a stream, other than a shutdown or a cluster that is away.
+   * Default: `console.error`.
+   */
   onError?: ((error: Error) => void) | undefined
-}
-
-/** All that is read of a request. */
-interface Asked {
-  readonly method: string | undefined
-  readonly position: unknown
 }
 
 /** Streams ranges of a replicated database as server-sent events, for `mirror()` of `quorum-level/live/client`. */
@@ -48,6 +58,12 @@ const readOptions = optionsOf<LiveOptions>()({
     'a string or Uint8Array of at least 16 bytes',
     secret => (typeof secret === 'string' || secret instanceof Uint8Array) && Buffer.byteLength(secret) >= 16
   ),
+  devices: optional(checked('a sublevel', db => typeof db?.sublevel === 'function' && prefixOf(db) !== '')),
+  mutatorTimeoutMs: optional(count, 5000),
+  origins: optional(checked(
+    "an array of origins, such as 'https://example.com'",
+    all => Array.isArray(all) && all.every(each => typeof each === 'string' && /^[a-z][\w+.-]*:\/\/[^/\s]+$/.test(each))
+  ), []),
   // Below the shortest common idle timeout, the 10 s of Bun's server.
   heartbeatMs: optional(count, 5000),
   streamsMax: optional(count, 10_000),
@@ -59,6 +75,8 @@ class LiveStreams {
   readonly #source: Source
   readonly #settings: ReturnType<typeof readOptions>
   readonly #positions: Positions
+  readonly #fanOut: FanOut
+  readonly #mutations: Mutations | undefined
   readonly #byUser = new Map<string, Set<Stream>>()
   #size = 0
   /** Runs while there are streams. */
@@ -71,34 +89,39 @@ class LiveStreams {
     this.#settings = readOptions(options ?? {})
     this.#source = source
     this.#positions = new Positions(this.#settings.secret)
+    this.#fanOut = new FanOut(source, this.#positions)
+    const { devices, mutatorTimeoutMs, onError } = this.#settings
+    if (devices !== undefined && isEventual(source)) {
+      throw new ReplicatorError(
+        codes.notSupported,
+        "With eventual consistency each node decides alone, so a mutation could be applied twice: omit 'devices'"
+      )
+    }
+    this.#mutations = devices && new Mutations(source, devices, mutatorTimeoutMs, onError)
   }
 
   /** The number of open streams. */
   get size (): number { return this.#size }
 
   /** Answers a request of `node:http`, Express or Fastify. Throws on wrong options, and then has not answered. */
-  serve<K> (
-    { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
-    response: ServerResponse | Reply,
-    options: StreamOptions<K>
-  ): void {
-    const shape = readShape(options)
+  serve<K> (request: NodeRequest, response: ServerResponse | Reply, options: StreamOptions<K>): void {
+    const shape = readShape(options, this.#settings.devices)
+    const asked = fromNode(request)
     const raw = (response as Partial<Reply> | undefined)?.raw ?? response as ServerResponse
     if (typeof raw?.writeHead !== 'function' || raw.headersSent) {
       throw new TypeError('The second argument must be an unanswered response of node:http, Express or Fastify')
     }
     const stream = new Stream(onGone => nodeSink(raw === response ? raw : hijack(response as Reply), onGone))
-    void this.#answer({ method, position: headers['last-event-id'] }, shape, stream, [options.signal])
+    void this.#answer(asked, shape, stream, [options.signal])
   }
 
   /** Answers a fetch `Request`. Rejects on wrong options. */
   response<K> (request: Request, options: StreamOptions<K>): Promise<Response> {
     return new Promise(resolve => {
-      const shape = readShape(options)
+      const shape = readShape(options, this.#settings.devices)
       if (typeof request?.headers?.get !== 'function') throw new TypeError('The first argument must be a fetch Request')
-      const asked = { method: request.method, position: request.headers.get('last-event-id') }
       const stream = new Stream(onGone => fetchSink(resolve, onGone))
-      void this.#answer(asked, shape, stream, [options.signal, request.signal])
+      void this.#answer(fromFetch(request), shape, stream, [options.signal, request.signal])
     })
   }
 
@@ -118,10 +141,13 @@ class LiveStreams {
     return [...this.#byUser.values()].flatMap(streams => [...streams])
   }
 
-  async #answer (request: Asked, shape: Shape, stream: Stream, signals: Array<AbortSignal | undefined>): Promise<void> {
+  async #answer (
+    request: HttpRequest, shape: Shape, stream: Stream, signals: Array<AbortSignal | undefined>
+  ): Promise<void> {
     const { heartbeatMs, streamsMax, streamsPerUserMax } = this.#settings
     const others = this.#byUser.get(shape.user) ?? new Set()
-    if (request.method !== 'GET' && request.method !== 'HEAD') return stream.end(405)
+    const isPush = request.method === 'POST' && shape.mutators !== undefined
+    if (request.method !== 'GET' && request.method !== 'HEAD' && !isPush) return stream.end(405)
     if (this.#isClosed || this.#size >= streamsMax) return stream.end(503)
     if (shape.user !== '' && others.size >= streamsPerUserMax) return stream.end(429)
 
@@ -147,16 +173,21 @@ class LiveStreams {
   }
 
   /** Resolves only if the response has no body, with its status. */
-  async #send (request: Asked, { user, range, session, scope }: Shape, stream: Stream): Promise<number> {
-    const { signal, send } = stream
+  async #send (request: HttpRequest, shape: Shape, stream: Stream): Promise<number> {
+    const { user, session, scope } = shape
+    const { heartbeatMs, origins } = this.#settings
+    const { signal } = stream
+    const push = request.method === 'POST' ? await abortable(readPush(request, user, origins), signal) : undefined
+    if (typeof push === 'number') return push
     await abortable(this.#source.sync(), signal)
     if (session !== null && !await this.#watchSession(session, stream)) return 401
     if (request.method === 'HEAD') return 200
-    const since = this.#positions.open(request.position, scope)
-    const { heartbeatMs } = this.#settings
-    await send(toText({ type: 'open', format: FORMAT, user, resumed: since !== undefined, heartbeatMs }))
-    const seal = (position: string): string => this.#positions.seal(position, scope)
-    return await sendEvents(this.#source, { range, since, signal, seal, send })
+    const receipt = push && await (this.#mutations as Mutations).apply(push, shape, signal)
+    // Another node may have applied the mutations, and `ready` must follow their effects.
+    if (push !== undefined) await abortable(this.#source.sync(), signal)
+    const since = this.#positions.open(request.header('last-event-id'), scope)
+    await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed: since !== undefined, heartbeatMs, receipt }))
+    return await this.#fanOut.follow(shape, since, stream)
   }
 
   /** Resolves with whether the key exists, and ends the stream once it does not. */
@@ -191,6 +222,10 @@ class LiveStreams {
     const isClosed = this.#source.status === 'closed' || (error as { code?: unknown }).code === codes.closed
     if (!isClosed && !isReadTimeout(error)) this.#settings.onError(error as Error)
   }
+}
+
+function isEventual (source: Source & { stats?: () => { consistency?: string } }): boolean {
+  return source.stats?.().consistency === 'eventual'
 }
 
 export type { LiveStreams }

@@ -1,5 +1,8 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { bounds, checked, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
+import type { Mutators } from './format.ts'
+import { isMutators } from './format.ts'
+import type { MutatorContext } from './mutations.ts'
 
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
@@ -15,6 +18,8 @@ export interface StreamOptions<K = any> {
   keyEncoding?: any
   /** The stream ends when this key is deleted or expires, on any node. If it is absent, the answer is 401. */
   session?: { db: AnyLevel, key: unknown } | undefined
+  /** What a POST may run, on this range. Needs `devices` of `live()`. Without it, a POST gets 405. */
+  mutators?: Mutators<MutatorContext> | undefined
   /** Ends the stream. */
   signal?: AbortSignal | undefined
 }
@@ -34,6 +39,9 @@ export interface Shape {
   readonly user: string
   readonly range: Range
   readonly session: Range | null
+  readonly mutators: StreamOptions['mutators']
+  /** Equal for equal ranges. */
+  readonly rangeId: string
   /** Equal for equal users and ranges. */
   readonly scope: string
 }
@@ -46,20 +54,48 @@ const readOptions = optionsOf<StreamOptions>()({
   db: unchecked,
   keyEncoding: unchecked,
   session: optional(checked('{ db, key }', session => session?.key != null)),
+  mutators: optional(checked('an object of functions', isMutators)),
   signal
 })
 
 /** Stricter than an iterator: a variable that is undefined by mistake must not widen the range. */
-export function readShape (options: StreamOptions): Shape {
-  const { user, session } = readOptions(options ?? {})
+export function readShape (options: StreamOptions, devices: AnyLevel | undefined): Shape {
+  const { user, session, mutators } = readOptions(options ?? {})
   const range = readRange(options, 'db')
-  const { prefix = '' } = range.db as { prefix?: string }
+  if (mutators !== undefined && (user === '' || devices === undefined)) {
+    throw new TypeError("The option 'mutators' needs a user other than '', and the option 'devices' of live()")
+  }
+  if (devices !== undefined && overlaps(range, devices)) {
+    throw new TypeError("The range of a stream must not include the sublevel 'devices' of live()")
+  }
+  const place = [prefixOf(range.db), ...boundNames.map(bound => range[bound]?.toString('base64'))]
   return {
     user,
     range,
+    mutators,
     session: session ? readRange({ db: session.db, gte: session.key, lte: session.key }, 'session.db') : null,
-    scope: JSON.stringify([user, prefix, ...boundNames.map(bound => range[bound]?.toString('base64'))])
+    rangeId: JSON.stringify(place),
+    scope: JSON.stringify([user, ...place])
   }
+}
+
+export function prefixOf (db: AnyLevel): string {
+  return (db as { prefix?: string }).prefix ?? ''
+}
+
+/** `key`: in bytes, without the prefix of the range's sublevel. */
+export function includes ({ gt, gte, lt, lte }: Range, key: Buffer): boolean {
+  return (gt === undefined || key.compare(gt) > 0) && (gte === undefined || key.compare(gte) >= 0) &&
+    (lt === undefined || key.compare(lt) < 0) && (lte === undefined || key.compare(lte) <= 0)
+}
+
+function overlaps (range: Range, sublevel: AnyLevel): boolean {
+  const [outer, inner] = [prefixOf(range.db), prefixOf(sublevel)]
+  if (!inner.startsWith(outer)) return false
+  const prefix = Buffer.from(inner.slice(outer.length))
+  const lower = range.gte ?? range.gt
+  // The range has the sublevel's first key, or it begins within the sublevel.
+  return includes(range, prefix) || lower?.subarray(0, prefix.length).equals(prefix) === true
 }
 
 function readRange (options: Omit<StreamOptions, 'user'>, name: string): Range {

@@ -30,8 +30,8 @@ export class Stream {
 
   readonly abort = (): void => { this.#controller.abort(null) }
 
-  readonly send = async (text: string): Promise<void> => {
-    const bytes = Buffer.from(text)
+  /** Resolves when the last part of the event is written. */
+  async send (bytes: Buffer): Promise<void> {
     this.#isSending = true
     for (let at = 0; at < bytes.length; at += PART_BYTES) {
       if (!this.#hasRoom) await abortable(new Promise<void>(resolve => { this.#wake = resolve }), this.signal)
@@ -40,6 +40,13 @@ export class Stream {
       this.#hasRoom = this.#sink.write(bytes.subarray(at, at + PART_BYTES))
     }
     this.#isSending = false
+  }
+
+  /** Writes an event of a started stream at once. Returns false, and writes nothing, if it would have to wait. */
+  trySend (bytes: Buffer): boolean {
+    if (!this.#hasRoom || bytes.length > PART_BYTES || this.signal.aborted) return false
+    this.#hasRoom = this.#sink.write(bytes)
+    return true
   }
 
   /** The node has just been found up to date. */

@@ -12,6 +12,8 @@ import { serve } from './serve.ts'
 
 export interface LiveServerMethods extends FootprintMethods {
   port (): number
+  /** User and system time of the process so far. */
+  cpuUs (): number
   /** Puts 100 bytes into a room: the time at which the put began. */
   publish (room: number): Promise<void>
 }
@@ -34,6 +36,7 @@ await once(server.listen(0, '127.0.0.1'), 'listening')
 serve({
   ...footprintMethods(),
   port: () => (server.address() as AddressInfo).port,
+  cpuUs: () => process.cpuUsage().user + process.cpuUsage().system,
   async publish (room) {
     const value = `sent ${performance.timeOrigin + performance.now()}`.padEnd(100)
     await db.put(`${room}/key`, value)

@@ -93,4 +93,8 @@ const archiving: Target[] = [
   ratio("CPU of an archive's snapshot on all members / of a plain read", (find) => find('archive-snapshot', 'snapshot', 'plainReads'), { atMost: 6 })
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...exchanging, ...archiving]
+const following: Target[] = [
+  ratio('live copies, a write to one range for all / bare', (find) => find('live', 'one range for all: ratio', 'p50Ms'), { atMost: 2.5 })
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...following, ...exchanging, ...archiving]

@@ -5,30 +5,30 @@ import type { LiveClientMethods } from '../processes/live-clients.ts'
 import type { LiveServerMethods } from '../processes/live-server.ts'
 import type { Row, Scenario } from '../scenario.ts'
 
-const clients = 5000
-const cases = [
-  { name: 'a range for each client', rooms: clients, writes: 300 },
-  { name: 'one range for all', rooms: 1, writes: 15 }
-]
-
 export const live: Scenario = {
   name: 'live',
   title: 'Live copies',
-  about: 'One node, and 5,000 clients in another process. One put of 100 bytes at a time; the delay is from its call to each client that follows it. ' +
-    'Bare: the same put, and then a loop over responses of node:http. Memory is the heap after garbage collection, or anonymous memory.',
+  about: 'One node, and thousands of clients in another process, each of another user. One put of 100 bytes at a time; the delay is from its call to each client that follows it. ' +
+    'Bare: the same put, and then a loop over responses of node:http. CPU is that of the node, for each event that it delivers. Memory is the heap after garbage collection, or anonymous memory.',
   columns: [
     { key: 'p50Ms', title: 'p50 ms', digits: 1 },
     { key: 'p99Ms', title: 'p99 ms', digits: 1 },
+    { key: 'cpuUs', title: 'CPU µs/event', digits: 1 },
     { key: 'heapKb', title: 'heap kB/client', digits: 1 },
     { key: 'memoryKb', title: 'memory kB/client', digits: 1 },
     { key: 'connectMs', title: 'all connect, ms', digits: 0 }
   ],
   async measure (bench) {
     const rows: Row[] = []
+    const clients = bench.settings.liveClients
+    const cases = [
+      { name: 'a range for each client', rooms: clients, writes: 300 },
+      { name: 'one range for all', rooms: 1, writes: 45 }
+    ]
     for (const { name, rooms, writes } of cases) {
       bench.note(name)
-      const bare = await measureOne(join(bench.folder, `bare${rooms}`), true, rooms, writes)
-      const ours = await measureOne(join(bench.folder, `live${rooms}`), false, rooms, writes)
+      const bare = await measureOne(join(bench.folder, `bare${rooms}`), true, clients, rooms, writes)
+      const ours = await measureOne(join(bench.folder, `live${rooms}`), false, clients, rooms, writes)
       const ratios = Object.fromEntries(Object.entries(ours).map(([key, value]) => [key, value / bare[key]!]))
       rows.push({ name: `${name}: bare`, values: bare }, { name: `${name}: live`, values: ours }, { name: `${name}: ratio`, values: ratios })
     }
@@ -36,7 +36,7 @@ export const live: Scenario = {
   }
 }
 
-async function measureOne (location: string, isBare: boolean, rooms: number, writes: number): Promise<Record<string, number>> {
+async function measureOne (location: string, isBare: boolean, clients: number, rooms: number, writes: number): Promise<Record<string, number>> {
   const [server, readers] = await Promise.all([
     Child.start<LiveServerMethods>('live-server', { location, isBare }), Child.start<LiveClientMethods>('live-clients', {})
   ])
@@ -46,14 +46,19 @@ async function measureOne (location: string, isBare: boolean, rooms: number, wri
     await readers.call('connect', await server.call('port'), clients, rooms)
     const connectMs = performance.now() - begun
     const delays: Float64Array[] = []
+    // The first third warms up.
+    const warmUp = writes / 3
+    let cpuBefore = 0
     for (let i = 0; i < writes; i++) {
+      if (i === warmUp) cpuBefore = await server.call('cpuUs')
       await server.call('publish', i % rooms)
       delays.push(await readers.call('receive', clients / rooms))
     }
+    const cpuUs = (await server.call('cpuUs') - cpuBefore) / (writes - warmUp) / (clients / rooms)
     const after = await server.call('footprint')
     return {
-      // The first third warms up.
-      ...latencies(delays.slice(writes / 3)),
+      ...latencies(delays.slice(warmUp)),
+      cpuUs,
       heapKb: (after.heapBytes - before.heapBytes) / clients / 1000,
       memoryKb: (after.anonymousBytes - before.anonymousBytes) / clients / 1000,
       connectMs

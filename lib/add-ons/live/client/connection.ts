@@ -1,5 +1,5 @@
 import { abortable, onAbort } from '../../../base/wait.ts'
-import type { LiveEvent } from '../format.ts'
+import type { LiveEvent, Mutators, Push } from '../format.ts'
 import { FORMAT } from '../format.ts'
 import { errorOf } from './error.ts'
 
@@ -10,6 +10,7 @@ export interface Settings {
   readonly fetch: Fetch
   readonly renew: () => unknown
   readonly timeoutMs: number
+  readonly mutators: Mutators | undefined
 }
 
 const AWAY = ': the server is away, or a proxy buffers the stream'
@@ -21,7 +22,7 @@ const BUFFERED = ' after the headers: a proxy buffers the stream'
  * `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, and not just that a token has expired.
  */
 export async function * connect (
-  url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController
+  url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController, push?: Push
 ): AsyncGenerator<LiveEvent[], never, void> {
   const { signal } = attempt
   let silenceMs = timeoutMs
@@ -39,7 +40,9 @@ export async function * connect (
   }
   try {
     const headers = { accept: 'text/event-stream', ...position === '' ? {} : { 'last-event-id': position } }
-    const request = (): Promise<Response> => wait(() => fetch(url, { headers, signal, cache: 'no-store' }), AWAY)
+    const post = push &&
+      { method: 'POST', body: JSON.stringify(push), headers: { ...headers, 'content-type': 'application/json' } }
+    const request = (): Promise<Response> => wait(() => fetch(url, { headers, signal, cache: 'no-store', ...post }), AWAY)
     let response = await request()
     // Only the request right after a renewal is final: during an outage, the new token may expire as well.
     if (isRefusal(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()
@@ -62,6 +65,8 @@ export async function * connect (
         if (first.user !== user) {
           throw errorOf('LEVEL_UNAUTHORIZED', "The stream is not that of the user in the option 'user'")
         }
+        // A redirect, or a `fetch` that drops the method, turns a POST into a GET.
+        if (push && !first.receipt) throw protocolError('The server has not received the mutations')
         silenceMs += first.heartbeatMs
         isOpen = true
       }

@@ -2,20 +2,28 @@ import { assertSignal } from '../../../base/abort-error.ts'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { assertOptions } from '../../../base/options.ts'
 import { abortable } from '../../../base/wait.ts'
+import type { Mutators } from '../format.ts'
+import { isMutators } from '../format.ts'
 import type { Fetch, Settings } from './connection.ts'
 import type { CopyError } from './error.ts'
 import { errorOf } from './error.ts'
 import type { Report } from './leader.ts'
 import { Leader } from './leader.ts'
-import { Store } from './store.ts'
+import type { OutboxContents } from './outbox.ts'
+import { Outbox } from './outbox.ts'
+import { Store, WRITABLE } from './store.ts'
 import type { Tabs } from './tabs.ts'
 import { tabsOf } from './tabs.ts'
 
-export type { CopyError }
+export type { MutatorTransaction } from '../format.ts'
+export type { Mutation } from './outbox.ts'
+export type { CopyError, Mutators, OutboxContents }
 
-export interface MirrorOptions {
+export interface MirrorOptions<M extends Mutators = Mutators> {
   /** The `user` that the server names for this stream; '' for public data. */
   user: string
+  /** What `mutate()` can run. The server needs functions of the same names. */
+  mutators?: M | undefined
   /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
   fetch?: Fetch | undefined
   /**
@@ -23,9 +31,14 @@ export interface MirrorOptions {
    * is refused, too, or if this returns false. If it throws, the copy stays, and the client tries again later.
    */
   renew?: (() => unknown) | undefined
-  /** How long the server may take to answer, and a heartbeat may be late. Default: 15,000. */
+  /** How long the server or a mutator may take, and a heartbeat may be late. Default: 15,000. */
   timeoutMs?: number | undefined
 }
+
+/** What `mutate()` takes after the name: the mutator's second parameter, if it has one. */
+type ArgsOf<Mutator extends Mutators[string]> = Parameters<Mutator> extends [unknown?]
+  ? []
+  : undefined extends Parameters<Mutator>[1] ? [args?: Parameters<Mutator>[1]] : [args: Parameters<Mutator>[1]]
 
 /** Between the mirrors of one database. The owner '' is nobody: the copy is being purged. */
 type Message = { readonly owner: string } & (
@@ -35,15 +48,15 @@ type Message = { readonly owner: string } & (
 )
 
 /** `optionsOf()` is not used here, because it would add a tenth to the size of the client. */
-const known = new Set(['user', 'fetch', 'renew', 'timeoutMs'])
+const known = new Set(['user', 'fetch', 'renew', 'timeoutMs', 'mutators'])
 
 /**
- * Keeps a read-only copy of what `quorum-level/live` streams at a URL, or at any of several, in `db`. Resolves without
+ * Keeps a copy of what `quorum-level/live` streams at a URL, or at any of several, in `db`. Resolves without
  * the network, once `db` holds nothing of another user or URL.
  */
-export async function mirror<K = string, V = string> (
-  db: AnyLevel<K, V>, url: string | URL | ReadonlyArray<string | URL>, options: MirrorOptions
-): Promise<Copy<K, V>> {
+export async function mirror<K = string, V = string, M extends Mutators = Mutators> (
+  db: AnyLevel<K, V>, url: string | URL | ReadonlyArray<string | URL>, options: MirrorOptions<M>
+): Promise<Copy<K, V, M>> {
   if (typeof db?.sublevel !== 'function') throw new TypeError("The argument 'db' must be an abstract-level database")
   const given: unknown[] = [url].flat()
   if (given.length === 0 || !given.every(each => typeof each === 'string' || each instanceof URL)) {
@@ -52,20 +65,23 @@ export async function mirror<K = string, V = string> (
   const urls = given.map(each => new URL(each, globalThis.location?.href))
   if (typeof options?.user !== 'string') throw new TypeError("The option 'user' must be a string: '' for public data")
   assertOptions(options, known)
-  const { user, fetch = globalThis.fetch, renew = () => {}, timeoutMs = 15_000 } = options
+  const { user, mutators, fetch = globalThis.fetch, renew = () => {}, timeoutMs = 15_000 } = options
   for (const [name, option] of Object.entries({ fetch, renew })) {
     if (typeof option !== 'function') throw new TypeError(`The option '${name}' must be a function`)
   }
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 1 && timeoutMs <= 1e7)) {
     throw new RangeError("The option 'timeoutMs' must be from 1 to 10,000,000")
   }
+  if (mutators !== undefined && (user === '' || !isMutators(mutators))) {
+    throw new TypeError("The option 'mutators' must be an object of functions, and needs a user")
+  }
   await db.open({ passive: true })
-  const settings = { user, fetch, renew, timeoutMs }
+  const settings = { user, fetch, renew, timeoutMs, mutators }
   return await new Promise((resolve, reject) => new Copy(db, urls, settings, resolve, reject))
 }
 
-/** Emits `change` when the data or one of its fields have changed. */
-class Copy<K = string, V = string> extends EventTarget {
+/** Emits `change` when the data, the outbox or one of its fields have changed. */
+class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventTarget {
   /** Read the copy here, with the encodings of the given database. It closes when the mirror ends. */
   readonly db: AnyLevel<K, V>
   /** 'live': up to date, and following. 'syncing': connecting, or catching up. The other two are final. */
@@ -77,23 +93,26 @@ class Copy<K = string, V = string> extends EventTarget {
 
   readonly #owner: string
   readonly #store: Store
+  readonly #outbox: Outbox | null
   readonly #tabs: Tabs<Message>
   readonly #stop = new AbortController()
   readonly #syncs = new Map<string, [resolve: () => void, reject: (error: unknown) => void]>()
-  readonly #onOpen: (copy: Copy<K, V>) => void
+  readonly #onOpen: (copy: Copy<K, V, any>) => void
   readonly #ended: Promise<void>
   #leader: Leader | null = null
   #hasReport = false
   #watchdog: ReturnType<typeof setTimeout> | undefined
 
   constructor (
-    db: AnyLevel, urls: URL[], settings: Settings, onOpen: (copy: Copy<K, V>) => void, onFail: (error: unknown) => void
+    db: AnyLevel, urls: URL[], settings: Settings, onOpen: (copy: Copy<K, V, any>) => void,
+    onFail: (error: unknown) => void
   ) {
     super()
     const { pathname, search } = urls[0] as URL
-    this.#owner = JSON.stringify([settings.user, pathname + search])
+    this.#owner = JSON.stringify([settings.user, pathname + search]) + (settings.mutators ? WRITABLE : '')
     this.#tabs = tabsOf(db, message => { this.#onMessage(message) })
-    this.#store = new Store(db)
+    this.#store = new Store(db, hasGrown => { this.#onOutbox(hasGrown) })
+    this.#outbox = settings.mutators ? new Outbox(db, this.#store, this.#owner, settings) : null
     this.db = this.#store.view
     this.#onOpen = onOpen
     const resource = this as never
@@ -113,6 +132,29 @@ class Copy<K = string, V = string> extends EventTarget {
     await abortable(done, signal).finally(() => this.#syncs.delete(id))
   }
 
+  /**
+   * Runs a mutator on the copy, and queues the call for the server. Resolves with the mutation's id once it is stored
+   * and shows in `db`. Rejects, and stores nothing, if the mutator throws or the copy is not complete.
+   *
+   * @example await copy.mutate('take', { id: 'milk' })
+   */
+  async mutate<Name extends keyof M & string> (name: Name, ...[args]: ArgsOf<M[Name]>): Promise<string> {
+    this.#stop.signal.throwIfAborted()
+    const id = await this.#requireOutbox().mutate(name, args, this.#stop.signal)
+    this.#announce(true)
+    return id
+  }
+
+  /** The mutations of all tabs that are pending or rejected. It also works after the mirror has ended. */
+  async outbox (): Promise<OutboxContents> { return await this.#requireOutbox().list() }
+
+  /** Forgets a rejected mutation. Any other id is ignored. */
+  async dismiss (id: string): Promise<void> {
+    this.#stop.signal.throwIfAborted()
+    await this.#requireOutbox().dismiss(id)
+    this.#announce(false)
+  }
+
   /** Ends the mirror. The copy stays in the given database, which stays open. */
   async close (): Promise<void> {
     this.#end('closed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy is closed'))
@@ -129,7 +171,7 @@ class Copy<K = string, V = string> extends EventTarget {
         this.#onOpen(this)
       }
       await this.#tabs.lead(async () => {
-        this.#leader = new Leader(this.#store, this.#owner, settings, report => {
+        this.#leader = new Leader(this.#store, this.#outbox, this.#owner, settings, report => {
           // Its cause may be something that cannot be cloned.
           const error = report.error && new Error(report.error.message)
           this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code: report.error?.code })
@@ -142,7 +184,25 @@ class Copy<K = string, V = string> extends EventTarget {
       this.#end('failed', error as Error)
     }
     this.#tabs.close()
+    // A mutation that is under way finishes first.
+    if (this.#outbox !== null) await this.#store.writers.lead(async () => {})
     await this.#store.close()
+  }
+
+  #requireOutbox (): Outbox {
+    if (this.#outbox === null) throw new TypeError("This needs the option 'mutators'")
+    return this.#outbox
+  }
+
+  #announce (hasGrown: boolean): void {
+    if (!this.#stop.signal.aborted) this.#store.writers.post(hasGrown)
+    this.#onOutbox(hasGrown)
+  }
+
+  #onOutbox (hasGrown: boolean): void {
+    if (this.#stop.signal.aborted || this.#outbox === null) return
+    if (hasGrown) this.#leader?.onMutation()
+    this.dispatchEvent(new Event('change'))
   }
 
   #ask (asks: string[]): void {
@@ -192,7 +252,7 @@ class Copy<K = string, V = string> extends EventTarget {
   }
 }
 
-/** Ends all mirrors of `db`, in every tab, and deletes their copy. */
+/** Ends all mirrors of `db`, in every tab, and deletes their copy and their outbox. */
 export async function purge (db: AnyLevel): Promise<void> {
   const [tabs, store] = [tabsOf<Message>(db, () => {}), new Store(db)]
   try {

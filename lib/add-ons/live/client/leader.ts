@@ -1,8 +1,9 @@
 import { onAbort } from '../../../base/wait.ts'
-import type { Change } from '../format.ts'
+import type { Change, Receipt } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { connect, isGone } from './connection.ts'
 import type { CopyError } from './error.ts'
+import type { Outbox } from './outbox.ts'
 import type { State, Store } from './store.ts'
 
 /** What the leader tells every mirror of its database, its own included. */
@@ -27,6 +28,7 @@ const PAUSE_MAX_MS = 15_000
 /** The one mirror of a database that has a connection, and writes. */
 export class Leader {
   readonly #store: Store
+  readonly #outbox: Outbox | null
   readonly #settings: Settings
   readonly #onReport: (report: Report) => void
   readonly #asked = new Set<string>()
@@ -35,6 +37,7 @@ export class Leader {
   #isClaimed = false
   #reports = 0
   #isLive = false
+  #hasPending = false
   #error: Error | null = null
   #heartbeatMs = 0
   #failures = 0
@@ -43,8 +46,11 @@ export class Leader {
   /** Begins the next request now, unless one is still catching up. */
   #hurry = (): void => {}
 
-  constructor (store: Store, owner: string, settings: Settings, onReport: (report: Report) => void) {
+  constructor (
+    store: Store, outbox: Outbox | null, owner: string, settings: Settings, onReport: (report: Report) => void
+  ) {
     this.#store = store
+    this.#outbox = outbox
     this.#settings = settings
     this.#onReport = onReport
     this.#state = { owner, position: '', complete: false }
@@ -55,6 +61,12 @@ export class Leader {
     for (const id of ids) this.#asked.add(id)
     if (ids.length > 0) this.#hurry()
     else this.#report()
+  }
+
+  /** Sends a new mutation as soon as the copy is live. That shortens no pause. */
+  onMutation (): void {
+    this.#hasPending = true
+    if (this.#isLive) this.#hurry()
   }
 
   /** Until `stop` aborts. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked. */
@@ -94,40 +106,58 @@ export class Leader {
 
   async #follow (url: string, attempt: AbortController): Promise<void> {
     const asked = [...this.#asked]
+    const outbox = this.#outbox
     this.#hurry = () => {}
-    for await (const events of connect(url, this.#state.position, this.#settings, attempt)) {
-      let changes: Change[] = []
-      let state = this.#state
+    const sending = await outbox?.next(this.#isLive)
+    let [changes, state]: [Change[], State] = [[], this.#state]
+    let receipt: Receipt | undefined
+    let isReplacement = false
+    for await (const events of connect(url, state.position, this.#settings, attempt, sending?.push)) {
       let isReady = false
       for (const event of events) {
-        if (event.type === 'open') [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
+        if (event.type === 'open') [this.#heartbeatMs, this.#hasWorked, receipt] = [event.heartbeatMs, true, event.receipt]
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
-          await this.#reset()
+          // Emptying a copy with mutators would hide what is pending.
+          isReplacement = outbox !== null && this.#state.complete
+          if (isReplacement) this.#suspend()
+          else await this.#reset()
           ;[changes, state, isReady] = [[], this.#state, false]
         } else if (event.type === 'changes') {
           for (const change of event.changes) changes.push(change)
           state = { ...state, position: event.position }
         } else if (event.type === 'ready') [state, isReady] = [{ ...state, complete: true }, true]
       }
-      if (state !== this.#state) await this.#store.write(changes, state)
-      this.#state = state
+      // Before `ready`, nobody knows which mutations of the push the data include. So a complete copy waits for it.
+      if (!isReady && this.#state.complete && (isReplacement || receipt !== undefined)) continue
+      const update = { changes, isReplacement, receipt: isReady ? receipt : undefined, isNew: sending?.isNew }
+      if (state !== this.#state) await (outbox?.write(update, state) ?? this.#store.write(changes, state))
+      ;[this.#state, changes, isReplacement] = [state, [], false]
+      // Also at each heartbeat: a tab may have died before it could announce its mutation.
+      if (outbox !== null) this.#hasPending = await outbox.hasPending()
       const synced = isReady ? asked.splice(0) : []
       if (isReady) {
         for (const id of synced) this.#asked.delete(id)
-        ;[this.#isLive, this.#error, this.#failures] = [true, null, 0]
+        // The pauses keep growing if a server streams, but refuses pushes.
+        if (sending || !this.#hasPending) this.#failures = 0
+        ;[this.#isLive, this.#error, receipt] = [true, null, undefined]
         this.#hurry = () => { attempt.abort(this) }
-        if (this.#asked.size > 0) this.#hurry()
       }
-      this.#report(changes.length > 0, synced)
+      if (this.#isLive && (this.#hasPending || this.#asked.size > 0)) this.#hurry()
+      this.#report(update.changes.length > 0 || update.isReplacement || update.receipt !== undefined, synced)
     }
+  }
+
+  /** The copy is not up to date until the next `ready`, and the present request must go on until then. */
+  #suspend (): void {
+    this.#isLive = false
+    this.#hurry = () => {}
+    this.#report()
   }
 
   async #reset (): Promise<void> {
     this.#state = { ...this.#state, position: '', complete: false }
-    this.#isLive = false
-    this.#hurry = () => {}
-    this.#report()
-    await this.#store.clear()
+    this.#suspend()
+    await this.#store.clear(this.#state.owner)
     await this.#store.write([], this.#state)
     this.#report(true)
   }

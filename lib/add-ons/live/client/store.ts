@@ -1,6 +1,8 @@
 import type { AbstractSublevel } from 'abstract-level'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import type { Bytes, Change } from '../format.ts'
+import type { Tabs } from './tabs.ts'
+import { tabsOf } from './tabs.ts'
 
 /** Stored in the same batch as the data. Without it, the data are nobody's. */
 export interface State {
@@ -11,50 +13,95 @@ export interface State {
   readonly complete: boolean
 }
 
-const raw = { keyEncoding: 'view', valueEncoding: 'view' }
-const STATE = 'state'
+/** The progress of the outbox, in numbers of mutations: `done` ≤ `sent` ≤ `last`. */
+export interface Head {
+  readonly owner: string
+  device: string | null
+  /** The mutations after this one are pending. */
+  done: number
+  /** The mutations up to this one may have reached a server. */
+  sent: number
+  last: number
+}
 
-/** The copy and its state, in two sublevels. */
+/** A put, or without a value, a del. */
+export type Row = [key: string, value: unknown]
+
+type Sublevel<K, V> = AbstractSublevel<AnyLevel, any, K, V>
+
+const raw = { keyEncoding: 'view', valueEncoding: 'view' }
+const json = { valueEncoding: 'json' }
+const STATE = 'state'
+export const HEAD = 'head'
+/** Ends the owner of a copy with mutators. A mirror that cannot undo mutations takes that copy for somebody else's. */
+export const WRITABLE = '+'
+
+export function outboxOf (db: AnyLevel): Sublevel<string, any> {
+  return db.sublevel('live-outbox', json)
+}
+
+/** The copy, its state and its mutations, in sublevels. */
 export class Store {
   /** The application reads this. The store writes through sublevels of its own, which stay open longer. */
   readonly view: AnyLevel
+  readonly data: Sublevel<Uint8Array, Uint8Array>
+  /** Mutations by their number, and the head. */
+  readonly outbox: Sublevel<string, any>
+  /** What the server has for each key that a pending mutation has written. */
+  readonly undo: Sublevel<string, Change>
+  /** A short lock for all that mutations touch. Its message says that the outbox has changed; true: it has grown. */
+  readonly writers: Tabs<boolean>
   readonly #db: AnyLevel
-  readonly #data: AbstractSublevel<AnyLevel, any, Uint8Array, Uint8Array>
-  readonly #meta: AbstractSublevel<AnyLevel, any, string, State>
+  readonly #meta: Sublevel<string, State>
 
-  constructor (db: AnyLevel) {
+  constructor (db: AnyLevel, onOutbox: (hasGrown: boolean) => void = () => {}) {
     this.#db = db
     this.view = db.sublevel('live', { keyEncoding: db.keyEncoding(), valueEncoding: db.valueEncoding() })
-    this.#data = db.sublevel('live', raw)
-    this.#meta = db.sublevel('live-state', { valueEncoding: 'json' })
+    this.data = db.sublevel('live', raw)
+    this.outbox = outboxOf(db)
+    this.undo = db.sublevel('live-undo', json)
+    this.writers = tabsOf(this.outbox, onOutbox)
+    this.#meta = db.sublevel('live-state', json)
   }
 
   read (): Promise<State | undefined> { return this.#meta.get(STATE) }
 
-  /** The state goes first: if the page dies in between, nobody resumes or trusts what is left. */
-  async clear (): Promise<void> {
-    await this.#meta.del(STATE)
-    await this.#data.clear()
+  /**
+   * Keeps only the outbox of `owner`, with or without mutators. The state and the head go first: if the page dies in
+   * between, nobody resumes or trusts what is left.
+   */
+  async clear (owner = ''): Promise<void> {
+    await this.writers.lead(async () => {
+      await this.#meta.del(STATE)
+      await this.data.clear()
+      await this.undo.clear()
+      const head: Head | undefined = await this.outbox.get(HEAD)
+      if (head?.owner === owner || head?.owner === owner + WRITABLE) return
+      await this.outbox.del(HEAD)
+      await this.outbox.clear()
+    })
   }
 
-  async write (changes: readonly Change[], state: State): Promise<void> {
-    const sublevel = this.#data
+  async write (changes: readonly Change[], state?: State, outbox: Row[] = [], undo: Row[] = []): Promise<void> {
+    const operation = (sublevel: Sublevel<any, any>, key: unknown, value: unknown): any =>
+      ({ type: value === undefined ? 'del' : 'put', sublevel, key, value })
     await this.#db.batch([
-      ...changes.map(([key, value]) => value === undefined
-        ? { type: 'del' as const, sublevel, key: fromBytes(key) }
-        : { type: 'put' as const, sublevel, key: fromBytes(key), value: fromBytes(value) }),
-      { type: 'put', sublevel: this.#meta, key: STATE, value: state }
+      ...changes.map(([key, value]) => operation(this.data, fromBytes(key), value === undefined ? value : fromBytes(value))),
+      ...outbox.map(row => operation(this.outbox, ...row)),
+      ...undo.map(row => operation(this.undo, ...row)),
+      ...state === undefined ? [] : [operation(this.#meta, STATE, state)]
     ])
   }
 
   async close (): Promise<void> {
-    await Promise.all([this.view.close(), this.#data.close(), this.#meta.close()])
+    this.writers.close()
+    await Promise.all([this.view, this.data, this.outbox, this.undo, this.#meta].map(each => each.close()))
   }
 }
 
 const encoder = new TextEncoder()
 
-function fromBytes (bytes: Bytes): Uint8Array {
+export function fromBytes (bytes: Bytes): Uint8Array {
   if (typeof bytes === 'string') return encoder.encode(bytes)
   const binary = atob(bytes[0])
   const decoded = new Uint8Array(binary.length)

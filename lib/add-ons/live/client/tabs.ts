@@ -4,7 +4,7 @@ import { errorOf } from './error.ts'
 /** The mirrors that share a database: one at a time writes, and they can tell each other things. */
 export interface Tabs<Message> {
   /** Runs `fn` when those that asked before have finished. Rejects if `signal` aborts before that. */
-  lead (fn: () => Promise<void>, signal?: AbortSignal): Promise<void>
+  lead<Result> (fn: () => Promise<Result>, signal?: AbortSignal): Promise<Result>
   /** To all others. */
   post (message: Message): void
   close (): void
@@ -30,7 +30,7 @@ export function tabsOf<Message> (db: AnyLevel, onMessage: (message: Message) => 
     const channel = new BroadcastChannel(name)
     channel.onmessage = ({ data }) => { onMessage(data) }
     return {
-      lead: async (fn, signal) => { await locks.request(name, signal ? { signal } : {}, fn) },
+      lead: async (fn, signal) => await locks.request(name, signal ? { signal } : {}, fn),
       post: message => { channel.postMessage(message) },
       close: () => { channel.close() }
     }
@@ -46,7 +46,8 @@ export function tabsOf<Message> (db: AnyLevel, onMessage: (message: Message) => 
       signal?.addEventListener('abort', giveUp)
       local.last = local.last.then(() => {
         signal?.removeEventListener('abort', giveUp)
-        return signal?.aborted ? undefined : fn()
+        signal?.throwIfAborted()
+        return fn()
       }).then(resolve, reject)
     }),
     post (message) {

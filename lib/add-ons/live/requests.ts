@@ -1,0 +1,87 @@
+import type { IncomingMessage } from 'node:http'
+import type { Call, Push } from './format.ts'
+import { PUSH_BYTES_MAX, PUSH_MUTATIONS_MAX } from './format.ts'
+
+/** A request of `node:http`, Express or Fastify. */
+export type NodeRequest = Pick<IncomingMessage, 'method' | 'headers'> & { readonly body?: unknown }
+
+/** All that is read of a request. */
+export interface HttpRequest {
+  readonly method: string | undefined
+  header (name: string): unknown
+  /** Resolves with the body as JSON text, or with null if it is too large. */
+  text (): Promise<string | null>
+}
+
+export function fromNode (request: NodeRequest): HttpRequest {
+  const { method, headers } = request
+  return {
+    method,
+    header: name => headers[name],
+    async text () {
+      const raw = request as IncomingMessage
+      // Destroying the request would also destroy the socket, before the status is sent.
+      if (raw.readable && !raw.readableDidRead) return await readText(raw.iterator({ destroyOnReturn: false }))
+      // A body parser has read it.
+      const { body } = request
+      return await readText([Buffer.isBuffer(body) ? body : typeof body === 'string' ? body : JSON.stringify(body)])
+    }
+  }
+}
+
+export function fromFetch (request: Request): HttpRequest {
+  return {
+    method: request.method,
+    header: name => request.headers.get(name),
+    text: () => readText(request.body as AsyncIterable<Uint8Array> | null ?? [])
+  }
+}
+
+/** Resolves with the push of a POST by `user`, or with the status that refuses it. */
+export async function readPush (request: HttpRequest, user: string, origins: readonly string[]): Promise<Push | number> {
+  // No form can send this type, and a script of another origin only after a CORS preflight.
+  if (!/^application\/json\s*(;|$)/i.test(String(request.header('content-type')))) return 415
+  // This also holds where CORS allows every origin.
+  const isCrossSite = request.header('sec-fetch-site') === 'cross-site'
+  if (isCrossSite && !origins.includes(request.header('origin') as string)) return 403
+  let body: unknown
+  try {
+    const text = await request.text()
+    if (text === null) return 413
+    body = JSON.parse(text)
+  } catch {
+    return 400
+  }
+  if (!isPush(body)) return 400
+  // Otherwise somebody else has logged in since the page made these mutations.
+  return body.user === user ? body : 401
+}
+
+type Chunk = Uint8Array | string
+
+async function readText (chunks: AsyncIterable<Chunk> | Iterable<Chunk>): Promise<string | null> {
+  const parts: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of chunks) {
+    bytes += Buffer.byteLength(chunk)
+    if (bytes > PUSH_BYTES_MAX) return null
+    parts.push(Buffer.from(chunk))
+  }
+  return Buffer.concat(parts).toString()
+}
+
+function isPush (body: any): body is Push {
+  const { user, device, mutations } = body ?? {}
+  return typeof user === 'string' && Array.isArray(mutations) && mutations.length <= PUSH_MUTATIONS_MAX &&
+    (mutations.length === 0 ? device === null : isId(device)) &&
+    mutations.every((each, i) => isCall(each) && each.n > (mutations[i - 1]?.n ?? 0))
+}
+
+function isCall (call: any): call is Call {
+  return Number.isSafeInteger(call?.n) && isId(call.id) && typeof call.name === 'string' &&
+    (call.args === undefined || typeof call.args === 'string')
+}
+
+function isId (id: unknown): boolean {
+  return typeof id === 'string' && /^[\w-]{1,36}$/.test(id)
+}
