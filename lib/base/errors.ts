@@ -108,6 +108,8 @@ export const codes = {
   exchangeRolledBack: 'LEVEL_EXCHANGE_ROLLED_BACK',
   /** The `merge` function of an exchange has thrown, or its result cannot be stored. */
   mergeFailed: 'LEVEL_MERGE_FAILED',
+  /** A client's iterator or snapshot has lost the node that held its state. */
+  snapshotLost: 'LEVEL_SNAPSHOT_LOST',
   /** A witness holds no data: it can be neither read nor written. */
   witness: 'LEVEL_WITNESS'
 } as const

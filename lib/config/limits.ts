@@ -203,6 +203,24 @@ export const fixedLimits = {
   portionsExtraBytes: { value: PORTIONS_EXTRA_BYTES },
   /** groups of the log that a member gets at once | the next message */
   fetchGroups: { value: FETCH_GROUPS },
+  /** clients of a node, unless `clientsMax` of `serve()` says otherwise | LEVEL_QUEUE_FULL, the client tries others */
+  clients: { value: 4096 },
+  /** entries of `clients` of `serve()` | TypeError */
+  clientSecrets: { value: 64 },
+  /** unanswered calls of a client; `connect()` queues before that | LEVEL_QUEUE_FULL */
+  clientCalls: { value: 2048 },
+  /** bytes of these calls, and of one answer | LEVEL_QUEUE_FULL, or LEVEL_TOO_LARGE */
+  clientBytes: { value: 32 * MIB },
+  /** bytes of the calls, and of the unread answers, of all clients | LEVEL_QUEUE_FULL; the worst is disconnected */
+  clientsBytes: { value: 256 * MIB },
+  /** open iterators, snapshots, feeds and transactions of a client | LEVEL_QUEUE_FULL */
+  clientHandles: { value: 1024 },
+  /** how long one of these, or a connection, may be unused | LEVEL_SNAPSHOT_LOST; feeds and connections resume */
+  clientIdleMs: { value: 300_000 },
+  /** how long the cluster remembers a client's last writes | the outcome of a lost write stays unknown */
+  receiptMs: { value: 600_000 },
+  /** how long an ephemeral key of a client lasts without a renewal | it is deleted */
+  clientLeaseMs: { value: 15_000 },
   /** connections of an exchange on one node, beside those to its `peers` | LEVEL_QUEUE_FULL, the other tries again */
   exchangeSessions: { value: 4096 },
   /** pieces of a delta that are sent on a connection and not stored yet, and one piece more | the sender waits */

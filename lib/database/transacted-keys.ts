@@ -33,6 +33,14 @@ export class TransactedKeys {
     }
   }
 
+  /** The value of each key, which may be hidden. */
+  async values (view: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+    const written = keys.map(key => view.written(key))
+    const stored = await this.#read(view, keys.filter((_, i) => written[i] === undefined))
+    let at = 0
+    return written.map(value => value === undefined ? stored[at++] : value ?? undefined)
+  }
+
   /** The TTL of each key; null if it has none, or is absent. */
   async ttls (view: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Ttl | null>> {
     const written = keys.map(key => view.written(key) === undefined ? undefined : view.writes.get(key))

@@ -10,6 +10,7 @@ import {
 import type { Hello, VersionRange, Welcome } from '../wire/handshake.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Method } from '../wire/rpc-frame.ts'
+import type { ClientAcceptor } from './client-acceptor.ts'
 import type { NetContext } from './context.ts'
 import { mismatchOf } from './kinds.ts'
 import { log } from './log.ts'
@@ -33,6 +34,8 @@ export class Inbound implements LinkHandler {
   #transcript: Transcript | null = null
   /** The index of the secret that the dialler has proved. */
   #secret: number | null = null
+  /** Set by `open`: the dialler is a client, proves one of the clients' secrets, and never gets a session. */
+  #clients: ClientAcceptor | null = null
   #peer: Identity | null = null
   #version = 0
   #hasHello = false
@@ -69,6 +72,7 @@ export class Inbound implements LinkHandler {
   onCall (method: Method, payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
     switch (method) {
       case 'auth': return this.#onAuth(payload, reply)
+      case 'open': return this.#onOpen(reply)
       case 'prove': return this.#onProve(payload, reply)
       case 'hello': return this.#onHello(payload, reply)
       case 'start': return this.#onStart(payload, reply)
@@ -84,7 +88,7 @@ export class Inbound implements LinkHandler {
     log('inbound connection closed in the handshake: %s %s', error.code, error.message)
     this.#settle()
     // A health check leaves by itself. If it was a node after all, that side reports the failure.
-    if (this.link.isHealthCheck && error.code !== codes.timeout) return
+    if (this.#clients !== null || (this.link.isHealthCheck && error.code !== codes.timeout)) return
     const from = this.#peer === null ? '' : ` from ${nameOf(this.#peer)}`
     const message = `Cannot accept a connection${from}: ${error.message}`
     this.#context.report(new ReplicatorError(error.code, message, { cause: error.cause }), this.#peer?.address ?? null)
@@ -106,9 +110,16 @@ export class Inbound implements LinkHandler {
     reply(challenge)
   }
 
+  #onOpen (reply: (payload: Uint8Array) => void): void {
+    if (this.#transcript === null || this.isProven || this.#clients !== null) throw new WireError('"open" out of turn')
+    this.#clients = this.#context.clients?.() ?? null
+    reply(Uint8Array.of(this.#clients === null ? 0 : 1))
+    if (this.#clients === null) this.#refuse(codes.notSupported, undefined)
+  }
+
   // The dialler first: so a stranger gets nothing on which it could try secrets at its leisure.
   #onProve (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
-    const { secrets } = this.#context
+    const { secrets } = this.#clients ?? this.#context
     const transcript = this.#transcript
     if (transcript === null || this.isProven) throw new WireError('"prove" without a challenge')
 
@@ -128,6 +139,7 @@ export class Inbound implements LinkHandler {
 
   #onHello (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
     if (this.#hasHello) throw new WireError('a second "hello"')
+    if (this.#clients !== null) throw new WireError('"hello" of a client')
     this.#hasHello = true
     const { versions } = this.#context.handler
 
@@ -180,6 +192,10 @@ export class Inbound implements LinkHandler {
   }
 
   #onStart (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
+    if (this.#clients !== null && this.#secret !== null) {
+      const code = this.#clients.accept(this.link, this.#secret, payload, reply)
+      return code === null ? this.#settle() : this.#refuse(code, undefined)
+    }
     const peer = this.#peer
     if (peer === null) throw new WireError('"start" before "hello"')
 
@@ -215,6 +231,7 @@ export class Inbound implements LinkHandler {
   /** A stranger may be one of the nodes whose options are wrong: so this side has to report it, too. */
   #turnAway (code: ErrorCode, why: string): void {
     this.#refuse(code, undefined)
+    if (this.#clients !== null) return this.#clients.onWrongSecret()
     if (code !== codes.unauthorized) return
     const message = `Cannot accept a connection: the other side ${why}. ${secretAdvice}`
     this.#context.report(new ReplicatorError(code, message), null)

@@ -115,6 +115,7 @@ export class LiveSession implements Session, LinkHandler {
       case 'ping': return reply(noBytes)
       case 'auth':
       case 'prove':
+      case 'open':
       case 'hello':
       case 'start': throw new WireError(`"${method}" after the handshake`)
       default: return method satisfies never

@@ -4,6 +4,7 @@ import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { instanceBytes, isAddress } from '../wire/handshake.ts'
 import { toHex } from '../wire/hex.ts'
+import type { ClientAcceptor } from './client-acceptor.ts'
 import type { NetContext } from './context.ts'
 import type { NetLimits } from './net-limits.ts'
 import { Dialler } from './dialler.ts'
@@ -36,6 +37,7 @@ export interface Listener {
 
 /** A network over any streams of bytes: TCP, TLS, HTTP, WebSocket. */
 export class StreamNetwork implements Network {
+  clients: () => ClientAcceptor | null = () => null
   readonly #env: Environment
   /** Null: TCP. */
   readonly #transport: Transport | null
@@ -72,6 +74,7 @@ export class StreamNetwork implements Network {
       sessions: this.#sessions,
       instance: toHex(this.#env.randomBytes(instanceBytes)),
       secrets: this.#secrets,
+      clients: () => this.clients(),
       report: (error, address) => { if (this.#closing === null) handler.onError(error, address) },
       refused: (peer, code, address) => { if (this.#closing === null) handler.onRefused(peer, code, address) }
     }
@@ -146,6 +149,8 @@ export class StreamNetwork implements Network {
     // Those that are refused may still read why.
     for (const { link } of [...this.#handshakes]) link.destroy(error)
     for (const session of this.#sessions.all()) session.end(error)
+    // Only the links of clients are still open.
+    for (const link of this.#links) link.destroy(error)
     const servers = [...this.#servers].map(closeServer)
     await Promise.all([...this.#links].map((link) => link.closed))
     await Promise.all(servers)

@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { Volume } from './autopilot/volume.ts'
 import type { Environment } from '../base/env.ts'
 import { realEnvironment } from '../base/env.ts'
+import type { ClientAcceptor } from '../net/client-acceptor.ts'
 import type { Network, SecretUse } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
 import type { Listener } from '../net/stream-network.ts'
@@ -16,6 +17,8 @@ import { systemInternals } from './system-internals.ts'
 export interface ServedNetwork extends Network {
   /** One for each secret. Absent on a simulated network, which has no handshake. */
   readonly secrets?: SecretUse[]
+  /** Set by the replicator, and asked for each client that connects. */
+  clients?: () => ClientAcceptor | null
   createServer (): Duplex
   listen (options: number | ListenOptions): Promise<Listener>
 }

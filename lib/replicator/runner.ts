@@ -13,6 +13,7 @@ import { Lifecycle } from './life/lifecycle.ts'
 import { Ports } from './life/ports.ts'
 import type { Restarter } from './life/restarter.ts'
 import { Run } from './life/run.ts'
+import type { ClientAcceptor } from '../net/client-acceptor.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
 import { Node } from '../node/node.ts'
@@ -55,6 +56,8 @@ export class Runner {
   readonly autopilot: Autopilot | null
   /** The hooks registered with `beforeClose()`. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
+  /** Set by `serve()`. */
+  clients: ClientAcceptor | null = null
   readonly #settings: Settings
   readonly #internals: Internals
   /** The async context of the `Replicator()` call. The node runs in it, not in that of a caller. */
@@ -287,6 +290,7 @@ export class Runner {
       restarter: this.#restarter,
       makeNetwork: () => this.#internals.network(this.#settings, env),
       makeNode: (life, network) => {
+        network.clients = () => this.clients
         const events = this.reporter.nodeEvents()
         const node = new Node(store, directory, network, this.#settings, env, context, trace, events, life, resolver)
         for (const address of this.#addedPeers) node.addPeer(address)

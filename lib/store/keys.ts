@@ -28,7 +28,7 @@ export function isReserved (key: Uint8Array): boolean {
 export const HIDDEN: Uint8Array = Uint8Array.of(...RESERVED, 21)
 export const HIDDEN_END: Uint8Array = Uint8Array.of(...RESERVED, 22)
 
-export const hiddenOwners = { archive: 0x61, locks: 0x6c, exchange: 0x78 } as const
+export const hiddenOwners = { archive: 0x61, receipts: 0x63, locks: 0x6c, exchange: 0x78 } as const
 
 /** True if `key` lies in the hidden key space. */
 export function isHidden (key: Uint8Array): boolean {

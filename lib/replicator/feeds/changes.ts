@@ -87,7 +87,7 @@ export interface Piece<K, V> extends Placed {
 /** What `log()` gives. `position`: where to go on after this item. */
 export type LogNews = Rest | Omit<Logged, 'place'> & { readonly line: string, position (): string }
 
-const readOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
+export const readChangesOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
   ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
 })
 
@@ -151,7 +151,7 @@ export class Changes {
 
   /** Ends at once when its caller does, also while it waits. */
   follow<K, V> (options: ChangesOptions<K, V>, raw?: Raw): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
-    const { signal } = readOptions(options)
+    const { signal } = readChangesOptions(options)
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
     let beginning: Promise<Feed<K, V>> | null = null

@@ -82,7 +82,12 @@ export class Run {
   #footprint: Footprint | null = null
 
   /** `below`: the writes of others that come before this one. */
-  constructor (call: Call, host: TransactionsHost, { snapshot }: Moment, below: Overlay | null) {
+  constructor (
+    call: Call,
+    host: Pick<TransactionsHost, 'db' | 'env' | 'writeBytesMax' | 'part' | 'hasKey' | 'heapBudget'>,
+    { snapshot }: Pick<TransactionView, 'snapshot'>,
+    below: Overlay | null
+  ) {
     const { db, env, writeBytesMax, part } = host
     this.call = call
     this.#env = env

@@ -203,6 +203,7 @@ const payloads: Record<Method, Uint8Array> = {
   prove: encodeProof(new Uint8Array(32)),
   hello,
   start: encodeVerdict({ code: null, order: 1 }),
+  open: new Uint8Array(0),
   frame: Uint8Array.of(1),
   ping: new Uint8Array(0)
 }

@@ -28,7 +28,7 @@ async function dialled (address: { host: string, port: number }): Promise<Socket
 }
 
 test('strangers: there is no call but those of the protocol', timeout, async (t) => {
-  const protocol = ['hello', 'start', 'frame', 'ping', 'auth', 'prove']
+  const protocol = ['hello', 'start', 'frame', 'ping', 'auth', 'prove', 'open']
   // The name of a method is one byte on the wire: nobody can ask for 'constructor', or for what the other side inherits.
   const reached: string[] = []
   const refused: Array<string | undefined> = []

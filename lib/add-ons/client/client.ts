@@ -1,0 +1,257 @@
+import { AbstractLevel } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { flag, optionsOf } from '../../base/options.ts'
+import { optionLimits } from '../../config/limits.ts'
+import { decoderOf, keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { dataOf, toBytes } from '../../database/formats.ts'
+import { intercept } from '../../database/intercept.ts'
+import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
+import { privateApi } from '../../database/private-api.ts'
+import type { ToData } from '../../database/transaction-view.ts'
+import type { Changed, ChangesOptions, Piece } from '../../replicator/feeds/changes.ts'
+import { readChangesOptions } from '../../replicator/feeds/changes.ts'
+import { decodePlace } from '../../replicator/feeds/place.ts'
+import type { TaskOptions } from '../../replicator/life/tasks.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
+import type { IncrementOptions } from '../../replicator/transactions/increment.ts'
+import { incrementing } from '../../replicator/transactions/increment.ts'
+import type { TimeLeftOptions } from '../../replicator/transactions/transaction.ts'
+import { readTimeLeftOptions, Transaction } from '../../replicator/transactions/transaction.ts'
+import { isReserved } from '../../store/keys.ts'
+import { clientClosedError, refuseLater } from './errors.ts'
+import { follow } from './feed.ts'
+import { clientGate } from './gate.ts'
+import { Increments } from './increments.ts'
+import { RemoteIterator } from './iterator.ts'
+import { ClientKernel, clientKernels } from './kernel.ts'
+import { Parcels } from './parcels.ts'
+import { Reads } from './reads.ts'
+import { Session } from './session.ts'
+import type { ClientInternals, ClientSettings } from './settings.ts'
+import type { HeldState } from './state.ts'
+import { readState, RemoteSnapshot } from './state.ts'
+import { Transactions } from './transactions.ts'
+
+const manifest = {
+  encodings: { buffer: true, view: true, utf8: true },
+  has: true,
+  seek: true,
+  permanence: true,
+  implicitSnapshots: true,
+  explicitSnapshots: true
+}
+
+/** The node checks its own limits, which the client does not know. */
+const limits = {
+  keyBytesMax: optionLimits.keyBytesMax.max,
+  valueBytesMax: optionLimits.valueBytesMax.max,
+  writeBytesMax: optionLimits.writeBytesMax.max
+}
+
+const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
+
+/** The parts of one opening of the database. */
+interface Parts {
+  readonly session: Session
+  readonly reads: Reads
+  readonly parcels: Parcels
+  readonly transactions: Transactions
+  readonly increments: Increments
+}
+
+/**
+ * A database whose data are on the nodes of a cluster. Made by `connect()`. Its writes go through the same
+ * `intercept()` as those of a node, so conditions, TTLs and all other options are handled by the same code.
+ */
+export class Client<KDefault = string, VDefault = string>
+  extends AbstractLevel<Buffer | Uint8Array | string, KDefault, VDefault> {
+  readonly #settings: ClientSettings
+  readonly #internals: ClientInternals
+  readonly #toData: ToData
+  #parts: Parts | null = null
+  /** Resolves when the tasks have ended, while a `close()` waits for that. */
+  #draining: Promise<unknown> | null = null
+
+  /** @internal */
+  constructor (settings: ClientSettings, encodings: object, internals: ClientInternals) {
+    super(manifest, encodings)
+    this.#settings = settings
+    this.#internals = internals
+    this.#toData = dataOf(privateApi(this.#level))
+    const [age, draining] = [() => this.#parts?.session.connector.connection?.progress.age ?? 0, () => this.#draining]
+    intercept(this.#level, clientGate({
+      write: (body, key) => this.#parts?.parcels.write(body, key) ?? Promise.reject(clientClosedError('aborted')),
+      transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey }),
+      get age () { return age() },
+      onCloseCalled: () => this.#drain(),
+      get drained () { return draining() },
+      onCloseSettled: () => { this.#draining = null },
+      onClosing: () => { this.#parts?.session.beginClosing() }
+    }), limits)
+    clientKernels.set(this, new ClientKernel({
+      db: this.#level, env: internals.env, settings, current: () => this.#parts, opened: () => this.#opened()
+    }))
+  }
+
+  /** Resolves when a node that is ready has admitted this client. No other call needs it: each connects by itself. */
+  async ready (): Promise<void> {
+    const { connector } = (await this.#opened()).session
+    await connector.connected(connector.deadline())
+  }
+
+  /** Like `replicator.transaction()`. The function runs in this process, and each of its reads is a round trip. */
+  async transaction<Result>(
+    fn: (tx: Transaction<KDefault, VDefault>) => Result, options: TransactionOptions & { idempotencyKey: string }
+  ): Promise<Awaited<Result> | undefined>
+  async transaction<Result>(
+    fn: (tx: Transaction<KDefault, VDefault>) => Result, options?: TransactionOptions
+  ): Promise<Awaited<Result>>
+  async transaction (fn: (tx: any) => unknown, options: TransactionOptions = {}): Promise<unknown> {
+    if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
+    const { session, transactions } = this.#ifOpen() ?? await this.#opened('aborted')
+    return await session.track(transactions.run(fn, options))
+  }
+
+  /** Like `replicator.increment()`. */
+  increment<K = KDefault>(
+    key: K, by?: number, options?: IncrementOptions<K> & { idempotencyKey?: undefined }
+  ): Promise<number>
+  increment<K = KDefault>(key: K, by: number | undefined, options: IncrementOptions<K>): Promise<number | undefined>
+  async increment (key: unknown, by = 1, options: IncrementOptions = {}): Promise<number | undefined> {
+    const fn = incrementing(key, by, options, this.#level)
+    const { idempotencyKey, timeoutMs, signal } = options
+    const { session, increments } = this.#ifOpen() ?? await this.#opened('aborted')
+    return await session.track(increments.add(key, by, options)) ??
+      await this.transaction(fn, { idempotencyKey, timeoutMs, signal })
+  }
+
+  /** Like `replicator.timeLeft()`. */
+  async timeLeft<K = KDefault>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
+    readTimeLeftOptions(options)
+    const bytes = new Uint8Array(keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding))
+    const { session } = await this.#opened()
+    if (isReserved(bytes)) return null
+    return await session.track(readState(session, null, (connection, _, deadline) =>
+      connection.call('timeLeft', { key: bytes }, deadline))) ?? null
+  }
+
+  /** Like `replicator.changes()`. The feed goes on by itself when the client moves to another node. */
+  changes<K = KDefault, V = VDefault>(
+    options: ChangesOptions<K, V> = {}
+  ): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+    const { signal, since, live = true } = readChangesOptions(options)
+    const begin = async () => {
+      const decoder = decoderOf<K, V>(namedIn(options) ?? this.#level, this.#level, options)
+      // Throws if it is no position.
+      if (since !== undefined) decodePlace(since, decoder.range)
+      return { session: (await this.#opened()).session, decoder, range: decoder.range }
+    }
+    return follow({ begin, since, live: Boolean(live), signal })
+  }
+
+  /** One round trip to a node that has all acknowledged writes. Reads do not need it: they are linearizable. */
+  async sync (): Promise<void> {
+    const { session } = await this.#opened()
+    await session.track(readState(session, null, (connection, _, deadline) => connection.call('sync', null, deadline)))
+  }
+
+  /** For how many milliseconds the keys that this client put with `ephemeral` will stay; 0: they may be gone. */
+  get ownedMs (): number { return this.#parts?.session.leases.ownedMs ?? 0 }
+
+  /** Resolves with a signal that aborts before anyone can see that the ephemeral keys of this client have expired. */
+  async owning (): Promise<AbortSignal> {
+    return await (await this.#opened()).session.leases.owning()
+  }
+
+  /** Like `replicator.task()`: `close()` aborts the signal, and waits for `fn`, for at most `timeoutMs`. */
+  async task<Result> (fn: (signal: AbortSignal) => Result, options: TaskOptions = {}): Promise<Awaited<Result>> {
+    if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
+    const { readOnly } = readTaskOptions(options)
+    const { session } = this.#ifOpen() ?? await this.#opened()
+    if (this.#draining !== null) await refuseLater(session.env, clientClosedError())
+    return await session.tasks.run(fn, readOnly)
+  }
+
+  protected async _open (): Promise<void> {
+    const session = new Session(this.#settings, this.#internals)
+    const parcels = new Parcels(session)
+    this.#parts = {
+      session,
+      parcels,
+      reads: new Reads(session, () => new RemoteSnapshot(session, { owner: unowned })),
+      transactions: new Transactions(this.#level, session, parcels),
+      increments: new Increments(this.#level, session, parcels)
+    }
+  }
+
+  protected async _close (): Promise<void> {
+    await this.#parts?.session.close()
+    this.#parts = null
+  }
+
+  protected _get (key: Data, options: PrivateOptions): Promise<Data | undefined> {
+    if (options.snapshot != null) return this._getMany([key], options).then(([value]) => value)
+    return this.#current.reads.get(ownBytes(key)).then(value => value && this.#toData(value, options.valueEncoding))
+  }
+
+  protected async _getMany (keys: Data[], options: PrivateOptions): Promise<Array<Data | undefined>> {
+    const { session, reads } = this.#current
+    const values = await session.track(reads.getMany(keys.map(ownBytes), heldIn(options)))
+    return values.map(value => value && this.#toData(value, options.valueEncoding))
+  }
+
+  protected async _has (key: Data, options: PrivateOptions): Promise<boolean> {
+    return (await this._hasMany([key], options))[0] === true
+  }
+
+  protected _hasMany (keys: Data[], options: PrivateOptions): Promise<readonly boolean[]> {
+    const { session, reads } = this.#current
+    return session.track(reads.hasMany(keys.map(ownBytes), heldIn(options)))
+  }
+
+  protected _iterator (options: PrivateRangeOptions): object {
+    return new RemoteIterator(this.#level, this.#current.session, heldIn(options), options, this.#toData)
+  }
+
+  protected _snapshot (options: object): object {
+    return new RemoteSnapshot(this.#current.session, options)
+  }
+
+  get #level (): AnyLevel { return this as AnyLevel }
+
+  get #current (): Parts {
+    if (this.#parts === null) throw clientClosedError()
+    return this.#parts
+  }
+
+  #ifOpen (): Parts | null { return this.status === 'open' ? this.#parts : null }
+
+  async #opened (outcome?: 'aborted'): Promise<Parts> {
+    // If the database does not open, the error below says so.
+    if (this.status === 'opening') await Promise.allSettled([this.open({ passive: true })])
+    return this.#ifOpen() ?? await refuseLater(this.#internals.env, clientClosedError(outcome))
+  }
+
+  #drain (): Promise<unknown> | null {
+    const tasks = this.#parts?.session.tasks
+    if (tasks === undefined || tasks.count(false) + tasks.count(true) === 0) return this.#draining
+    const [why, { timeoutMs }] = [clientClosedError(), this.#settings]
+    tasks.excuseCaller(why)
+    this.#draining ??= Promise.resolve()
+      .then(() => tasks.finish(false, why, timeoutMs))
+      .then(() => tasks.finish(true, why, timeoutMs))
+    return this.#draining
+  }
+}
+
+/** The owner of a snapshot that a read closes by itself. */
+const unowned = { attachResource () {}, detachResource () {} }
+
+function heldIn ({ snapshot }: PrivateOptions): HeldState | null {
+  return (snapshot ?? null) as HeldState | null
+}
+
+/** The caller may change its buffer as soon as the call returns. */
+function ownBytes (key: Data): Uint8Array {
+  return typeof key === 'string' ? toBytes(key) : new Uint8Array(key)
+}

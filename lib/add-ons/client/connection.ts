@@ -1,0 +1,192 @@
+import type { Duplex } from 'node:stream'
+import type { Environment, Timer } from '../../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { tooLarge } from '../../database/too-large.ts'
+import type { LinkHandler, RpcLink } from '../../net/rpc-link.ts'
+import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
+import type { Admission, ArgsOf, CallName, ResultOf } from '../../wire/client-messages.ts'
+import { addresses, callName, calls, failure, progress } from '../../wire/client-messages.ts'
+import type { Codec } from '../../wire/codec.ts'
+import type { Method } from '../../wire/rpc-frame.ts'
+import { errorOf } from './errors.ts'
+
+const BYTES_MAX = fixedLimits.clientBytes.value
+/** With the pulls of its feeds, a client stays below the node's limits. */
+const [WINDOW_CALLS, WINDOW_BYTES] = [512, BYTES_MAX / 2]
+/** The failure timeout has so many turns. */
+const TURNS = 4
+/** A ping waits behind the calls that were sent before it: so many of their bytes excuse one turn of silence. */
+const TURN_BYTES = 256 * 1024
+const FRAME_BYTES = 256 * 1024
+
+const noBytes = new Uint8Array(0)
+
+interface Call {
+  readonly id: number
+  readonly name: CallName
+  readonly message: Uint8Array
+  /** Infinity once the caller has been told that it is over. */
+  deadline: number
+  readonly resolve: (result: any) => void
+  readonly reject: (error: Error) => void
+}
+
+/** An admitted connection to one node. It keeps the process alive, and watches the node, only while a call waits. */
+export class Connection implements LinkHandler {
+  readonly admission: Admission
+  /** The age of the log and the node's applied position, as of the last answer. */
+  progress: Admission['progress']
+  members: Admission['members']
+  readonly #env: Environment
+  readonly #link: RpcLink
+  readonly #socket: Duplex & { ref?(): void, unref?(): void }
+  readonly #failureTimeoutMs: number
+  readonly #sent = new Map<number, Call>()
+  /** The calls that wait for the end of this turn, or for room in the window. */
+  #queue: Call[] = []
+  readonly #window = { calls: 0, bytes: 0 }
+  #lastId = 0
+  #isFlushDue = false
+  #timer: Timer | null = null
+  #silentTurns = 0
+
+  constructor (env: Environment, link: RpcLink, stream: Duplex, admission: Admission, failureTimeoutMs: number) {
+    this.admission = admission
+    this.progress = admission.progress
+    this.members = admission.members
+    this.#env = env
+    this.#link = link
+    this.#socket = stream
+    this.#failureTimeoutMs = failureTimeoutMs
+    link.handler = this
+    link.acceptPayloads(() => BYTES_MAX)
+    this.#socket.unref?.()
+  }
+
+  get isOpen (): boolean { return this.#link.error === null }
+
+  /** A number that no other handle or call of this connection has. */
+  nextId (): number { return ++this.#lastId }
+
+  /** Rejects with LEVEL_CONNECTION_LOST if the connection closes, and with LEVEL_TIMEOUT soon after `deadline`. */
+  call<Name extends CallName> (name: Name, args: ArgsOf<Name>, deadline: number): Promise<ResultOf<Name>> {
+    return new Promise((resolve, reject) => {
+      if (this.#link.error !== null) throw lostError(this.#link.error)
+      const [id, writer] = [this.nextId(), new ByteWriter()]
+      writer.varint(id)
+      callName.write(writer, name)
+      ;(calls[name].args as Codec<unknown>).write(writer, args)
+      if (writer.length > BYTES_MAX / (this.admission.isReadOnly ? 4 : 1) - FRAME_BYTES) {
+        throw tooLarge(`A call of ${writer.length} bytes is too large for a client: split it`)
+      }
+      if (this.#queue.length + this.#sent.size === 0) this.#socket.ref?.()
+      this.#queue.push({ id, name, message: writer.finish(), deadline, resolve, reject })
+      this.#timer ??= this.#watch()
+      this.#flushSoon()
+    })
+  }
+
+  /** Gives back a handle. If that fails, the connection has closed, and the handle with it. */
+  release (handle: number): void {
+    if (this.isOpen) this.call('close', { handle }, Infinity).catch(() => {})
+  }
+
+  close (why: string): void {
+    this.#link.destroy(new ReplicatorError(codes.connectionLost, why))
+  }
+
+  onCall (method: Method, payload: Uint8Array): void {
+    if (method === 'ping') return
+    if (method !== 'frame') throw new WireError(`"${method}" after the handshake`)
+    const reader = new ByteReader(payload)
+    this.progress = progress.read(reader)
+    while (reader.remaining > 0) this.#onAnswer(reader)
+    if (this.#queue.length > 0) this.#flushSoon()
+    else if (this.#sent.size === 0) this.#socket.unref?.()
+  }
+
+  onDrain (): void {}
+
+  onClose (cause: ReplicatorError): void {
+    this.#timer?.cancel()
+    const error = lostError(cause)
+    for (const { reject } of [...this.#sent.values(), ...this.#queue.splice(0)]) reject(error)
+    this.#sent.clear()
+  }
+
+  #onAnswer (reader: ByteReader): void {
+    const [id, isResult] = [reader.varint(), reader.flag()]
+    if (id === 0) {
+      this.members = addresses.read(reader)
+      return
+    }
+    const call = this.#sent.get(id) ?? reader.fail('an answer to no call')
+    if (isResult) call.resolve(calls[call.name].result.read(reader))
+    else call.reject(errorOf(failure.read(reader)))
+    this.#sent.delete(id)
+    this.#count(call, -1)
+  }
+
+  /** A pull may wait for ever, so it takes no room in the window. */
+  #count ({ name, message }: Call, sign: 1 | -1): void {
+    if (name === 'pull') return
+    this.#window.calls += sign
+    this.#window.bytes += sign * message.length
+  }
+
+  #flushSoon (): void {
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    // A lone call leaves at once. Beside others, it waits for the rest of this turn: each frame costs a tag.
+    if (this.#sent.size === 0) void Promise.resolve().then(this.#flush)
+    else this.#env.nextTurn(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushDue = false
+    const window = this.#window
+    let [taken, frame] = [0, new ByteWriter(256)]
+    for (const call of this.#queue) {
+      if (window.calls >= WINDOW_CALLS || (window.calls > 0 && window.bytes + call.message.length > WINDOW_BYTES)) break
+      taken++
+      this.#sent.set(call.id, call)
+      this.#count(call, 1)
+      frame.raw(call.message)
+      if (frame.length < FRAME_BYTES) continue
+      this.#link.send('frame', frame.finish())
+      frame = new ByteWriter(256)
+    }
+    this.#queue = this.#queue.slice(taken)
+    if (frame.length > 0) this.#link.send('frame', frame.finish())
+  }
+
+  /** Counts silence in turns, not by the clock: if this process was frozen, the node's answers are still unread. */
+  #watch (): Timer {
+    const { received } = this.#link
+    return this.#env.setTimer(() => {
+      const isIdle = this.#queue.length + this.#sent.size === 0
+      this.#silentTurns = isIdle || this.#link.received !== received ? 0 : this.#silentTurns + 1
+      this.#timer = isIdle ? null : this.#watch()
+      if (this.#silentTurns >= TURNS + Math.floor(this.#window.bytes / TURN_BYTES)) {
+        return this.close(`no answer for ${secondsOf(this.#silentTurns * this.#failureTimeoutMs / TURNS)}`)
+      }
+      if (this.#silentTurns === 1) this.#link.send('ping', noBytes)
+      if (!isIdle) this.#expire()
+    }, this.#failureTimeoutMs / TURNS, this.#socket.ref === undefined)
+  }
+
+  /** The node's own error tells more, so it gets one turn to send that. */
+  #expire (): void {
+    const due = this.#env.now() - this.#failureTimeoutMs / TURNS
+    for (const call of [...this.#sent.values(), ...this.#queue]) {
+      if (call.deadline > due) continue
+      call.deadline = Infinity
+      call.reject(new ReplicatorError(codes.timeout, 'The node has not answered this call in time'))
+    }
+  }
+}
+
+function lostError (cause: ReplicatorError): ReplicatorError {
+  return new ReplicatorError(codes.connectionLost, `The connection to the node was lost: ${cause.message}`, { cause })
+}

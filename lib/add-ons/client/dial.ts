@@ -1,0 +1,123 @@
+import type { Duplex } from 'node:stream'
+import type { Environment } from '../../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
+import { abortable, onAbort, withSignal } from '../../base/wait.ts'
+import { explainFailure } from '../../net/diagnosis.ts'
+import { RpcLink } from '../../net/rpc-link.ts'
+import type { Secret } from '../../net/secret.ts'
+import type { Transport } from '../../net/transport.ts'
+import { assertStream, setNoDelay } from '../../net/transport.ts'
+import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../../wire/auth.ts'
+import { WireError } from '../../wire/bytes.ts'
+import { CLIENT_VERSION, decode, greeting, welcome } from '../../wire/client-messages.ts'
+import { encode } from '../../wire/codec.ts'
+import { ownVersions } from '../../wire/handshake.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Address } from '../../wire/identity.ts'
+import type { Method } from '../../wire/rpc-frame.ts'
+import { Connection } from './connection.ts'
+import { errorOf } from './errors.ts'
+
+/** The welcome lists the members. */
+const WELCOME_BYTES_MAX = 128 * 1024
+
+export interface Dialling {
+  readonly env: Environment
+  readonly secret: Secret
+  readonly clientId: Uint8Array
+  readonly failureTimeoutMs: number
+  /** Aborts when the client closes. */
+  readonly signal: AbortSignal
+}
+
+/**
+ * One attempt to connect: the transport, and the client's side of the handshake. Each step may take `patienceMs`.
+ * Rejects with a ReplicatorError whose message can follow the address.
+ */
+export async function dial (
+  dialling: Dialling, { host, port }: Address, transport: Transport, patienceMs: number
+): Promise<Connection> {
+  const { env, signal } = dialling
+  let link: RpcLink | undefined
+  const opening = Promise.resolve().then(async () => {
+    const stream = await transport(port, host)
+    assertStream(stream)
+    setNoDelay(stream)
+    return { stream, link: new RpcLink(env, stream, beforeAdmission, WELCOME_BYTES_MAX) }
+  })
+  const error = (): Error => new ReplicatorError(codes.timeout, `no answer for ${secondsOf(patienceMs)}`)
+  const unlisten = onAbort(signal, () => link?.destroy(new ReplicatorError(codes.closed, 'the client is closed')))
+  try {
+    const opened = await withSignal([signal], done => abortable(opening, done), { env, ms: patienceMs, error })
+    link = opened.link
+    return await shakeHands(dialling, link, opened.stream, patienceMs)
+  } catch (cause) {
+    const failure = cause instanceof ReplicatorError
+      ? cause
+      : new ReplicatorError(
+        cause instanceof WireError ? codes.protocol : codes.connectionLost,
+        cause instanceof Error ? explainFailure(cause) : String(cause),
+        { cause }
+      )
+    // The transport may still come up with its stream. If it fails, `failure` says so.
+    opening.then(({ link }) => { link.destroy(failure) }, () => {})
+    throw failure
+  } finally {
+    unlisten()
+  }
+}
+
+async function shakeHands (
+  { env, secret, clientId, failureTimeoutMs }: Dialling, link: RpcLink, stream: Duplex, patienceMs: number
+): Promise<Connection> {
+  /** `read` runs before the next frame is decoded, and what it throws rejects the step. */
+  const step = <Result>(method: Method, payload: Uint8Array, read: (reply: Uint8Array) => Result): Promise<Result> =>
+    new Promise((resolve, reject) => {
+      link.call(method, payload, patienceMs, (error, reply) => {
+        try {
+          if (error !== null) throw error
+          resolve(read(reply))
+        } catch (error) {
+          reject(error)
+        }
+      })
+    })
+
+  const auth = encodeAuth({ versions: ownVersions, nonce: toHex(env.randomBytes(challengeBytes)) })
+  const challenge = await step('auth', auth, reply => new Uint8Array(reply))
+  const { code } = decodeChallenge(challenge)
+  if (code === codes.unauthorized) {
+    throw new ReplicatorError(code, "it has no option 'secret', and so serves no clients: give it one, and call serve()")
+  }
+  if (code !== null) throw new ReplicatorError(code, 'it shares no version of the protocol with this client')
+
+  const isServed = await step('open', new Uint8Array(0), reply => reply[0] === 1).catch((cause: ReplicatorError) => {
+    if (cause.code !== codes.connectionLost) throw cause
+    const message = 'it is a node, and hangs up on clients: upgrade it to quorum-level 0.5.0 or later, and call serve()'
+    throw new ReplicatorError(codes.upgrade, message, { cause })
+  })
+  if (!isServed) throw new ReplicatorError(codes.notSupported, 'it serves no clients: call serve() on it')
+
+  const transcript = { auth, challenge }
+  await step('prove', encodeProof(secret.proof('dialler', transcript)), reply => {
+    const proof = decodeProof(reply)
+    if (proof === null || !secret.isProof(proof, 'acceptor', transcript)) {
+      const message = "it does not know this secret. It must be one of the option 'clients' of serve(), " +
+        "not the members' secret, and a newline at its end counts"
+      throw new ReplicatorError(codes.unauthorized, message)
+    }
+    link.seal(secret.seals('dialler', transcript))
+  })
+
+  return await step('start', encode(greeting, { version: CLIENT_VERSION, id: clientId }), reply => {
+    const { refusal, admission } = decode(welcome, reply)
+    if (admission !== undefined) return new Connection(env, link, stream, admission, failureTimeoutMs)
+    throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)
+  })
+}
+
+const beforeAdmission = {
+  onCall (): void { throw new WireError('a call before the end of the handshake') },
+  onDrain (): void {},
+  onClose (): void {}
+}

@@ -1,0 +1,74 @@
+/** A database without a copy of the data: it asks the nodes that call `serve()`. See `docs/client.md`. */
+import type { AbstractDatabaseOptions } from 'abstract-level'
+import { realEnvironment } from '../../base/env.ts'
+import { callback, number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import type { ReplicatorOptions } from '../../config/options.ts'
+import { readSecret } from '../../config/read-options.ts'
+import { readPeers } from '../../config/read-peers.ts'
+import { systemResolver } from '../../net/resolver.ts'
+import { Client } from './client.ts'
+import type { ClientInternals } from './settings.ts'
+
+export type { Client }
+
+/** What `connect()` takes. */
+export interface ConnectOptions<K = string, V = string>
+  extends Pick<AbstractDatabaseOptions<K, V>, 'keyEncoding' | 'valueEncoding'> {
+  /** Some members of the cluster, as for a replicator. Needed, unless `transport` knows where to go. */
+  peers?: ReplicatorOptions['peers']
+  /** One of the secrets that the members have given to `serve()`. */
+  secret: string | Uint8Array
+  /**
+   * Opens a connection, as for a replicator.
+   *
+   * @defaultValue TCP
+   */
+  transport?: ReplicatorOptions['transport']
+  /**
+   * How long a call may take, in milliseconds, with all moves to other nodes.
+   *
+   * @defaultValue 10000
+   */
+  timeoutMs?: number | undefined
+  /**
+   * How long a node may be silent, in milliseconds, before the client moves to another.
+   *
+   * @defaultValue 1000
+   */
+  failureTimeoutMs?: number | undefined
+}
+
+const readOptions = optionsOf<ConnectOptions<any, any>>()({
+  peers: unchecked,
+  secret: unchecked,
+  transport: optional(callback, null),
+  timeoutMs: optional(number({ min: 1 }), 10_000),
+  failureTimeoutMs: optional(number({ min: 10 }), 1000),
+  keyEncoding: unchecked,
+  valueEncoding: unchecked
+})
+
+/**
+ * Returns an abstract-level database whose data are on a cluster. It connects at its first call, and keeps the
+ * process alive only while a call waits.
+ *
+ * @example
+ * const db = connect({ peers: ['db1:3000', 'db2:3000', 'db3:3000'], secret })
+ * await db.put('key', 'value')
+ */
+export function connect<K = string, V = string> (options: ConnectOptions<K, V>): Client<K, V>
+/** @internal A simulator passes its own clock, timers, randomness and DNS. */
+export function connect<K = string, V = string> (
+  options: ConnectOptions<K, V>, internals: Partial<ClientInternals>
+): Client<K, V>
+export function connect (options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}): Client<any, any> {
+  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } = readOptions(options)
+  const warn = (warning: string): void => { console.warn(`quorum-level: ${warning}`) }
+  const { peers, discovery } = options.peers === undefined && transport !== null
+    ? { peers: [{ host: 'transport', port: 0 }], discovery: [] }
+    : readPeers(options.peers, null, transport === null, warn)
+  if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
+  const settings = { peers, discovery, secret: readSecret(options.secret), transport, timeoutMs, failureTimeoutMs }
+  const { env = realEnvironment, resolver = systemResolver } = internals
+  return new Client(settings, { keyEncoding, valueEncoding }, { env, resolver })
+}

@@ -1,0 +1,103 @@
+import { AbstractIterator } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { toBytes } from '../../database/formats.ts'
+import type { Data, PrivateRangeOptions } from '../../database/private-api.ts'
+import { halfOpen } from '../../database/read-tracker.ts'
+import type { ToData } from '../../database/transaction-view.ts'
+import type { ByteRange } from '../../store/keys.ts'
+import type { EntriesPiece } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import type { Connection } from './connection.ts'
+import type { Session } from './session.ts'
+import type { HeldState } from './state.ts'
+import { readState, RunState, throwLost } from './state.ts'
+
+const [FIRST_ENTRIES, NEXT_ENTRIES] = [128, 1024]
+
+type Entry = [key: Data | undefined, value: Data | undefined]
+
+interface Opened {
+  readonly connection: Connection
+  readonly handle: number
+}
+
+/** Pulls the entries of a range from the node that holds its iterator, piece by piece. */
+export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
+  readonly #session: Session
+  readonly #held: HeldState | null
+  readonly #options: PrivateRangeOptions
+  readonly #toData: ToData
+  readonly #range: { gte: Uint8Array, lt: Uint8Array }
+  /** Whatever a transaction fetches counts as read, so it fetches nothing ahead. */
+  readonly #readsAhead: boolean
+  #opened: Promise<Opened> | null = null
+  #piece: EntriesPiece = { entries: [], isEnd: false }
+  #at = 0
+  #target: Uint8Array | undefined
+
+  constructor (db: AnyLevel, session: Session, held: HeldState | null, options: PrivateRangeOptions, toData: ToData) {
+    super(db, options as object)
+    this.#session = session
+    this.#held = held
+    this.#options = options
+    this.#toData = toData
+    this.#readsAhead = !(held instanceof RunState)
+    const bounds: ByteRange = {}
+    for (const name of ['gte', 'gt', 'lte', 'lt'] as const) {
+      if (options[name] !== undefined) bounds[name] = new Uint8Array(toBytes(options[name]))
+    }
+    const [gte, lt] = halfOpen(bounds)
+    this.#range = { gte, lt }
+    if (held === null) this.#opened = session.opens(this.#open(Math.min(FIRST_ENTRIES, this.limit)))
+  }
+
+  async _next (): Promise<Entry | undefined> {
+    return (await this._nextv(1))[0]
+  }
+
+  async _nextv (size: number): Promise<Entry[]> {
+    const wanted = Math.min(CALL_KEYS_MAX, this.limit - this.count, this.#readsAhead ? Math.max(size, NEXT_ENTRIES) : size)
+    const opened = await (this.#opened ??= this.#open(this.#target === undefined ? wanted : 0))
+    if (this.#target !== undefined || (this.#at >= this.#piece.entries.length && !this.#piece.isEnd)) {
+      this.#piece = await this.#fetch(opened, wanted)
+      this.#at = 0
+      this.#target = undefined
+    }
+    const { keys, values, keyEncoding, valueEncoding } = this.#options
+    const entries = this.#piece.entries.slice(this.#at, this.#at + size)
+    this.#at += entries.length
+    return entries.map(({ key, value }) => [
+      keys === false ? undefined : this.#toData(key, keyEncoding),
+      values === false ? undefined : this.#toData(value, valueEncoding)
+    ])
+  }
+
+  _seek (target: Data): void {
+    this.#target = new Uint8Array(toBytes(target))
+  }
+
+  async _close (): Promise<void> {
+    // An error of the opening concerns only a caller that has asked for entries.
+    this.#opened?.then(({ connection, handle }) => { connection.release(handle) }, () => {})
+  }
+
+  #open (size: number): Promise<Opened> {
+    const { reverse, values = true } = this.#options
+    return readState(this.#session, this.#held, async (connection, state, deadline) => {
+      const handle = connection.nextId()
+      this.#piece = await connection.call('iterate', { handle, state, range: this.#range, reverse, values, size }, deadline)
+      return { connection, handle }
+    })
+  }
+
+  async #fetch ({ connection, handle }: Opened, size: number): Promise<EntriesPiece> {
+    // After a failed call, the node's iterator may have moved on, and a further one would skip entries.
+    const fetch = (deadline: number): Promise<EntriesPiece> =>
+      connection.call('next', { handle, target: this.#target, size }, deadline).catch((error: unknown) => {
+        connection.release(handle)
+        throw error
+      })
+    if (this.#held !== null) return await this.#held.read((_connection, _state, deadline) => fetch(deadline))
+    return await fetch(this.#session.connector.deadline()).catch(error => throwLost(error, connection))
+  }
+}

@@ -1,0 +1,86 @@
+import { codes } from '../../base/errors.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
+import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import type { Session } from './session.ts'
+import type { HeldState } from './state.ts'
+import { readState } from './state.ts'
+
+/** So many `get()` calls share one call to the node. */
+const GATHERED_MAX = 256
+
+type Value = Uint8Array | undefined
+
+interface Gathering {
+  readonly keys: Uint8Array[]
+  readonly values: Promise<readonly Value[]>
+}
+
+/** A snapshot for a read that takes several calls. */
+export type TakeSnapshot = () => HeldState & { close (): Promise<void> }
+
+/** The point reads of a client. Keys are bytes that the caller does not change. */
+export class Reads {
+  readonly #session: Session
+  readonly #takeSnapshot: TakeSnapshot
+  #gathering: Gathering | null = null
+
+  constructor (session: Session, takeSnapshot: TakeSnapshot) {
+    this.#session = session
+    this.#takeSnapshot = takeSnapshot
+  }
+
+  /** Reads a key of the current state, in one call with the other keys that are asked for in this turn. */
+  get (key: Uint8Array): Promise<Value> {
+    if (this.#gathering === null || this.#gathering.keys.length === GATHERED_MAX) {
+      const keys: Uint8Array[] = []
+      const values = Promise.resolve().then(() => {
+        if (this.#gathering?.keys === keys) this.#gathering = null
+        return this.getMany(keys, null)
+      })
+      this.#gathering = { keys, values: this.#session.track(values) }
+    }
+    const index = this.#gathering.keys.push(key) - 1
+    return this.#gathering.values.then(values => values[index])
+  }
+
+  getMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> {
+    // A transaction learns TTLs from the expiry records of its store, which a node does not hand out as they are.
+    if (keys[0] !== undefined && isGoing(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
+    return this.#read(keys, held, (keys, held) =>
+      readState(this.#session, held, (connection, state, deadline) => connection.call('get', { state, keys }, deadline)))
+  }
+
+  hasMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly boolean[]> {
+    return this.#read(keys, held, (keys, held) =>
+      readState(this.#session, held, (connection, state, deadline) => connection.call('has', { state, keys }, deadline)))
+  }
+
+  async #expiryRecords (keys: readonly Uint8Array[], held: HeldState | null): Promise<Value[]> {
+    const deadlines = await this.#read(keys, held, (keys, held) => readState(this.#session, held,
+      (connection, state, deadline) => connection.call('deadlines', { state, keys }, deadline)))
+    return deadlines.map(at => at === undefined ? undefined : encodeGoing({ by: 'time', at }))
+  }
+
+  /** Splits a read whose keys or values are too much for one call. All its parts read one state. */
+  async #read<Item> (
+    keys: readonly Uint8Array[],
+    held: HeldState | null,
+    call: (keys: readonly Uint8Array[], held: HeldState | null) => Promise<readonly Item[]>
+  ): Promise<readonly Item[]> {
+    try {
+      if (keys.length <= CALL_KEYS_MAX) return await call(keys, held)
+    } catch (error) {
+      if ((error as ReplicatorError).code !== codes.tooLarge || keys.length === 1) throw error
+    }
+    const snapshot = held === null ? this.#takeSnapshot() : null
+    const size = Math.min(CALL_KEYS_MAX, Math.ceil(keys.length / 2))
+    try {
+      const parts: Array<readonly Item[]> = []
+      for (let i = 0; i < keys.length; i += size) parts.push(await this.#read(keys.slice(i, i + size), held ?? snapshot, call))
+      return parts.flat() as Item[]
+    } finally {
+      await snapshot?.close()
+    }
+  }
+}

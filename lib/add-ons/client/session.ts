@@ -1,0 +1,68 @@
+import type { Environment } from '../../base/env.ts'
+import { Conditions } from '../../base/wait.ts'
+import { Tasks } from '../../replicator/life/tasks.ts'
+import { Connector } from './connector.ts'
+import { clientClosedError } from './errors.ts'
+import { Leases } from './leases.ts'
+import type { ClientInternals, ClientSettings } from './settings.ts'
+import { Tickets } from './tickets.ts'
+
+/** What the parts of a client share from one opening of its database until it closes. */
+export class Session {
+  readonly env: Environment
+  readonly connector: Connector
+  readonly tickets: Tickets
+  readonly leases: Leases
+  readonly tasks: Tasks
+  readonly #closing = new AbortController()
+  readonly #changed: Conditions
+  readonly #openings = new Set<Promise<unknown>>()
+  #running = 0
+
+  constructor (settings: ClientSettings, internals: ClientInternals) {
+    this.env = internals.env
+    this.connector = new Connector(settings, internals)
+    this.tickets = new Tickets(this.connector)
+    this.leases = new Leases(this.connector, this.tickets)
+    this.tasks = new Tasks(this.env)
+    this.#changed = new Conditions(this.env)
+  }
+
+  /** Aborts when the database begins to close. */
+  get closing (): AbortSignal { return this.#closing.signal }
+
+  /** `close()` waits for this work, which has a deadline of its own. */
+  track<Result> (work: Promise<Result>): Promise<Result> {
+    this.#running++
+    work.then(this.#onDone, this.#onDone)
+    return work
+  }
+
+  /** An iterator or a snapshot opens. Later writes wait for that, because it must not see them. */
+  opens<Result> (opening: Promise<Result>): Promise<Result> {
+    const settled: Promise<unknown> = Promise.allSettled([opening]).then(() => this.#openings.delete(settled))
+    this.#openings.add(settled)
+    return this.track(opening)
+  }
+
+  /** Null if a write may be sent now. */
+  opened (): Promise<unknown> | null {
+    return this.#openings.size === 0 ? null : Promise.all(this.#openings)
+  }
+
+  /** Ends feeds, and transactions that are not submitted. */
+  beginClosing (): void {
+    this.#closing.abort(clientClosedError())
+  }
+
+  async close (): Promise<void> {
+    this.beginClosing()
+    await this.#changed.until(() => this.#running === 0)
+    await this.leases.close()
+    this.connector.close()
+  }
+
+  readonly #onDone = (): void => {
+    if (--this.#running === 0) this.#changed.check()
+  }
+}

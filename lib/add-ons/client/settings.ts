@@ -1,0 +1,22 @@
+import type { Environment } from '../../base/env.ts'
+import type { PeerName } from '../../config/options.ts'
+import type { Resolver } from '../../net/resolver.ts'
+import type { Transport } from '../../net/transport.ts'
+import type { Address } from '../../wire/identity.ts'
+
+/** The checked options of `connect()`. */
+export interface ClientSettings {
+  readonly peers: readonly Address[]
+  readonly discovery: readonly PeerName[]
+  readonly secret: Uint8Array
+  /** Null: TCP. */
+  readonly transport: Transport | null
+  readonly timeoutMs: number
+  readonly failureTimeoutMs: number
+}
+
+/** What a simulator replaces, beside the option `transport`. */
+export interface ClientInternals {
+  readonly env: Environment
+  readonly resolver: Resolver
+}

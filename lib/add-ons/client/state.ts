@@ -1,0 +1,81 @@
+import { AbstractSnapshot } from 'abstract-level'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Connection } from './connection.ts'
+import { isOfNode } from './errors.ts'
+import type { Session } from './session.ts'
+
+/** A read of a state that a node holds under this handle; of the current state, if that is 0. */
+export type StateRead<Result> = (connection: Connection, state: number, deadline: number) => Promise<Result>
+
+/** A state of the database that one node holds: that of a snapshot, or of a run of a transaction. */
+export interface HeldState {
+  read<Result> (read: StateRead<Result>): Promise<Result>
+}
+
+/** Reads `held`, or else the current state, on whichever node answers. */
+export function readState<Result> (session: Session, held: HeldState | null, read: StateRead<Result>): Promise<Result> {
+  if (held !== null) return held.read(read)
+  const deadline = session.connector.deadline()
+  return session.connector.retry(connection => read(connection, 0, deadline), deadline)
+}
+
+/** No other node has the same state, so the loss of a connection is final for a snapshot or an iterator. */
+export function throwLost (error: unknown, connection: Connection): never {
+  if (connection.isOpen || !isOfNode(error)) throw error
+  const message = 'The node that held the state of this iterator or snapshot is gone: begin again, after the last key'
+  throw new ReplicatorError(codes.snapshotLost, message, { cause: error })
+}
+
+export class RemoteSnapshot extends AbstractSnapshot implements HeldState {
+  readonly #session: Session
+  readonly #opened: Promise<{ connection: Connection, handle: number }>
+
+  constructor (session: Session, options: object) {
+    // @ts-expect-error The types of abstract-level lack this constructor.
+    super(options)
+    this.#session = session
+    this.#opened = session.opens(readState(session, null, async (connection, _, deadline) => {
+      const handle = connection.nextId()
+      await connection.call('snapshot', { handle }, deadline)
+      return { connection, handle }
+    }))
+  }
+
+  async read<Result> (read: StateRead<Result>): Promise<Result> {
+    const { connection, handle } = await this.#opened
+    return await read(connection, handle, this.#session.connector.deadline()).catch(error => throwLost(error, connection))
+  }
+
+  async _close (): Promise<void> {
+    // The reads of a snapshot that did not open have got its error.
+    this.#opened.then(({ connection, handle }) => { connection.release(handle) }, () => {})
+  }
+}
+
+/** The state of one run of a transaction. It stands where a node's transaction has the snapshot of its store. */
+export class RunState implements HeldState {
+  /** The error of a read that the node, and not the function, is to blame for. Such a run does not count. */
+  failure: unknown = null
+  readonly #connection: Connection
+  readonly #handle: number
+  readonly #deadline: number
+
+  constructor (connection: Connection, handle: number, deadline: number) {
+    this.#connection = connection
+    this.#handle = handle
+    this.#deadline = deadline
+  }
+
+  async read<Result> (read: StateRead<Result>): Promise<Result> {
+    try {
+      return await read(this.#connection, this.#handle, this.#deadline)
+    } catch (error) {
+      if (isOfNode(error) || (error as ReplicatorError).code === codes.snapshotLost) this.failure ??= error
+      throw error
+    }
+  }
+
+  /** The node holds the state until the run ends. */
+  ref (): void {}
+  unref (): void {}
+}

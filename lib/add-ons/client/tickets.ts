@@ -1,0 +1,98 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Conditions } from '../../base/wait.ts'
+import type { Ticket, Yielded } from '../../wire/client-messages.ts'
+import { SLOTS_MAX } from '../../wire/client-messages.ts'
+import type { Connection } from './connection.ts'
+import type { Connector } from './connector.ts'
+import { isInDoubt, withOutcome } from './errors.ts'
+
+/** The slots of plain writes and of renewals, which must not wait for transactions. */
+export const [PLAIN_SLOT, RENEWAL_SLOT] = [0, 1]
+
+/** What became of one attempt. `answer`: the node's own; `yielded`: it has committed, and the answer was lost. */
+export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: Yielded } | 'void'
+
+/**
+ * Makes each write take effect exactly once. An attempt is never sent twice: if its answer is lost, a node settles its
+ * ticket, and only a void ticket is followed by another attempt. See `spec/client.md`, "Exactly once".
+ */
+export class Tickets {
+  readonly #connector: Connector
+  readonly #free: number[] = []
+  readonly #freed: Conditions
+  #slots = 2
+  #number = 0
+
+  constructor (connector: Connector) {
+    this.#connector = connector
+    this.#freed = new Conditions(connector.env)
+  }
+
+  /** Resolves with a slot that nobody else uses until `free()`. Callers get one in the order of their calls. */
+  async take (deadline: number, signal?: () => AbortSignal): Promise<number> {
+    let slot: number | undefined
+    const takes = (): boolean => (slot = this.#free.pop() ?? (this.#slots < SLOTS_MAX ? this.#slots++ : undefined)) !== undefined
+    if (!takes()) await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
+    if (slot !== undefined) return slot
+    throw new ReplicatorError(codes.timeout, 'Too many other transactions of this client came first', { outcome: 'aborted' })
+  }
+
+  free (slot: number): void {
+    this.#free.push(slot)
+    this.#freed.check()
+  }
+
+  /** Sends a write until it has committed. `isKeyed`: an attempt that is void may have committed under its key. */
+  async write (
+    slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<Yielded>, isKeyed = false
+  ): Promise<Yielded> {
+    const connector = this.#connector
+    for (let isRepeat = false; ; isRepeat = true) {
+      try {
+        const connection = connector.connection?.isOpen === true
+          ? connector.connection
+          : await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
+        const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))
+        if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
+        if (connector.env.now() < deadline) continue
+        throw new ReplicatorError(codes.timeout, 'The write was not applied: it took too long', { outcome: 'aborted' })
+      } catch (error) {
+        throw isKeyed && isRepeat ? withOutcome(error, 'unknown') : error
+      }
+    }
+  }
+
+  /** Sends one attempt, and finds out what became of it. Rejects with the outcome `unknown` if no node can tell. */
+  async attempt<Answer> (
+    connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
+  ): Promise<Attempt<Answer>> {
+    if (!connection.isOpen) return 'void'
+    const ticket = { slot, number: ++this.#number, age: connection.progress.age }
+    try {
+      return { answer: await send(ticket) }
+    } catch (error) {
+      // The ticket was too old, and this answer has told the present age.
+      if ((error as ReplicatorError).code === codes.withdrawn && !isInDoubt(error)) return 'void'
+      if (isInDoubt(error)) return await this.#settle(connection, ticket, error, deadline)
+      this.#connector.moveOn(connection, withOutcome(error, 'aborted'), deadline)
+      return 'void'
+    }
+  }
+
+  async #settle (lost: Connection, ticket: Ticket, cause: unknown, deadline: number): Promise<Attempt<never>> {
+    const connector = this.#connector
+    try {
+      connector.moveOn(lost, cause, deadline)
+      const { is, yielded } = await connector.retry(async connection => {
+        const settled = await connection.call('settle', { ticket, timeoutMs: connector.timeLeft(deadline) }, deadline)
+        // After `recover()`, or with peers of two clusters, a missing receipt shows nothing.
+        const isSameCluster = connection.admission.cluster === lost.admission.cluster
+        return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
+      }, deadline)
+      if (is !== 'forgotten') return is === 'void' ? is : { yielded }
+      throw new ReplicatorError(codes.connectionLost, 'The answer to this write was lost, and the cluster has no record of it')
+    } catch (error) {
+      throw withOutcome(error, 'unknown')
+    }
+  }
+}

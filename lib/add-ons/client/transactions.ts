@@ -1,0 +1,146 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import { codes } from '../../base/errors.ts'
+import { onAbort } from '../../base/wait.ts'
+import { WRITE_BYTES_LIMIT } from '../../config/limits.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
+import { Call } from '../../replicator/transactions/call.ts'
+import type { Ending } from '../../replicator/transactions/run.ts'
+import { Run } from '../../replicator/transactions/run.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { Verdict } from '../../wire/client-messages.ts'
+import { encodeOperations } from '../../wire/operations.ts'
+import type { Connection } from './connection.ts'
+import { clientClosedError, withOutcome } from './errors.ts'
+import type { Parcels } from './parcels.ts'
+import type { Session } from './session.ts'
+import { RunState } from './state.ts'
+
+/** One conversation: the transaction of one node that stands for a call of the client. */
+interface Conversation {
+  readonly call: Call
+  readonly slot: number
+  readonly connection: Connection
+  readonly handle: number
+  /** The node has ended its transaction, or will without being told. */
+  isOver: boolean
+}
+
+const repeated: Ending = { value: undefined }
+
+/**
+ * Runs the functions of transactions here, with the same `Run` as on a node. The node holds the snapshot and the read
+ * set, and says when a function has to run again. See `spec/client.md`, "Transactions".
+ */
+export class Transactions {
+  readonly #session: Session
+  readonly #parcels: Parcels
+  readonly #host: ConstructorParameters<typeof Run>[1]
+
+  constructor (db: AnyLevel, session: Session, parcels: Parcels) {
+    this.#session = session
+    this.#parcels = parcels
+    // The node does not ask for a run of a call whose key is in the log.
+    this.#host = { db, env: session.env, writeBytesMax: WRITE_BYTES_LIMIT, part: null, hasKey: () => false }
+  }
+
+  async run (fn: (tx: Transaction) => unknown, options: TransactionOptions): Promise<unknown> {
+    const { env, connector, tickets, closing } = this.#session
+    const call = new Call(env, fn, options, connector.settings.timeoutMs, () => connector.waitingFor)
+    const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
+    let slot: number | undefined
+    try {
+      const earlier = this.#parcels.settled()
+      if (earlier !== null) await call.within(earlier)
+      slot = await tickets.take(call.deadline, () => call.signal).catch(error => this.#giveUp(call, error))
+      for (;;) {
+        call.assertGoing()
+        const connection = connector.connection?.isOpen === true
+          ? connector.connection
+          : await connector.connected(call.deadline, call.signal).catch(error => this.#giveUp(call, error))
+        const ending = await this.#converse({ call, slot, connection, handle: connection.nextId(), isOver: false })
+        if (ending === null) continue
+        if ('error' in ending) throw ending.error
+        return ending.value
+      }
+    } finally {
+      if (slot !== undefined) tickets.free(slot)
+      unlisten()
+      call.close()
+    }
+  }
+
+  #giveUp (call: Call, error: unknown): never {
+    call.assertGoing()
+    throw withOutcome(error, 'aborted')
+  }
+
+  /** Null: nothing was written, and the call goes on with another conversation. */
+  async #converse (conversation: Conversation): Promise<Ending | null> {
+    const { call, connection, handle } = conversation
+    const { idempotencyKey, deadline } = call
+    const { connector } = this.#session
+    let run: Run | undefined
+    try {
+      const begun = connection.call('begin', { handle, timeoutMs: connector.timeLeft(deadline), idempotencyKey }, deadline)
+      // Without a key, the function need not wait for the answer.
+      if (idempotencyKey === '') begun.catch(() => {})
+      else if ((await call.within(begun)).is === 'repeated') return repeated
+      for (let isFirst = true; ; isFirst = false) {
+        const state = new RunState(connection, handle, deadline)
+        run = new Run(call, this.#host, { snapshot: state }, null)
+        await run.done
+        await call.within(begun)
+        if (state.failure !== null) throw state.failure
+        const is = await this.#end(conversation, run, isFirst)
+        conversation.isOver = is === 'done' || is === 'repeated'
+        if (is === 'done') return await run.settle(run.result).then(() => (run as Run).result)
+        run.discard()
+        if (is !== 'again') return is === 'repeated' ? repeated : null
+        call.conflicts++
+      }
+    } catch (caught) {
+      const error = (caught as ReplicatorError).outcome === 'unknown' ? caught : withOutcome(caught, 'aborted')
+      try {
+        if (call.isOver || (error as ReplicatorError).outcome === 'unknown') throw error
+        if ((error as ReplicatorError).code !== codes.snapshotLost) connector.moveOn(connection, error, deadline)
+        return run?.discard() ?? null
+      } catch (error) {
+        await run?.settle({ error })
+        return { error }
+      }
+    } finally {
+      if (!conversation.isOver) connection.release(handle)
+    }
+  }
+
+  /** Tells the node that the function has ended, and resolves with the verdict. */
+  async #end (
+    { call, slot, connection, handle }: Conversation, run: Run, isFirst: boolean
+  ): Promise<Verdict['is'] | 'void'> {
+    const { tickets, leases } = this.#session
+    const hasThrown = 'error' in run.result
+    if (!run.writes) {
+      const ended = connection.call('end', { handle, hasThrown, write: undefined }, call.deadline)
+      // A first run has read a snapshot. A later one may have read writes that are not committed yet.
+      if (!isFirst || !connection.admission.hasSnapshots || call.idempotencyKey !== '') {
+        return (await call.within(ended).catch(error => { throw withOutcome(error, 'aborted') })).is
+      }
+      ended.catch(() => {})
+      return 'done'
+    }
+    const opening = this.#session.opened()
+    if (opening !== null) await call.within(opening)
+    call.assertGoing()
+    const operations = [...run.view.writes.operations]
+    const deadlines = operations.flatMap((operation, index) =>
+      operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
+    const [body, sending] = [encodeOperations(operations), leases.begin()]
+    const attempt = await tickets.attempt(connection, slot, call.deadline, ticket =>
+      connection.call('end', { handle, hasThrown, write: { ticket, body, deadlines } }, call.deadline))
+    if (attempt === 'void') return attempt
+    const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
+    if (is === 'done') leases.onWritten([body], yielded, sending)
+    return is
+  }
+}

@@ -1,0 +1,98 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { WireError } from '../../wire/bytes.ts'
+import type { ArgsOf, Verdict, Yielded } from '../../wire/client-messages.ts'
+import { nothingYielded } from '../../wire/client-messages.ts'
+import type { Handle } from './handles.ts'
+import type { Host } from './host.ts'
+import type { Writes } from './writes.ts'
+
+/** One run of the node's function, which waits for the client's. */
+interface Turn {
+  readonly tx: Transaction
+  readonly finish: (yielded: Promise<Yielded> | Yielded) => void
+}
+
+/** Stands for what the client's function has thrown, which stays with the client. */
+const thrown = new Error("The client's function has thrown")
+
+/**
+ * The node's side of a client's transaction. It is an ordinary transaction of the node, which holds the snapshot and
+ * the read set, and queues with the others after a conflict. Its function ends when the client calls `end`.
+ */
+export class Conversation implements Handle {
+  readonly #writes: Writes
+  readonly #controller = new AbortController()
+  /** Resolves when the function runs (again), or when the transaction has ended. */
+  #next!: Promise<Turn | Verdict>
+  #announce!: (next: Turn | Promise<Verdict>) => void
+  readonly #ended: Promise<Verdict>
+  #isEnding = false
+
+  constructor (host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean) {
+    this.#writes = writes
+    this.#expect()
+    const options = {
+      timeoutMs: Math.max(1, timeoutMs),
+      signal: this.#controller.signal,
+      idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey
+    }
+    const run = async (): Promise<Verdict> => {
+      if (!isReadOnly) await writes.prepare()
+      const yielded: Yielded | undefined = await host.replicator.transaction(tx =>
+        new Promise<Yielded>(resolve => { this.#announce({ tx, finish: resolve }) }), options)
+      return { is: yielded === undefined ? 'repeated' : 'done', yielded: yielded ?? nothingYielded }
+    }
+    this.#ended = run().catch((error: unknown) => {
+      if (error !== thrown) throw error
+      return { is: 'done', yielded: nothingYielded }
+    })
+    const onEnded = (): void => {
+      this.#announce(this.#ended)
+      this.#next = this.#ended
+    }
+    this.#ended.then(onEnded, onEnded)
+  }
+
+  get isBusy (): boolean { return this.#isEnding }
+
+  /** Resolves with `again` once the client's function is to run, or with the end of the transaction. */
+  async verdict (): Promise<Verdict> {
+    const next = await this.#next
+    return 'tx' in next ? { is: 'again', yielded: nothingYielded } : next
+  }
+
+  /** The transaction of the current run, for the reads of the client. */
+  async transaction (): Promise<Transaction> {
+    const next = await this.#next
+    if ('tx' in next) return next.tx
+    throw new ReplicatorError(codes.transactionEnded, 'The transaction has ended', { outcome: 'aborted' })
+  }
+
+  async end ({ hasThrown, write }: ArgsOf<'end'>): Promise<Verdict> {
+    if (this.#isEnding) throw new WireError('a run ends twice')
+    this.#isEnding = true
+    try {
+      const next = await this.#next
+      if (!('tx' in next)) return next
+      // The transaction may have ended since, by its timeout.
+      if (this.#next !== this.#ended) this.#expect()
+      if (hasThrown) next.finish(Promise.reject(thrown))
+      else next.finish(write === undefined ? nothingYielded : this.#writes.enter(Transaction.viewOf(next.tx), write))
+      return await this.verdict()
+    } finally {
+      this.#isEnding = false
+    }
+  }
+
+  async close (): Promise<void> {
+    // An abort costs more than all the rest of a transaction.
+    if (this.#next !== this.#ended) this.#controller.abort()
+  }
+
+  #expect (): void {
+    this.#next = new Promise(resolve => { this.#announce = resolve })
+    // Whoever asks later gets the error.
+    this.#next.catch(() => {})
+  }
+}

@@ -1,0 +1,44 @@
+import type { AbstractIterator } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { EntriesPiece } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import type { Handle } from './handles.ts'
+import type { Rights } from './rights.ts'
+
+/** A piece ends with the read that takes it beyond this. */
+export const PIECE_BYTES = 256 * 1024
+
+const EMPTY = new Uint8Array(0)
+
+/** The node's side of a client's iterator. */
+export class Cursor implements Handle {
+  readonly #iterator: AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefined>
+  readonly #rights: Rights
+  readonly #hasValues: boolean
+
+  constructor (iterator: AbstractIterator<AnyLevel, Uint8Array, any>, rights: Rights, hasValues: boolean) {
+    this.#iterator = iterator
+    this.#rights = rights
+    this.#hasValues = hasValues
+  }
+
+  async next (size: number, target?: Uint8Array): Promise<EntriesPiece> {
+    if (target !== undefined) this.#iterator.seek(this.#rights.bound(target))
+    const entries: Array<{ key: Uint8Array, value: Uint8Array }> = []
+    const count = Math.min(size, CALL_KEYS_MAX)
+    // Not every store limits the bytes of a read, so the reads grow only while the entries turn out to be small.
+    for (let bytes = 0, step = 16; entries.length < count && bytes < PIECE_BYTES;) {
+      const read = await this.#iterator.nextv(Math.min(step, count - entries.length))
+      if (read.length === 0) return { entries, isEnd: true }
+      for (const [key, stored] of read) {
+        const value = this.#hasValues ? stored ?? EMPTY : EMPTY
+        entries.push({ key: this.#rights.toClient(key), value })
+        bytes += key.length + value.length
+      }
+      step = Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries.length))
+    }
+    return { entries, isEnd: false }
+  }
+
+  close (): Promise<void> { return this.#iterator.close() }
+}

@@ -1,0 +1,14 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import type { Serving } from '../../replicator/kernel/serving.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
+
+/** The node, as the code that answers clients sees it. */
+export interface Host {
+  readonly replicator: DatabaseReplicator<AnyLevel>
+  readonly kernel: Kernel
+  readonly serving: Serving
+}
+
+/** Only bytes travel: a client has its own encodings. */
+export const asBytes = { keyEncoding: 'view', valueEncoding: 'view' } as const

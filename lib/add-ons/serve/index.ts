@@ -1,0 +1,126 @@
+/** Serves a replicated database to processes that hold no copy of it. See `docs/client.md`. */
+import type { Replicator } from '../../../index.ts'
+import { closedError, codes, ReplicatorError } from '../../base/errors.ts'
+import { checked, flag, integer, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { readSecret } from '../../config/read-options.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { Serving } from '../../replicator/kernel/serving.ts'
+import type { Host } from './host.ts'
+import { Rights } from './rights.ts'
+import type { Grant } from './server.ts'
+import { Server } from './server.ts'
+import type { ClientStats } from './stats.ts'
+import { clientServers } from './stats.ts'
+
+export type { ClientStats }
+
+/** A secret, and what it allows. */
+export interface ClientAccess {
+  /** At least 16 bytes, and not one of the members' secrets. */
+  secret: string | Uint8Array
+  /**
+   * The name of the sublevel that these clients see as their whole database, or the names of nested ones.
+   *
+   * @defaultValue the whole database
+   */
+  sublevel?: string | readonly string[] | undefined
+  /** @defaultValue false */
+  readOnly?: boolean | undefined
+}
+
+/** What `serve()` takes. */
+export interface ServeOptions {
+  /** Who may connect. Give every member the same list. */
+  clients: readonly ClientAccess[]
+  /**
+   * How many clients may be connected to this node.
+   *
+   * @defaultValue 4096
+   */
+  clientsMax?: number | undefined
+}
+
+/** What `serve()` returns. */
+export interface ClientServer {
+  /** Replaces the option `clients`. Clients whose secret is gone, or has other rights now, are disconnected. */
+  update (clients: readonly ClientAccess[]): void
+  stats (): ClientStats
+  /** Disconnects the clients, which move to other nodes. Closing the replicator does the same. */
+  close (): Promise<void>
+}
+
+const SECRETS_MAX = fixedLimits.clientSecrets.value
+
+const clientsOption = checked(
+  `an array of 1 to ${SECRETS_MAX} entries, like [{ secret }]`,
+  value => Array.isArray(value) && value.length > 0 && value.length <= SECRETS_MAX &&
+    value.every(entry => typeof entry === 'object' && entry !== null)
+)
+
+const readOptions = optionsOf<ServeOptions>()({
+  clients: unchecked,
+  clientsMax: optional(integer({ min: 1 }), fixedLimits.clients.value)
+})
+
+const readAccess = optionsOf<ClientAccess>()({
+  secret: unchecked,
+  // The characters that abstract-level allows in the name of a sublevel.
+  sublevel: optional(checked('the name of a sublevel, or an array of names', value => [value].flat().length > 0 &&
+    [value].flat().every(name => typeof name === 'string' && /^[#-~]+$/.test(name)))),
+  readOnly: flag
+})
+
+/**
+ * Lets clients use this member, on the port that the members use. The replicator needs a `secret`.
+ *
+ * @example
+ * serve(replicator, { clients: [{ secret }, { secret: other, sublevel: 'public', readOnly: true }] })
+ */
+export function serve (replicator: Replicator<any>, options: ServeOptions): ClientServer {
+  const kernel = requireKernel(replicator)
+  const { clientsMax } = readOptions(options)
+  const { db, settings } = kernel
+  if (kernel.isClosed) throw closedError('replicator')
+  if (settings.role === 'observer' || settings.role === 'witness' || replicator.stats().consistency === 'eventual') {
+    throw new ReplicatorError(codes.notSupported, 'Only a member of a consistent cluster that holds data serves clients')
+  }
+  if (settings.secrets.length === 0) {
+    throw new TypeError("serve() needs a replicator with the option 'secret': without one, any client could join")
+  }
+  const host: Host = { replicator: replicator as Host['replicator'], kernel, serving: new Serving(db) }
+  if (host.serving.acceptor !== null) {
+    throw new ReplicatorError(codes.notSupported, 'This replicator serves clients already: use update() or close()')
+  }
+  const server = new Server(host, readGrants(options.clients, kernel), clientsMax)
+  const forget = (): void => { if (clientServers.get(db) === server) clientServers.delete(db) }
+  clientServers.set(db, server)
+  void server.stopped.then(forget)
+  return {
+    update (clients) {
+      if (server.isClosed) throw closedError('replicator')
+      server.grant(readGrants(clients, kernel))
+    },
+    stats: () => server.stats(),
+    async close () {
+      server.close()
+      forget()
+    }
+  }
+}
+
+function readGrants (clients: readonly ClientAccess[], { settings }: Kernel): Grant[] {
+  clientsOption(clients, 'clients')
+  const taken = [...settings.secrets]
+  return clients.map((entry, i) => {
+    const { sublevel = [], readOnly } = readAccess(entry)
+    const secret = readSecret(entry.secret, `clients[${i}].secret`)
+    if (taken.some(other => equalBytes(other, secret))) {
+      throw new TypeError(`The option 'clients[${i}].secret' must differ from the members' secrets and from the others`)
+    }
+    taken.push(secret)
+    return { secret, rights: new Rights([sublevel].flat().map(name => `!${name}!`).join(''), readOnly, settings) }
+  })
+}

@@ -1,0 +1,128 @@
+import { sha256 } from '@noble/hashes/sha2.js'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { WriteLimits } from '../../database/submission.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { concat, toBytes } from '../../database/formats.ts'
+import { tooLarge } from '../../database/too-large.ts'
+import { hiddenRange } from '../../replicator/kernel/hidden.ts'
+import { isOwnedBy, isReserved, RESERVED } from '../../store/keys.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import { KEY_BYTES_MAX } from '../../wire/group.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Operation } from '../../wire/operations.ts'
+import { decodeOperations, TTL_MS_MAX } from '../../wire/operations.ts'
+
+const [LOCKS] = hiddenRange('locks')
+
+/**
+ * What one secret allows. Every key and range of a client passes through here on its way to the store, and so cannot
+ * leave the client's root. Of the hidden keys, a client that may write reaches the places of locks under its root.
+ */
+export class Rights {
+  /** The prefix of the client's sublevel; empty for the whole database. */
+  readonly root: string
+  readonly isReadOnly: boolean
+  readonly #prefix: Uint8Array
+  readonly #lockPrefix: Uint8Array
+  readonly #limits: WriteLimits
+
+  constructor (root: string, isReadOnly: boolean, limits: WriteLimits) {
+    this.root = root
+    this.isReadOnly = isReadOnly
+    this.#prefix = toBytes(root)
+    this.#lockPrefix = concat(LOCKS, this.#prefix)
+    this.#limits = limits
+  }
+
+  assertWrites (): void {
+    if (this.isReadOnly) throw denied('The secret of this client allows only reading')
+  }
+
+  /** The stored form of a key of the user. */
+  key (key: Uint8Array): Uint8Array {
+    if (isReserved(key)) throw denied('A client cannot reach the keys that are reserved for the replicator')
+    return this.bound(key)
+  }
+
+  /** The stored form of a bound or the target of a seek, which may lie behind all keys. */
+  bound (key: Uint8Array): Uint8Array {
+    return this.#prefix.length === 0 ? key : concat(this.#prefix, key)
+  }
+
+  range ({ gte, lt }: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
+    return [this.bound(isReserved(gte) ? RESERVED : gte), this.bound(isReserved(lt) ? RESERVED : lt)]
+  }
+
+  /** Like `range()`, but ends where the sublevel does on a node, so that the positions of their feeds are the same. */
+  feedRange (range: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
+    const [gte, lt] = this.range(range)
+    return this.root === '' || !isReserved(range.lt) ? [gte, lt] : [gte, toBytes(`${this.root.slice(0, -1)}"`)]
+  }
+
+  lockRange ({ gte, lt }: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
+    return [this.#lockKey(gte), this.#lockKey(lt)]
+  }
+
+  /** The stored form of a key that may be ephemeral: one of the user, or the place of a lock. */
+  writableKey (key: Uint8Array): Uint8Array {
+    const stored = isOwnedBy('locks', key) ? this.#lockKey(key) : this.key(key)
+    const { keyBytesMax } = this.#limits
+    if (stored.length <= keyBytesMax || (isReserved(stored) && stored.length <= 2 ** 20)) return stored
+    throw tooLarge(`A key of ${stored.length} bytes exceeds the limit of ${keyBytesMax}: raise keyBytesMax on the nodes`)
+  }
+
+  /** A stored key within these rights, as the client names it. */
+  toClient (key: Uint8Array): Uint8Array {
+    if (this.root === '') return key
+    return isReserved(key) ? concat(LOCKS, key.subarray(this.#lockPrefix.length)) : key.subarray(this.#prefix.length)
+  }
+
+  /** The checked operations of a client's write, with stored keys. */
+  operations (body: Uint8Array): Operation[] {
+    this.assertWrites()
+    const { valueBytesMax, writeBytesMax } = this.#limits
+    const operations = decodeOperations(body)
+    const size = body.length + operations.length * this.#prefix.length
+    if (size > writeBytesMax) {
+      throw tooLarge(`A write of ${size} bytes exceeds the limit of ${writeBytesMax}: raise writeBytesMax on the nodes`)
+    }
+    for (const operation of operations) {
+      operation.key = this.writableKey(operation.key)
+      if (operation.type === 'del') continue
+      const { key, value: { length }, lasts } = operation
+      if (length > valueBytesMax) {
+        throw tooLarge(`A value of ${length} bytes exceeds the limit of ${valueBytesMax}: raise it on the nodes`)
+      }
+      if (typeof lasts === 'number' && lasts > TTL_MS_MAX) throw tooLarge(`A TTL exceeds ${TTL_MS_MAX} ms`)
+      if (isReserved(key) && (lasts !== 'owned' || length > 0)) throw denied('The place of a lock must be ephemeral')
+    }
+    return operations
+  }
+
+  /** Each root has idempotency keys of its own: else a client could suppress the writes of others. */
+  idempotencyKey (key: string): string {
+    if (key === '') return key
+    this.assertWrites()
+    const scoped = toBytes(this.root + key)
+    return scoped.length <= KEY_BYTES_MAX ? this.root + key : toHex(sha256(scoped))
+  }
+
+  /** The inverse, for feeds; empty for a key of another root. */
+  idempotencyKeyToClient (key: string): string {
+    return key.startsWith(this.root) ? key.slice(this.root.length) : ''
+  }
+
+  equals (other: Rights): boolean {
+    return this.root === other.root && this.isReadOnly === other.isReadOnly
+  }
+
+  #lockKey (key: Uint8Array): Uint8Array {
+    this.assertWrites()
+    if (compareBytes(key.subarray(0, LOCKS.length), LOCKS) !== 0) throw denied('This is not the place of a lock')
+    return concat(this.#lockPrefix, key.subarray(LOCKS.length))
+  }
+}
+
+function denied (message: string): ReplicatorError {
+  return new ReplicatorError(codes.unauthorized, message, { outcome: 'aborted' })
+}

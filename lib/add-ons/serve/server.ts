@@ -1,0 +1,204 @@
+import type { Timer } from '../../base/env.ts'
+import type { ErrorCode } from '../../base/errors.ts'
+import { closedError, codes, ReplicatorError } from '../../base/errors.ts'
+import { onAbort } from '../../base/wait.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
+import type { RpcLink } from '../../net/rpc-link.ts'
+import { Secret } from '../../net/secret.ts'
+import { ByteReader } from '../../wire/bytes.ts'
+import type { Admission } from '../../wire/client-messages.ts'
+import { CLIENT_ID_BYTES, CLIENT_VERSION, greeting, welcome } from '../../wire/client-messages.ts'
+import { encode } from '../../wire/codec.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { Host } from './host.ts'
+import type { Rights } from './rights.ts'
+import type { SessionOwner } from './session.ts'
+import { ClientSession, failureOf } from './session.ts'
+import type { ClientStats } from './stats.ts'
+
+const IDLE_MS = fixedLimits.clientIdleMs.value
+const BYTES_MAX = fixedLimits.clientsBytes.value
+const SWEEP_MS = 1000
+
+/** One entry of the option `clients`. */
+export interface Grant {
+  readonly secret: Uint8Array
+  readonly rights: Rights
+}
+
+/** Admits clients while the node is ready, and drops them as soon as it is not, so that they move to another. */
+export class Server implements SessionOwner {
+  readonly host: Host
+  readonly counts = { connections: 0, calls: 0, refusals: { secret: 0, rights: 0, limit: 0, notReady: 0 } }
+  callBytes = 0
+  /** Resolves after `close()`, or when the replicator has closed. */
+  readonly stopped: Promise<void>
+  readonly #clientsMax: number
+  readonly #sessions = new Map<ClientSession, Grant>()
+  readonly #stop = new AbortController()
+  #grants: readonly Grant[] = []
+  /** False during a graceful shutdown. */
+  #isAdmitting = false
+  #unreadBytes = 0
+  #sweeper: Timer | null = null
+
+  constructor (host: Host, grants: readonly Grant[], clientsMax: number) {
+    this.host = host
+    this.#clientsMax = clientsMax
+    this.grant(grants)
+    host.replicator.on('notready', this.#dropAll).on('view', this.#tellMembers)
+    this.stopped = this.#work().catch((error: Error) => { host.kernel.emitError(error) })
+  }
+
+  get isClosed (): boolean { return this.#stop.signal.aborted }
+
+  /** Replaces the secrets. A client stays connected if its secret stays, with the same rights. */
+  grant (grants: readonly Grant[]): void {
+    this.#grants = grants
+    this.host.serving.acceptor = {
+      secrets: grants.map(({ secret }) => new Secret(secret)),
+      accept: (link, index, payload, reply) => this.#accept(link, grants[index] as Grant, payload, reply),
+      onWrongSecret: () => { this.counts.refusals.secret++ }
+    }
+    for (const [session, grant] of this.#sessions) {
+      if (this.#indexOf(grant) === -1) session.close(new ReplicatorError(codes.unauthorized, 'The secret was revoked'))
+    }
+  }
+
+  close (): void {
+    if (this.isClosed) return
+    this.#stop.abort()
+    this.host.serving.acceptor = null
+    this.host.replicator.off('notready', this.#dropAll).off('view', this.#tellMembers)
+    this.#dropAll()
+  }
+
+  stats (): ClientStats {
+    const { connections, calls, refusals } = this.counts
+    const secrets = this.#grants.map(() => ({ clients: 0 }))
+    let [pending, handles] = [0, 0]
+    for (const [session, grant] of this.#sessions) {
+      pending += session.pending
+      handles += session.handles
+      ;(secrets[this.#indexOf(grant)] as { clients: number }).clients++
+    }
+    return { clients: this.#sessions.size, connections, calls, pending, handles, refusals: { ...refusals }, secrets }
+  }
+
+  onUnread (bytes: number): void {
+    this.#unreadBytes += bytes
+    if (bytes > 0 && this.#unreadBytes > BYTES_MAX) this.#dropLargest(session => session.unread)
+  }
+
+  onClosed (session: ClientSession): void {
+    this.#sessions.delete(session)
+    if (this.#sessions.size > 0) return
+    this.#sweeper?.cancel()
+    this.#sweeper = null
+  }
+
+  /** Serves as a task of each opening of the database, so that clients leave at the start of a graceful shutdown. */
+  async #work (): Promise<void> {
+    const { kernel } = this.host
+    const stop = this.#stop.signal
+    while (await kernel.resumed(stop)) {
+      await kernel.task(signal => new Promise<void>(resolve => {
+        this.#isAdmitting = true
+        const unlisten = onAbort(stop, resolve)
+        onAbort(signal, () => {
+          this.#isAdmitting = false
+          this.#dropAll()
+          unlisten()
+          resolve()
+        })
+      }), false).catch((error: ReplicatorError) => { if (error.code !== codes.closed) throw error })
+    }
+    this.close()
+  }
+
+  #accept (link: RpcLink, grant: Grant, payload: Uint8Array, reply: (payload: Uint8Array) => void): ErrorCode | null {
+    const reader = new ByteReader(payload)
+    const { version, id } = greeting.read(reader)
+    if (id.length !== CLIENT_ID_BYTES) reader.fail('no id of a client')
+    const refusal = this.#refusalOf(version, grant)
+    if (refusal !== null) {
+      reply(encode(welcome, { refusal: failureOf(refusal), admission: undefined }))
+      return refusal.code
+    }
+    const { kernel, serving } = this.host
+    const admission: Admission = {
+      cluster: kernel.cluster,
+      isReadOnly: grant.rights.isReadOnly,
+      hasSnapshots: kernel.db.supports.explicitSnapshots === true,
+      progress: { age: serving.age, applied: serving.applied },
+      members: this.#members()
+    }
+    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id)), grant)
+    this.counts.connections++
+    this.#sweeper ??= kernel.env.setTimer(this.#sweep, SWEEP_MS, false)
+    reply(encode(welcome, { refusal: undefined, admission }))
+    return null
+  }
+
+  #refusalOf (version: number, grant: Grant): ReplicatorError | null {
+    const { kernel } = this.host
+    const { refusals } = this.counts
+    if (version !== CLIENT_VERSION) return new ReplicatorError(codes.upgrade, 'it is too old for this client: upgrade it')
+    if (this.#indexOf(grant) === -1) {
+      refusals.secret++
+      return new ReplicatorError(codes.unauthorized, 'it has just revoked this secret')
+    }
+    if (!this.#isAdmitting || this.isClosed || kernel.status !== 'ready') {
+      refusals.notReady++
+      const why = kernel.status === 'ready' ? 'it is closing' : `it is not ready: ${kernel.waitingFor}`
+      return new ReplicatorError(codes.unreachable, why)
+    }
+    if (this.#sessions.size < this.#clientsMax) return null
+    refusals.limit++
+    return new ReplicatorError(codes.queueFull, `it has ${this.#clientsMax} clients: raise clientsMax of serve()`)
+  }
+
+  #indexOf ({ secret, rights }: Grant): number {
+    return this.#grants.findIndex(other => other.rights.equals(rights) && equalBytes(other.secret, secret))
+  }
+
+  /** The addresses of the other members that hold data, as far as they are known. */
+  #members (): Admission['members'] {
+    const { peers, members, witnesses } = this.host.replicator.stats()
+    return peers.flatMap(({ id, address }) =>
+      address !== null && members.includes(id) && !witnesses.includes(id) ? [address] : [])
+  }
+
+  readonly #tellMembers = (): void => {
+    if (this.#sessions.size === 0) return
+    const members = this.#members()
+    for (const session of this.#sessions.keys()) session.tellMembers(members)
+  }
+
+  readonly #dropAll = (): void => {
+    if (this.#sessions.size === 0) return
+    const error = closedError('replicator')
+    for (const session of this.#sessions.keys()) session.close(error)
+  }
+
+  readonly #sweep = (): void => {
+    const { env } = this.host.kernel
+    this.#sweeper = env.setTimer(this.#sweep, SWEEP_MS, false)
+    let partial = 0
+    for (const session of this.#sessions.keys()) {
+      session.closeUnusedSince(env.now() - IDLE_MS)
+      partial += session.partial
+    }
+    for (; partial > BYTES_MAX && this.#sessions.size > 0;) partial -= this.#dropLargest(session => session.partial)
+  }
+
+  /** Disconnects the client that holds most, and returns how much that was. */
+  #dropLargest (bytesOf: (session: ClientSession) => number): number {
+    const largest = [...this.#sessions.keys()].reduce((a, b) => bytesOf(b) > bytesOf(a) ? b : a)
+    const bytes = bytesOf(largest)
+    this.counts.refusals.limit++
+    largest.close(new ReplicatorError(codes.queueFull, 'The clients hold too much memory'))
+    return bytes
+  }
+}

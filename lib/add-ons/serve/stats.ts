@@ -1,0 +1,25 @@
+/** What `stats()` of a client server returns. The counts begin with `serve()`. */
+export interface ClientStats {
+  /** The clients that are connected now. */
+  clients: number
+  /** The connections that were accepted. */
+  connections: number
+  /** The calls that were received. One call may carry many reads or writes. */
+  calls: number
+  /** The calls that are not answered yet. */
+  pending: number
+  /** The open iterators, snapshots, feeds and transactions. */
+  handles: number
+  /** The connections and calls that were refused: for a wrong secret, for missing rights, at a limit, or not ready. */
+  refusals: { secret: number, rights: number, limit: number, notReady: number }
+  /** For each entry of the option `clients`, how many are connected with it. */
+  secrets: Array<{ clients: number }>
+}
+
+/** By the database that is served. */
+export const clientServers = new WeakMap<object, { stats (): ClientStats }>()
+
+/** The statistics of the `serve()` of this replicator; null if it serves no clients. */
+export function clientStatsOf (replicator: { readonly db: unknown }): ClientStats | null {
+  return clientServers.get(replicator.db as object)?.stats() ?? null
+}

@@ -1,0 +1,137 @@
+/** What a client and its node say to each other after the handshake. See `spec/client.md`, "Calls". */
+import { ByteReader } from './bytes.ts'
+import type { Codec, ValueOf } from './codec.ts'
+import { bytes, decimal, flag, list, nothing, oneOf, optional, struct, text, uint } from './codec.ts'
+import { KEY_BYTES_MAX } from './group.ts'
+
+export const CLIENT_VERSION = 1
+export const CLIENT_ID_BYTES = 16
+/** The most keys of one read or renewal, and the most entries of one piece of an iterator. */
+export const CALL_KEYS_MAX = 4096
+/** The most amounts of one `increment`. */
+export const INCREMENTS_MAX = 256
+/** Slots are numbered below this. Plain writes use slot 0. */
+export const SLOTS_MAX = 256
+export const ERROR_CHARS_MAX = 2000
+
+const name = text(256)
+const keys = list(bytes, CALL_KEYS_MAX)
+const idempotencyKey = text(KEY_BYTES_MAX)
+const range = struct({ gte: bytes, lt: bytes })
+/** A snapshot or transaction to read in, by its handle; 0: the current state. */
+const state = uint
+
+export const failure = struct({
+  name,
+  code: name,
+  message: text(4 * ERROR_CHARS_MAX),
+  outcome: optional(oneOf('aborted', 'unknown')),
+  transaction: optional(name)
+})
+export type Failure = ValueOf<typeof failure>
+
+export const addresses = list(struct({ host: text(1024), port: uint }), 256)
+
+/** Precedes the answers of each frame: the age of the log, and the node's applied position. */
+export const progress = struct({ age: uint, applied: uint })
+
+/** The payload of a client's `start`. A later version may add to it. */
+export const greeting = struct({ version: uint, id: bytes })
+
+export const admission = struct({ cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses })
+export type Admission = ValueOf<typeof admission>
+
+/** The answer to `start`: one of the two. */
+export const welcome = struct({ refusal: optional(failure), admission: optional(admission) })
+
+/** Names one attempt at a write. `age` is that of the log as the client last heard it. */
+const ticket = struct({ slot: uint, number: uint, age: uint })
+export type Ticket = ValueOf<typeof ticket>
+
+/** What a write has yielded. Its receipt stores this, for a client that misses the answer. */
+export const yielded = struct({
+  /** The age of the log at which the ephemeral keys of the write expire; 0 if it has none. */
+  deadline: uint,
+  /** The sums of an `increment`. */
+  sums: list(decimal, INCREMENTS_MAX),
+  /** The indexes of the keys that a `renew` has not renewed. */
+  lost: list(uint, CALL_KEYS_MAX)
+})
+export type Yielded = ValueOf<typeof yielded>
+
+export const nothingYielded: Yielded = { deadline: 0, sums: [], lost: [] }
+
+/** `again`: the function has to run (again). `repeated`: an earlier call with its idempotency key took effect. */
+const verdict = struct({ is: oneOf('done', 'again', 'repeated'), yielded })
+export type Verdict = ValueOf<typeof verdict>
+
+const piece = struct({ entries: list(struct({ key: bytes, value: bytes }), CALL_KEYS_MAX), isEnd: flag })
+export type EntriesPiece = ValueOf<typeof piece>
+
+const feedItem = struct({
+  position: text(4 << 20),
+  time: decimal,
+  number: decimal,
+  line: name,
+  idempotencyKey,
+  /** Only for a piece of the state. `next` is absent in the last one. */
+  piece: optional(struct({ from: bytes, next: optional(bytes) })),
+  changes: list(struct({
+    key: bytes, value: optional(bytes), ttlMs: optional(decimal), ephemeral: flag, site: optional(text(1024))
+  }))
+})
+export type FeedItem = ValueOf<typeof feedItem>
+
+function call<Args, Result> (args: Codec<Args>, result: Codec<Result>): { args: Codec<Args>, result: Codec<Result> } {
+  return { args, result }
+}
+
+/** The place in this table is the byte on the wire, so new calls go at its end. */
+export const calls = {
+  get: call(struct({ state, keys }), list(optional(bytes))),
+  has: call(struct({ state, keys }), list(flag)),
+  timeLeft: call(struct({ key: bytes }), optional(decimal)),
+  deadlines: call(struct({ state, keys }), list(optional(uint))),
+  lastLock: call(struct({ state, range }), optional(bytes)),
+  sync: call(nothing, nothing),
+  snapshot: call(struct({ handle: uint }), nothing),
+  iterate: call(struct({ handle: uint, state, range, reverse: flag, values: flag, size: uint }), piece),
+  next: call(struct({ handle: uint, target: optional(bytes), size: uint }), piece),
+  follow: call(struct({ handle: uint, range, since: optional(text(4 << 20)), live: flag }), nothing),
+  pull: call(struct({ handle: uint }), list(feedItem)),
+  close: call(struct({ handle: uint }), nothing),
+  write: call(struct({ ticket, timeoutMs: uint, idempotencyKey, bodies: list(bytes) }), yielded),
+  increment: call(struct({
+    ticket, timeoutMs: uint, key: bytes, isJson: flag, ttlMs: optional(uint), amounts: list(decimal, INCREMENTS_MAX)
+  }), yielded),
+  renew: call(struct({
+    ticket,
+    timeoutMs: uint,
+    isRelease: flag,
+    keys: list(struct({ key: bytes, deadline: uint, checksum: uint }), CALL_KEYS_MAX)
+  }), yielded),
+  begin: call(struct({ handle: uint, timeoutMs: uint, idempotencyKey }), verdict),
+  end: call(struct({
+    handle: uint,
+    hasThrown: flag,
+    write: optional(struct({ ticket, body: bytes, deadlines: list(struct({ index: uint, age: uint })) }))
+  }), verdict),
+  settle: call(
+    struct({ ticket, timeoutMs: uint }), struct({ is: oneOf('committed', 'void', 'forgotten'), yielded })
+  )
+}
+
+export type CallName = keyof typeof calls
+export type ArgsOf<Name extends CallName> = ValueOf<typeof calls[Name]['args']>
+export type ResultOf<Name extends CallName> = ValueOf<typeof calls[Name]['result']>
+
+export const callNames = Object.keys(calls) as CallName[]
+export const callName: Codec<CallName> = oneOf(...callNames)
+
+/** Throws a WireError unless `input` is exactly one value. */
+export function decode<Value> (codec: Codec<Value>, input: Uint8Array): Value {
+  const reader = new ByteReader(input)
+  const value = codec.read(reader)
+  reader.end()
+  return value
+}
