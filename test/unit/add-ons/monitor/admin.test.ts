@@ -92,7 +92,7 @@ test('each change is logged, without token, keys or values', { timeout }, async 
     'remove failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
     'recover {"members":["a"]}',
     'recover failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
-    'acknowledge {}'
+    'acknowledge {"from":"127.0.0.1"}'
   ])
   t.deepEqual(new Set(logged.map(line => line.split(' ')[3])), changingRoutes)
   for (const path of ['', 'status.json', 'node.json']) t.notOk((await (await fetch(`http://${node}/${path}`)).text()).includes(TOKEN))
