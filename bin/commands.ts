@@ -2,6 +2,7 @@ import type { Commands } from '../lib/tools/command/command.ts'
 
 export const commands: Commands = {
   demo: async () => (await import('../examples/cluster/demo.ts')).demo,
+  serve: async () => (await import('../lib/tools/command/serve/index.ts')).serve,
   status: async () => (await import('../lib/tools/command/status.ts')).status,
   check: async () => (await import('../lib/tools/command/check.ts')).check,
   scrub: async () => (await import('../lib/tools/command/admin/scrub.ts')).scrub,

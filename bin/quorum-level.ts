@@ -9,8 +9,8 @@ const listings = ['log', 'get', 'scan', 'watch', 'dump']
 /** What a shell reports of a program that SIGPIPE has ended. */
 const BROKEN_PIPE = 141
 
-// A backup goes on, whether or not anybody can read how.
-const goesOn = name === 'archive'
+// A node and a backup go on, whether or not anybody reads their output.
+const goesOn = name === 'archive' || name === 'serve'
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (goesOn) return
   // A progress bar would stay in front of the prompt.

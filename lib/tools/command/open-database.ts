@@ -5,18 +5,27 @@ import { assertNotOutdated } from '../../base/outdated-store.ts'
 import { UsageError } from './command.ts'
 import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
 
-/** Keys and values as they are. Refuses a directory that holds other files, or would hold the archive in `folder`. */
-export async function openDatabase (text: string, folder: Folder): Promise<ClassicLevel<Uint8Array, Uint8Array>> {
-  const directory = directoryOf(text)
+type Database = ClassicLevel<Uint8Array, Uint8Array>
+
+/**
+ * Resolves with a function that constructs the database, with keys and values as they are. Refuses a directory that
+ * holds other files, or would hold the archive in `folder`.
+ */
+export async function prepareDatabase (directory: string, folder: Folder | undefined): Promise<() => Database> {
   await checkDatabaseDirectory(directory)
-  if ((folder.toString() + sep).startsWith(resolve(directory) + sep)) {
+  if (folder !== undefined && (folder.toString() + sep).startsWith(resolve(directory) + sep)) {
     throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
   }
   const { ClassicLevel } = await import('classic-level').catch(() => {
     throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
   })
   assertNotOutdated(ClassicLevel.prototype)
-  const db = new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
+  return () => new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
+}
+
+export async function openDatabase (text: string, folder: Folder): Promise<Database> {
+  const directory = directoryOf(text)
+  const db = (await prepareDatabase(directory, folder))()
   await db.open().catch(({ message, cause }: Error) => {
     throw new Error(`${directory} could not be opened: ${(cause as Error | undefined)?.message ?? message}`)
   })

@@ -1,0 +1,133 @@
+/** The command line of `quorum-level serve`, and what it means for the replicator and the monitor. */
+import { hostname } from 'node:os'
+import type { Address, ReplicatorOptions } from '../../../../index.ts'
+import { describeWrong, readUrl } from '../../../add-ons/monitor/ask.ts'
+import { quoted, quotedAddress } from '../../../base/quoted.ts'
+import { fixedLimits } from '../../../config/limits.ts'
+import type { PeerName } from '../../../config/options.ts'
+import { readAddress } from '../../../config/read-peers.ts'
+import type { Given } from '../command.ts'
+import { UsageError, wholeNumberOf } from '../command.ts'
+
+const LOOPBACK = '127.0.0.1'
+const MEMBERS = 3
+
+export const options = {
+  name: { value: 'NAME', what: 'of this node, which no other member has (default: the host name)' },
+  host: { value: 'HOST', what: 'where others reach this node (default: its entry in PEER…, or as peers see it)' },
+  port: { value: 'PORT', what: 'for members and clients (default: 3000)' },
+  bind: { value: 'IP', what: `the interface to listen on (default: all; without peers, ${LOOPBACK})` },
+  members: { value: 'N', what: `how many nodes run between deployments (default: ${MEMBERS})` },
+  cluster: { value: 'ID', what: 'join only this cluster, and found none (default: QUORUM_LEVEL_CLUSTER)' },
+  schema: { value: 'N', what: "as the option 'schema', beside programs that use it (default: 1)" },
+  'secret-file': {
+    value: 'FILE', many: true, what: "the members' secret; twice for a rotation (default: QUORUM_LEVEL_SECRET)"
+  },
+  'exact-secret': { what: 'dial with all bytes of the secret, beside programs that keep its final newline' },
+  'clients-file': {
+    value: 'FILE', once: true, what: 'a line for each secret of clients: SECRET [read-only] [sublevel=NAME]'
+  },
+  'token-file': { value: 'FILE', what: 'switches on the admin routes (default: QUORUM_LEVEL_ADMIN_TOKEN)' },
+  monitor: { value: '[IP:]PORT', what: 'for the status page, probes and metrics, or off (default: 9000)' },
+  monitors: { value: 'URL,…', many: true, what: 'those of the others (default: at their hosts, with the same port)' },
+  archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },
+  keep: { value: 'AGE', what: 'how far back the archive reaches: 36h, 30d, 8w (default: keep all)' }
+} as const
+
+export type Flags = Given<typeof options>
+
+/** Without a host: all interfaces. */
+export interface Endpoint {
+  readonly host?: string
+  readonly port: number
+}
+
+export interface NodeSettings {
+  /** No peers were given: the node is the only member. */
+  readonly isAlone: boolean
+  readonly replicator: ReplicatorOptions
+  readonly endpoint: Endpoint
+  /** Null: off. */
+  readonly monitor: Endpoint | null
+  readonly monitors: readonly string[]
+}
+
+export function readSettings (words: readonly string[], flags: Flags, env = process.env): NodeSettings {
+  const peers = words.flatMap(listOf).map(readPeer)
+  const isAlone = words.length === 0
+  // An unset variable in place of the peers must not found a cluster of one.
+  if (!isAlone && peers.length === 0) throw new UsageError('The list of peers is empty')
+  const name = (flags.name ?? hostname()).trim()
+  if (name === '') throw new UsageError('--name is empty')
+  const port = readPort('port', flags.port ?? '3000')
+  const bind = flags.bind?.trim() ?? (isAlone ? LOOPBACK : undefined)
+  if (bind === '') throw new UsageError('--bind is empty: for all interfaces, it is 0.0.0.0 or ::')
+  const addresses = peers.filter(peer => 'host' in peer)
+  const own = addresses.find(peer => peer.port === port && (peer.host === name || peer.host.startsWith(`${name}.`)))
+  const cluster = (flags.cluster ?? env.QUORUM_LEVEL_CLUSTER ?? '').trim()
+  if (isAlone && (flags.members !== undefined || cluster !== '')) {
+    throw new UsageError('--members and the id of a cluster need peers: quorum-level serve DIR PEER…')
+  }
+  const at = bind === undefined ? {} : { host: bind }
+  return {
+    isAlone,
+    replicator: {
+      name,
+      host: flags.host?.trim() ?? own?.host ?? bind,
+      port,
+      peers,
+      cluster,
+      schema: wholeNumberOf('schema', flags.schema),
+      autopilot: isAlone ? undefined : { members: readMembers(flags.members, addresses.length) }
+    },
+    endpoint: { ...at, port },
+    monitor: readMonitor(flags.monitor?.trim() ?? '9000', at, port),
+    monitors: flags.monitors.flatMap(listOf).map(readMonitorUrl)
+  }
+}
+
+function listOf (text: string): string[] {
+  return text.split(/[\s,]+/).filter(item => item !== '')
+}
+
+function readPeer (text: string): Address | PeerName {
+  try {
+    // `dns:3000` and `srv:3000` are hosts of these names.
+    const [, kind, rest = text] = /^(dns|srv):(?!\d+$)(.+)$/.exec(text) ?? []
+    if (kind === 'srv') return { srv: readAddress(`${rest}:1`, '', true, () => {}).host }
+    const address = readAddress(rest, '', true, () => {})
+    return kind === 'dns' ? { dns: address.host, port: address.port } : address
+  } catch {
+    throw new UsageError(`A peer is like db1:3000, [::1]:3000, dns:NAME:3000 or srv:NAME, not ${quotedAddress(text)}`)
+  }
+}
+
+function readPort (name: string, text: string): number {
+  const port = /^\s*\d+\s*$/.test(text) ? Number(text) : 0
+  if (port < 1 || port > 65_535) throw new UsageError(`--${name} takes a port from 1 to 65535, not ${quoted(text)}`)
+  return port
+}
+
+function readMembers (text: string | undefined, listed: number): number {
+  // Six addresses may be six members, or the two sets of a blue/green deployment.
+  if (text === undefined && listed > MEMBERS) {
+    throw new UsageError(`With ${listed} peers, say with --members how many nodes run between deployments`)
+  }
+  const [members, max] = [wholeNumberOf('members', text?.trim()) ?? MEMBERS, fixedLimits.members.value - 1]
+  if (members >= MEMBERS && members <= max) return members
+  throw new UsageError(`--members takes ${MEMBERS} to ${max}. For a single node, give no peers`)
+}
+
+function readMonitor (text: string, at: { host?: string }, nodePort: number): Endpoint | null {
+  if (text === 'off') return null
+  const [, host, port = text] = /^\[?([^[\]/]+?)\]?:(\d+)$/.exec(text) ?? []
+  const endpoint = { ...host === undefined ? at : { host }, port: readPort('monitor', port) }
+  if (endpoint.port === nodePort) throw new UsageError(`--monitor and --port must differ: both are ${nodePort}`)
+  return endpoint
+}
+
+function readMonitorUrl (text: string): string {
+  const url = text.includes('://') ? text : `http://${text}`
+  if (readUrl(url) !== null) return url
+  throw new UsageError(`--monitors takes addresses like db2:9000, not ${describeWrong(text)}`)
+}

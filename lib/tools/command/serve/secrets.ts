@@ -1,0 +1,78 @@
+/** The members' secrets and the admin token of `quorum-level serve`. No message quotes a secret. */
+import { isUtf8 } from 'node:buffer'
+import { randomBytes } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
+import { fixedLimits } from '../../../config/limits.ts'
+import { readSecret } from '../../../config/read-options.ts'
+import { UsageError } from '../command.ts'
+import type { Flags } from './options.ts'
+
+/** Each may take two entries of the option `secret`. */
+const SECRETS_MAX = fixedLimits.secrets.value / 2
+
+/** The bytes of a file or a variable, with its name for messages. */
+export interface Saved {
+  readonly source: string
+  readonly bytes: Buffer
+}
+
+export async function fromFile (option: string, path: string): Promise<Saved> {
+  const bytes = await readFile(path).catch(({ message }: Error) => {
+    throw new UsageError(`--${option} cannot be read: ${message}`)
+  })
+  return { source: path, bytes }
+}
+
+/** Those that are set. Compose and Helm set a variable to nothing when it has no value. */
+export function fromVariables (env: NodeJS.ProcessEnv, ...names: string[]): Saved[] {
+  return names.flatMap(source => env[source] ? [{ source, bytes: Buffer.from(env[source]) }] : [])
+}
+
+/** Without a BOM and the whitespace at its end; null if it is binary. Windows PowerShell saves UTF-16. */
+export function textOf (bytes: Buffer): string | null {
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe
+  if (!isUtf16 && !isUtf8(bytes)) return null
+  return bytes.toString(isUtf16 ? 'utf16le' : 'utf8').replace(/^\uFEFF/, '').replaceAll('\r\n', '\n').trimEnd()
+}
+
+export function checkedSecret (bytes: Buffer, source: string): Buffer {
+  try {
+    return Buffer.from(readSecret(bytes))
+  } catch {
+    throw new UsageError(`The secret in ${source} is too short. Make one with: openssl rand -hex 32`)
+  }
+}
+
+/**
+ * The option `secret`: each secret trimmed, and then as it was saved, since programs and `archive --secret-file` keep
+ * a final newline. A node that is alone needs none: it gets one that nobody knows, so that nobody can join it.
+ */
+export async function memberSecrets (flags: Flags, isAlone: boolean, env = process.env): Promise<Buffer[]> {
+  const files = flags['secret-file']
+  if (files.length > SECRETS_MAX) throw new UsageError(`--secret-file can be given at most ${SECRETS_MAX} times`)
+  const saved = files.length > 0
+    ? await Promise.all(files.map(path => fromFile('secret-file', path)))
+    : fromVariables(env, 'QUORUM_LEVEL_SECRET', 'QUORUM_LEVEL_SECOND_SECRET')
+  if (saved.length === 0 && isAlone) return [randomBytes(32)]
+  if (saved.length === 0) {
+    throw new UsageError(
+      "Give the members' secret with --secret-file FILE, or in QUORUM_LEVEL_SECRET. Make one with: openssl rand -hex 32"
+    )
+  }
+  const exact = saved.map(({ bytes }) => bytes)
+  const trimmed = saved.map(({ bytes, source }) => checkedSecret(Buffer.from(textOf(bytes)?.trim() ?? bytes), source))
+  const all = flags['exact-secret'] ? [...exact, ...trimmed] : [...trimmed, ...exact]
+  return all.filter((secret, i) => all.findIndex(other => other.equals(secret)) === i)
+}
+
+export async function adminToken (flags: Flags, env = process.env): Promise<string | undefined> {
+  const file = flags['token-file']
+  const [saved] = file === undefined
+    ? fromVariables(env, 'QUORUM_LEVEL_ADMIN_TOKEN')
+    : [await fromFile('token-file', file)]
+  if (saved === undefined) return undefined
+  const token = readToken(textOf(saved.bytes))
+  if (token === null) throw new UsageError(`The admin token in ${saved.source} must have ${TOKEN_RULE}`)
+  return token
+}
