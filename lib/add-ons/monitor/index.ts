@@ -79,7 +79,12 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
  * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. Without
  * `adminToken`, it changes nothing, and shows neither keys nor values.
  */
-export function monitor (replicator: Watched, options: MonitorOptions = {}): MonitorListener {
+export function monitor (replicator: Watched, options?: MonitorOptions): MonitorListener
+/** @internal `quorum-level serve` passes the monitors of the present members. */
+export function monitor (replicator: Watched, options: MonitorOptions, found: { others (): URL[] }): MonitorListener
+export function monitor (
+  replicator: Watched, options: MonitorOptions = {}, found?: { others?(): URL[] }
+): MonitorListener {
   const { path = '', others: urls, archive, registry, database, adminToken } = readOptions(options)
   const prefix = prefixOf(path)
   const admin = adminOf(replicator, adminToken)
@@ -91,7 +96,8 @@ export function monitor (replicator: Watched, options: MonitorOptions = {}): Mon
   replicator.on('closed', () => { history.stop() })
 
   const status = async (): Promise<Status> => {
-    const [own, ...answers] = await Promise.all([describeSelf(replicator, history, archive), ...urls.map(ask)])
+    const asked = [...urls, ...found?.others?.() ?? []].map(ask)
+    const [own, ...answers] = await Promise.all([describeSelf(replicator, history, archive), ...asked])
     return report(replicator, own, history, answers)
   }
   let digest: Promise<ReplicaDigest> | null = null

@@ -1,5 +1,7 @@
 /** The metrics of a node: their names, and how each is read. */
 import type { ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse } from '../../../index.ts'
+import type { ClientStats } from '../serve/stats.ts'
+import { clientStatsOf } from '../serve/stats.ts'
 import type { Disk } from './disk.ts'
 import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
@@ -21,6 +23,7 @@ export interface Source {
 export interface Reading {
   readonly stats: ReplicatorStats
   readonly archive: ArchiveStats | null
+  readonly clients: ClientStats | null
   readonly disk: Disk
   readonly database: string
 }
@@ -46,7 +49,8 @@ type Values = number | readonly Value[]
 
 export async function read ({ replicator, archive, database }: Source): Promise<Reading> {
   const disk = await diskOf(replicator.db)
-  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, disk, database }
+  const clients = clientStatsOf(replicator)
+  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, database }
 }
 
 export function metricsOf ({ archive }: Source): Metric[] {
@@ -99,6 +103,11 @@ function ofDisk (name: string, help: string, read: (disk: Disk) => number): void
 
 function ofArchive (name: string, help: string, read: (archive: ArchiveStats) => number): void {
   define('gauge', name, help, ({ archive }) => archive === null ? [] : toSamples(read(archive)), true)
+}
+
+/** Missing unless the node serves clients. */
+function ofClients (type: Metric['type'], name: string, help: string, read: (clients: ClientStats) => Values): void {
+  define(type, name, help, ({ clients }) => clients === null ? [] : toSamples(read(clients)))
 }
 
 function listOf (values: Values): readonly Value[] {
@@ -303,6 +312,16 @@ gauge('exchange_keys', 'Keys of the exchange that have a value.', exchanges(({ k
 gauge('exchange_conflicts', 'Keys that several sites wrote concurrently.', exchanges(({ conflicts }) => conflicts))
 gauge('exchange_tombstones', 'Deleted keys that are remembered.', exchanges(({ tombstones }) => tombstones))
 counter('exchange_errors_total', 'Errors that the exchange has reported here.', exchanges(({ errors }) => errors))
+
+ofClients('gauge', 'clients', 'Clients that are connected with this node.', ({ clients }) => clients)
+ofClients('gauge', 'client_secret_connections', 'Those of them that use this secret.', ({ secrets }) =>
+  secrets.map(({ clients }, secret) => [{ secret }, clients]))
+ofClients('gauge', 'client_pending_calls', 'Calls of clients that are not answered yet.', ({ pending }) => pending)
+ofClients('gauge', 'client_handles', 'Their open iterators, snapshots, feeds and transactions.', stats => stats.handles)
+ofClients('counter', 'client_connections_total', 'Connections of clients that were accepted.', stats => stats.connections)
+ofClients('counter', 'client_calls_total', 'Calls of clients; one may carry many reads or writes.', stats => stats.calls)
+ofClients('counter', 'client_refusals_total', 'Connections and calls of clients that were refused.', ({ refusals }) =>
+  Object.entries(refusals).map(([reason, count]) => [{ reason: reason === 'notReady' ? 'notready' : reason }, count]))
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
 ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)

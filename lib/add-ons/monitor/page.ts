@@ -179,6 +179,7 @@ function facts (self: Self): Html[] {
   return [
     fact('waiting', waitingWrites === 0 ? 'no writes' : `${counted(waitingWrites, 'write')} (${size(waitingBytes)})`),
     fact('99 % of writes took', p99Ms === 0 ? '–' : duration(p99Ms)),
+    ...self.clients === undefined ? [] : [fact('clients', decimal(self.clients))],
     fact('disk', disk),
     fact('log', size(logBytes)),
     fact('last scrub', describeLastScrub(self.scrub)),

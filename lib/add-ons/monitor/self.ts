@@ -1,4 +1,5 @@
 import type { PeerStats, ReplicaDigest, ReplicatorStats, TraceEvent } from '../../../index.ts'
+import { clientStatsOf } from '../serve/stats.ts'
 import { diskOf } from './disk.ts'
 import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
@@ -80,6 +81,8 @@ export interface Self {
   }
   exchanges: OwnExchange[]
   scrub?: OwnScrub
+  /** How many clients are connected. Missing unless it serves clients. */
+  clients?: number
 }
 
 const nobody: Self = {
@@ -110,6 +113,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
   const { lastMinute } = history
   const { sync, failure } = stats
   const archived = archive?.stats()
+  const clients = clientStatsOf(replicator)?.clients
   return {
     id: stats.id,
     status: stats.status,
@@ -130,7 +134,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
       ? nobody.archive
       : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
-    scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1)
+    scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1),
+    ...clients === undefined ? {} : { clients }
   }
 }
 
@@ -138,5 +143,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
 export function readSelf (json: unknown): Self | null {
   const self = like(nobody, json)
   // One that could not open its database has no id.
-  return self.status === '' ? null : { ...self, exchanges: readExchanges((json as Partial<Self>).exchanges) }
+  if (self.status === '') return null
+  const { exchanges, clients } = json as Partial<Self>
+  return { ...self, exchanges: readExchanges(exchanges), ...typeof clients === 'number' ? { clients } : {} }
 }

@@ -45,12 +45,21 @@ export const status = command({
     await output.tell(status, [
       told,
       table,
+      ...clientsOf(nodes).map(text => wrap(printableInLine(text), columns, '  ').join('\n')),
       ...observers.length === 0 ? [] : [wrap(printableInLine(observersOf(status)), columns, '  ').join('\n')],
       ...exchanges.length === 0 ? [] : [exchangeTable(exchanges, columns)]
     ].join('\n\n'))
     return health === 'good'
   }
 })
+
+/** A line, if a node that was asked serves clients. */
+function clientsOf (nodes: readonly NodeReport[]): string[] {
+  const serving = nodes.flatMap(({ name, self }) => self?.clients === undefined ? [] : [{ name, count: self.clients }])
+  const total = serving.reduce((sum, { count }) => sum + count, 0)
+  const each = serving.map(({ name, count }) => `${decimal(count)} on ${name}`)
+  return serving.length === 0 ? [] : [`${counted(total, 'client')}: ${each.join(', ')}`]
+}
 
 /** Monitors of earlier versions do not tell the lags. */
 function observersOf ({ observers, observerLags }: Status): string {

@@ -2,10 +2,11 @@
 import { mkdir } from 'node:fs/promises'
 import type { Server } from 'node:http'
 import { Replicator } from '../../../../index.ts'
+import type { ArchiveOptions, Folder } from '../../../add-ons/archive/index.ts'
 import { archive } from '../../../add-ons/archive/index.ts'
 import { monitor } from '../../../add-ons/monitor/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
-import { codes } from '../../../base/errors.ts'
+import { closedError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/wait.ts'
 import { readOptions } from '../../../config/read-options.ts'
 import { readAge } from '../archive.ts'
@@ -17,11 +18,20 @@ import type { Output } from '../output.ts'
 import { ClientList, ownClientsFile } from './clients.ts'
 import { loggerOf } from './logger.ts'
 import { hostAndPort, listenForHttp, monitorsOfPeers } from './monitor-server.ts'
-import type { Flags } from './options.ts'
+import type { Flags, NodeSettings } from './options.ts'
 import { options, readSettings } from './options.ts'
 import { adminToken, memberSecrets } from './secrets.ts'
 
-type Plan = Awaited<ReturnType<typeof planOf>>
+interface Plan extends NodeSettings {
+  readonly directory: string
+  readonly secret: readonly Buffer[]
+  readonly token: string | undefined
+  /** What no client's secret may be. */
+  readonly reserved: readonly Buffer[]
+  readonly list: ClientList
+  readonly backup: { readonly folder: Folder, readonly options: ArchiveOptions } | null
+  readonly createDatabase: Awaited<ReturnType<typeof prepareDatabase>>
+}
 
 export const serve = command({
   summary: 'Runs a node that holds the data and serves clients, until it is stopped.',
@@ -50,7 +60,7 @@ ${environmentHelp}`,
 })
 
 /** Reads and checks everything, and changes nothing. */
-async function planOf (text: string, peers: readonly string[], flags: Flags) {
+async function planOf (text: string, peers: readonly string[], flags: Flags): Promise<Plan> {
   if (/^((dns|srv):[^/\\]+|[^/\\]+:\d+)$/.test(text)) {
     throw new UsageError(`The directory comes first, then the peers. If '${text}' is a directory, call it ./${text}`)
   }
@@ -66,7 +76,9 @@ async function planOf (text: string, peers: readonly string[], flags: Flags) {
   }
   if (flags.keep !== undefined && flags.archive === undefined) throw new UsageError('--keep needs --archive')
   const keepMs = flags.keep === undefined ? undefined : readAge(flags.keep)
-  const backup = flags.archive === undefined ? null : { key: keyOf(), keepMs, folder: await checkedFolderOf(flags.archive) }
+  const backup = flags.archive === undefined
+    ? null
+    : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
   const createDatabase = await prepareDatabase(directory, backup?.folder)
   return { ...settings, directory, secret, token, reserved, list, backup, createDatabase }
 }
@@ -79,8 +91,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   const backup = plan.backup === null
     ? undefined
     : archive(replicator, plan.backup.folder, {
-      key: plan.backup.key,
-      keepMs: plan.backup.keepMs,
+      ...plan.backup.options,
       onError: ({ message }) => { logger.error(`The archive: ${message}`) }
     })
   const ended = new AbortController()
@@ -92,7 +103,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       throw error.syscall === 'listen' ? new Error(`${error.message}. Choose another --port or --bind`) : error
     })
     if (at !== null) {
-      const others = () => plan.monitors.length > 0 ? [] : monitorsOfPeers(replicator.stats(), endpoint, at)
+      const others = (): URL[] => plan.monitors.length > 0 ? [] : monitorsOfPeers(replicator.stats(), endpoint, at)
       const show = monitor(replicator, { others: plan.monitors, archive: backup, adminToken: plan.token }, { others })
       http = await listenForHttp(show, at)
       http.on('error', ({ message }) => { logger.error(`The monitor: ${message}`) })
@@ -122,7 +133,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       if (replicator.status === 'failed') resolve(error)
       else logger.error(typeof error.code === 'string' ? `${error.message} (${error.code})` : error.message)
     })
-    replicator.on('closed', () => { setImmediate(() => { resolve(replicator.stats().failure ?? closed) }) })
+    replicator.on('closed', () => { resolve(replicator.stats().failure ?? closedError('replicator')) })
     start().catch(resolve)
   })
   ended.abort()

@@ -4,7 +4,7 @@ import type { RequestListener, Server } from 'node:http'
 import { createServer } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ReplicatorStats } from '../../../../index.ts'
-import { isSameHost } from '../../../net/tcp.ts'
+import { readUrl } from '../../../add-ons/monitor/ask.ts'
 import type { Endpoint } from './options.ts'
 
 /** The process that had the directory before this one closes its monitor last. */
@@ -28,16 +28,12 @@ export async function listenForHttp (listener: RequestListener, endpoint: Endpoi
 /** Members that use this node's port on other hosts are taken to use its monitor's port, too. */
 export function monitorsOfPeers ({ members, peers }: ReplicatorStats, own: Endpoint, monitor: Endpoint): URL[] {
   // The others' monitors are then on their loopback interfaces.
-  if (monitor.host !== own.host && isSameHost(monitor.host ?? '', 'localhost')) return []
+  if (monitor.host !== own.host && /^(localhost$|127\.|::1$)/.test(monitor.host ?? '')) return []
   return peers.flatMap(({ id, address }) => members.includes(id) && address?.port === own.port
-    ? URL.canParse(urlOf(address.host, monitor.port)) ? [new URL(urlOf(address.host, monitor.port))] : []
+    ? readUrl(`http://${hostAndPort(address.host, monitor.port)}`) ?? []
     : [])
 }
 
 export function hostAndPort (host: string, port: number): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
-}
-
-function urlOf (host: string, port: number): string {
-  return `http://${hostAndPort(host, port)}`
 }

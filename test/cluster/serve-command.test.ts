@@ -1,0 +1,184 @@
+/** `quorum-level serve` as real processes on the loopback interface, with real clients. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { rename, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import type { Test } from 'tape'
+import test from 'tape'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { restore } from '../../lib/add-ons/archive/index.ts'
+import type { Client } from '../../lib/add-ons/client/index.ts'
+import { connect } from '../../lib/add-ons/client/index.ts'
+import { compileCommand } from '../support/cluster/compile.ts'
+import { runCommand } from '../support/run-command.ts'
+import { defer, errorCode, eventually, manual, tempDirectory } from '../support/toolkit.ts'
+
+const timeout = 180_000
+const page = manual('docs/command.md')
+
+interface Running {
+  readonly output: { stdout: string, stderr: string }
+  readonly exited: Promise<number | null>
+  ready (): Promise<void>
+  stop (signal?: NodeJS.Signals): Promise<number | null>
+}
+
+function serve (t: Test, words: readonly string[], env: Record<string, string> = {}): Running {
+  const child = spawn(process.execPath, [compileCommand(), 'serve', ...words], { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+  const output = { stdout: '', stderr: '' }
+  for (const name of ['stdout', 'stderr'] as const) child[name]!.on('data', data => { output[name] += data })
+  const messages: unknown[] = []
+  child.on('message', message => messages.push(message))
+  const exited = once(child, 'close').then(([code]) => code as number | null)
+  const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> => {
+    child.kill(signal)
+    return exited
+  }
+  defer(t, () => stop('SIGKILL'))
+  async function ready (): Promise<void> {
+    await eventually(() => {
+      if (child.exitCode !== null) throw new Error(`It has ended: ${output.stderr}`)
+      return messages.includes('ready') && output.stdout.endsWith('\n')
+    }).catch((error: Error) => { throw new Error(`${error.message}\n${output.stderr}`) })
+  }
+  return { output, exited, ready, stop }
+}
+
+function client (t: Test, peers: string[], secret: string | Uint8Array): Client<string, string> {
+  const db = connect({ peers, secret, timeoutMs: 60_000 })
+  defer(t, () => db.close())
+  return db
+}
+
+async function http (address: string, path: string): Promise<[status: number, body: string]> {
+  const response = await fetch(`http://${address}${path}`)
+  return [response.status, await response.text()]
+}
+
+test('without peers, it shares a database among the processes of a machine', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const [port, monitorPort, otherPort] = (await freePorts(3)).map(String) as [string, string, string]
+  const [directory, address, monitor] = [join(root, 'data'), `127.0.0.1:${port}`, `127.0.0.1:${monitorPort}`]
+  const words = [directory, '--port', port, '--monitor', monitorPort, '--name', 'one', '--archive', join(root, 'backup')]
+  const first = serve(t, [...words, '--json'])
+  await first.ready()
+  const told = JSON.parse(first.output.stdout)
+  t.deepEqual([told.address, told.monitor], [address, `http://${monitor}`], 'only on the loopback interface')
+  t.deepEqual([(await stat(told.secretFile)).mode & 0o777, (await stat(directory)).mode & 0o777], [0o600, 0o700])
+
+  const db = await page.run<Client<string, string>>('local', { readFileSync, connect, address, directory }, 'db')
+  defer(t, () => db.close())
+  t.equal(await client(t, [address], readFileSync(told.secretFile)).get('greeting'), 'hello')
+  t.equal(await errorCode(client(t, [address], 'not the secret of this node').get('greeting')), 'LEVEL_UNAUTHORIZED')
+  t.equal((await http(monitor, '/admin/members'))[0], 404, 'no admin routes without a token')
+  t.match((await http(monitor, '/'))[1], /<dt>clients<\/dt><dd>2</)
+  const [, metrics] = await http(monitor, '/metrics')
+  t.match(metrics, /^quorum_level_clients 2$/m)
+  t.match(metrics, /^quorum_level_client_refusals_total{reason="secret"} [1-9]/m)
+
+  const second = serve(t, [join(root, 'other'), '--port', port, '--monitor', otherPort])
+  t.equal(await second.exited, 2)
+  t.match(second.output.stderr, /EADDRINUSE.*Choose another --port/)
+
+  // As in a reload: the next process waits for the directory and the ports.
+  const next = serve(t, words)
+  await db.put('last', 'write')
+  t.equal(await first.stop(), 0, first.output.stderr)
+  t.ok(first.output.stderr.trim().split('\n').every(line => JSON.parse(line).level !== 'error'), 'the log is JSON')
+  const restored = new ClassicLevel(join(root, 'restored'))
+  defer(t, () => restored.close())
+  await restore({ from: join(root, 'backup'), into: restored })
+  t.equal(await restored.get('last'), 'write', 'the archive has the last write')
+  await next.ready()
+  t.equal(await db.get('last'), 'write', 'the data and the secret outlast a restart')
+  t.equal(await next.stop('SIGINT'), 0, next.output.stderr)
+})
+
+test('three nodes: rights, rotations, a rolling restart, and a lost directory', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const [port, monitorPort] = (await freePorts(2)).map(String) as [string, string]
+  // Linux has all of 127/8 on its loopback interface, so the nodes share their ports as pods do.
+  if (process.platform !== 'linux') return t.skip('needs 127.0.0.2')
+  const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
+  const [peers, monitors] = [port, monitorPort].map(port => hosts.map(host => `${host}:${port}`)) as [string[], string[]]
+  const [old, fresh, token] = ['the old secret of the members', 'the new secret of the members', 'the-token-of-the-admin']
+  const [all = '', orders = '', reader = ''] = page.block('clients').match(/^\w{32}/gm) ?? []
+  const file = (name: string): string => join(root, name)
+  await writeFile(file('unix'), `${old}\n`)
+  await writeFile(file('windows'), `\uFEFF${old}\r\n`)
+  await writeFile(file('fresh'), `${fresh}\n`)
+  await writeFile(file('clients'), page.block('clients').replaceAll('\n', '\r\n'))
+  await writeFile(file('token'), `${token}\n`)
+  const start = (i: number, secrets: string[], env = {}): Running => serve(t, [
+    file(`db${i}`), peers.join(), '--name', `db${i}`, '--bind', hosts[i]!, '--port', port, '--monitor', monitorPort,
+    '--clients-file', file('clients'), ...secrets.flatMap(name => ['--secret-file', file(name)])
+  ], { QUORUM_LEVEL_ADMIN_TOKEN: token, ...env })
+
+  const nodes = [start(0, ['unix'])]
+  const probe = (path: string): Promise<number> => http(monitors[0]!, path).then(([status]) => status, () => 0)
+  await eventually(async () => await probe('/livez') === 200)
+  t.equal(await probe('/readyz'), 503, 'one of three is live, and not ready')
+  t.equal(await nodes[0]!.stop(), 0, 'and stops in order')
+  nodes.splice(0, 1, start(0, ['unix']), start(1, ['windows']), start(2, [], { QUORUM_LEVEL_SECRET: old }))
+  await Promise.all(nodes.map(node => node.ready()))
+  await eventually(async () => await probe('/readyz') === 200)
+
+  const [db, ofOrders, ofReader] = [client(t, peers, all), client(t, peers, orders), client(t, peers, reader)]
+  await ofOrders.put('1', 'paid')
+  t.equal(await db.sublevel('shop').sublevel('orders').get('1'), 'paid')
+  t.equal(await ofReader.get('!shop!!orders!1'), 'paid')
+  t.notEqual(await errorCode(ofReader.put('a', 'b')), 'resolved')
+  t.equal((await runCommand(['get', monitors[1]!, '!shop!!orders!1', '--token-file', file('token')])).stdout, 'paid\n')
+  const status = async (): Promise<string> => (await runCommand(['status', monitors[0]!])).stdout
+  t.ok(await eventually(async () => /^3 clients: \d on db0, \d on db1, \d on db2$/m.test(await status())), 'it finds the monitors')
+
+  const replace = async (text: string, logged: RegExp): Promise<void> => {
+    await writeFile(file('clients.new'), text)
+    await rename(file('clients.new'), file('clients'))
+    await eventually(() => nodes.every(({ output }) => logged.test(output.stderr)))
+  }
+  await replace(`${all} readonly\n`, /only read-only and sublevel=NAME may follow/)
+  t.equal(await ofReader.get('a'), undefined, 'a wrong file changes nothing')
+  await replace(`${all}\nanother-secret-of-a-reader read-only\n`, /are in force/)
+  t.equal(await errorCode(ofReader.get('a')), 'LEVEL_UNAUTHORIZED')
+  t.equal(await client(t, peers, 'another-secret-of-a-reader').get('!shop!!orders!1'), 'paid')
+
+  const rolling = new AbortController()
+  const counting = (async () => {
+    for (let count = 1; ; count++) {
+      const got = await db.increment('counter')
+      if (got !== count || rolling.signal.aborted) return [got, count]
+    }
+  })()
+  for (const i of [0, 1, 2]) {
+    t.equal(await nodes[i]!.stop(), 0)
+    t.notOk([old, token, all].some(secret => nodes[i]!.output.stderr.includes(secret)), 'the log has no secret')
+    if (i === 1) await rm(file('db1'), { recursive: true })
+    // The last one dials with the new secret, which the others accept by then.
+    nodes[i] = start(i, i === 2 ? ['fresh', 'unix'] : ['unix', 'fresh'])
+    await nodes[i].ready()
+  }
+  rolling.abort()
+  const [got, count] = await counting
+  t.equal(got, count, 'each increment took effect once')
+  t.ok(await eventually(async () => (await status()).startsWith('All 3 members are live')))
+  t.deepEqual(await Promise.all(nodes.map(node => node.stop())), [0, 0, 0])
+})
+
+test('a single node grows into a cluster, whose new nodes find it by a DNS name', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const ports = (await freePorts(3)).map(String)
+  const secret = 'the-secret-of-the-clients'
+  const env = { QUORUM_LEVEL_CLIENT_SECRET: `${secret}\n`, QUORUM_LEVEL_SECRET: 'the secret of the members' }
+  const start = (i: number, peers: string[]): Running =>
+    serve(t, [join(root, `db${i}`), ...peers, '--name', `db${i}`, '--bind', '127.0.0.1', '--port', ports[i]!, '--monitor', 'off'], env)
+  const single = start(0, [])
+  await single.ready()
+  await client(t, [`127.0.0.1:${ports[0]}`], secret).put('a', '1')
+  t.equal(await single.stop(), 0)
+  const nodes = [0, 1, 2].map(i => start(i, ports.map(port => `dns:localhost:${port}`)))
+  await Promise.all(nodes.map(node => node.ready()))
+  t.equal(await client(t, [`127.0.0.1:${ports[2]}`], secret).get('a'), '1')
+})

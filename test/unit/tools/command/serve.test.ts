@@ -1,0 +1,90 @@
+import { readdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import test from 'tape'
+import { ClientList } from '../../../../lib/tools/command/serve/clients.ts'
+import type { Flags } from '../../../../lib/tools/command/serve/options.ts'
+import { readSettings } from '../../../../lib/tools/command/serve/options.ts'
+import { adminToken, memberSecrets } from '../../../../lib/tools/command/serve/secrets.ts'
+import { runCommand } from '../../../support/run-command.ts'
+import { tempDirectory } from '../../../support/toolkit.ts'
+
+const timeout = 30_000
+const secret = '0123456789abcdef0123'
+const flags = (given: Partial<Flags> = {}): Flags => ({ 'secret-file': [], monitors: [], ...given }) as Flags
+
+test('serve: what a command line means', { timeout }, async (t) => {
+  const alone = readSettings([], flags(), {})
+  t.deepEqual([alone.endpoint, alone.monitor], [{ host: '127.0.0.1', port: 3000 }, { host: '127.0.0.1', port: 9000 }])
+  t.equal(alone.replicator.autopilot, undefined)
+
+  const cluster = 'a'.repeat(32)
+  const words = ['db-1.db:3000, db-10.db:3000', 'dns:db.example:3000', 'srv:_db._tcp.example', 'dns:3000']
+  const pod = readSettings(words, flags({ name: 'db-1', monitor: '[::1]:9001' }), { QUORUM_LEVEL_CLUSTER: `${cluster}\n` })
+  t.deepEqual(pod.replicator.peers?.slice(2), [{ dns: 'db.example', port: 3000 }, { srv: '_db._tcp.example' }, { host: 'dns', port: 3000 }])
+  t.deepEqual([pod.replicator.host, pod.replicator.cluster, pod.replicator.autopilot], ['db-1.db', cluster, { members: 3 }])
+  t.deepEqual([pod.endpoint, pod.monitor], [{ port: 3000 }, { host: '::1', port: 9001 }])
+})
+
+test('serve: secrets as people save them', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'secret')
+  const texts = [secret, `${secret}\n`, `${secret}\r\n`, `\uFEFF${secret}\r\n`, `  ${secret} \n\n`]
+  for (const bytes of [...texts.map(text => Buffer.from(text)), Buffer.from(`\uFEFF${secret}\r\n`, 'utf16le')]) {
+    await writeFile(file, bytes)
+    const both = bytes.toString() === secret ? [bytes] : [Buffer.from(secret), bytes]
+    t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), both)
+    t.deepEqual(await memberSecrets(flags({ 'secret-file': [file], 'exact-secret': true }), false, {}), [...both].reverse())
+    t.deepEqual((await new ClientList(file, [], {}).read()).map(({ secret }) => secret), both)
+    t.equal(await adminToken(flags({ 'token-file': file }), {}), secret)
+  }
+  const binary = Buffer.from(`\n${'80'.repeat(20)}\n`.replaceAll('80', '\x80'), 'latin1')
+  await writeFile(file, binary)
+  t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), [binary], 'random bytes are not trimmed')
+  const env = { QUORUM_LEVEL_SECRET: secret, QUORUM_LEVEL_SECOND_SECRET: `${secret}2`, QUORUM_LEVEL_ADMIN_TOKEN: '' }
+  t.deepEqual((await memberSecrets(flags(), false, env)).map(String), [secret, `${secret}2`])
+  t.equal(await adminToken(flags(), env), undefined)
+  t.notDeepEqual(await memberSecrets(flags(), true, {}), await memberSecrets(flags(), true, {}))
+  const lines = `${secret} read-only sublevel=a # reports\n${secret}2`
+  const clients = await new ClientList(undefined, [], { QUORUM_LEVEL_CLIENTS: lines }).read()
+  t.deepEqual(clients.map(({ readOnly, sublevel }) => [readOnly, sublevel]), [[true, ['a']], [false, undefined]])
+})
+
+test('serve: a wrong command line is refused before anything is made', { timeout }, async (t) => {
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+  const listeners = signals.flatMap(signal => process.listeners(signal))
+  const root = await tempDirectory(t)
+  const files = { secret, short: 'short', empty: '# nobody\n', typo: `${secret}x readonly`, twice: `${secret}x\n${secret}x read-only` }
+  for (const [name, text] of Object.entries(files)) await writeFile(join(root, name), text)
+  const peer = '127.0.0.1:1'
+  const cases: Array<[string, RegExp]> = [
+    [peer, /The directory comes first/],
+    ['@data db1', /A peer is like/],
+    ['@data ,', /The list of peers is empty/],
+    ['@data --members 3', /need peers/],
+    [`@data ${peer} --members 2`, /--members takes 3 to 63/],
+    [`@data ${[1, 2, 3, 4].map(port => `127.0.0.1:${port}`).join()}`, /say with --members/],
+    ['@data --port tcp://127.0.0.1:3000', /--port takes a port/],
+    ['@data --monitor 3000', /must differ/],
+    [`@data ${peer}`, /Give the members' secret/],
+    [`@data ${peer} --secret-file @secret`, /Give the clients' secrets/],
+    [`@data ${peer} --secret-file @secret --cluster 7`, /32 hex digits/],
+    ['@data --secret-file @missing', /--secret-file cannot be read/],
+    ['@data --secret-file @short', /is too short/],
+    ['@data --token-file @short', /The admin token in/],
+    ['@data --secret-file @secret --clients-file @secret', /must differ from the members' secret/],
+    ['@data --token-file @secret --clients-file @secret', /and the admin token/],
+    ['@data --clients-file @empty', /There is no secret in/],
+    ['@data --clients-file @typo', /line 1 of .* only read-only and sublevel=NAME/],
+    ['@data --clients-file @twice', /line 2 of .* is also in line 1/],
+    ['@data --keep 30d', /--keep needs --archive/],
+    ['@data --archive @data/backup', /must not be inside/],
+    ['@', /holds other files/]
+  ]
+  for (const [line, expected] of cases) {
+    const { code, stderr } = await runCommand(['serve', ...line.split(' ').map(word => word.replace('@', `${root}/`))])
+    t.ok(code === 2 && expected.test(stderr) && !stderr.includes(secret), `${line}: ${stderr}`)
+    for (const signal of signals) {
+      for (const listener of process.listeners(signal)) if (!listeners.includes(listener)) process.off(signal, listener)
+    }
+  }
+  t.deepEqual((await readdir(root)).sort(), Object.keys(files).sort())
+})
