@@ -89,14 +89,14 @@ test('without peers, it shares a database among the processes of a machine', { t
   t.ok(first.output.stderr.trim().split('\n').every(line => JSON.parse(line).level !== 'error'), 'the log is JSON')
   const restored = new ClassicLevel(join(root, 'restored'))
   defer(t, () => restored.close())
-  await restore({ from: join(root, 'backup'), into: restored })
+  await restore({ folder: join(root, 'backup'), into: restored })
   t.equal(await restored.get('last'), 'write', 'the archive has the last write')
   await next.ready()
   t.equal(await db.get('last'), 'write', 'the data and the secret outlast a restart')
   t.equal(await next.stop('SIGINT'), 0, next.output.stderr)
 })
 
-test('three nodes: rights, rotations, a rolling restart, and a lost directory', { timeout }, async (t) => {
+test('three nodes: rights, rotations, a rolling restart, a damaged and a lost directory', { timeout }, async (t) => {
   const root = await tempDirectory(t)
   const [port, monitorPort] = (await freePorts(2)).map(String) as [string, string]
   // Linux has all of 127/8 on its loopback interface, so the nodes share their ports as pods do.
@@ -155,6 +155,7 @@ test('three nodes: rights, rotations, a rolling restart, and a lost directory', 
   for (const i of [0, 1, 2]) {
     t.equal(await nodes[i]!.stop(), 0)
     t.notOk([old, token, all].some(secret => nodes[i]!.output.stderr.includes(secret)), 'the log has no secret')
+    if (i === 0) await writeFile(file('db0/CURRENT'), 'damaged')
     if (i === 1) await rm(file('db1'), { recursive: true })
     // The last one dials with the new secret, which the others accept by then.
     nodes[i] = start(i, i === 2 ? ['fresh', 'unix'] : ['unix', 'fresh'])

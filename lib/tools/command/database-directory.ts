@@ -28,14 +28,19 @@ export function directoryOf (text: string): string {
   }
 }
 
-/** Rejects unless the directory is missing, empty, or holds a database and nothing else. Only reads. */
-export async function checkDatabaseDirectory (directory: string): Promise<void> {
-  const names = await namesIn(directory)
+/**
+ * Rejects unless the directory is missing, empty, or holds a database and nothing else. Only reads. `forMember` also
+ * accepts what autopilot looks after: its database may be damaged, or half set aside.
+ */
+export async function checkDatabaseDirectory (directory: string, forMember = false): Promise<void> {
+  const all = await namesIn(directory)
+  const hasAutopilot = forMember && all.includes('autopilot') && await isOfAutopilot(join(directory, 'autopilot'))
+  const names = all.filter(name => !hasAutopilot || name !== 'autopilot')
   if (names.some(name => readName(name) !== null)) {
     throw new UsageError(`${directory} is an archive: that comes first, and the database needs a directory of its own`)
   }
   const current = names.includes('CURRENT') ? await readFile(join(directory, 'CURRENT'), 'latin1') : ''
-  const isDatabase = /^MANIFEST-\d+\n$/.test(current)
+  const isDatabase = hasAutopilot || /^MANIFEST-\d+\n$/.test(current)
   const own = new Set<string>()
   for (const name of names) {
     const isOwn = isDatabase
@@ -60,6 +65,12 @@ export async function undoerOf (directory: string): Promise<() => Promise<void>>
     for (const name of await namesIn(directory)) if (OF_A_DATABASE.test(name)) await unlink(join(directory, name))
     for (const path of missing) if ((await namesIn(path)).length === 0) await rmdir(path)
   }
+}
+
+/** Autopilot makes its directory, and then its lock in it. */
+async function isOfAutopilot (directory: string): Promise<boolean> {
+  const names = await namesIn(directory)
+  return names.length === 0 || names.includes('lock')
 }
 
 function refuseForeign (directory: string, names: readonly string[]): void {

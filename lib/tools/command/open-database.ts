@@ -11,8 +11,10 @@ type Database = ClassicLevel<Uint8Array, Uint8Array>
  * Resolves with a function that constructs the database, with keys and values as they are. Refuses a directory that
  * holds other files, or would hold the archive in `folder`.
  */
-export async function prepareDatabase (directory: string, folder: Folder | undefined): Promise<() => Database> {
-  await checkDatabaseDirectory(directory)
+export async function prepareDatabase (
+  directory: string, folder: Folder | undefined, forMember = false
+): Promise<() => Database> {
+  await checkDatabaseDirectory(directory, forMember)
   if (folder !== undefined && (folder.toString() + sep).startsWith(resolve(directory) + sep)) {
     throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
   }

@@ -79,7 +79,7 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   const backup = flags.archive === undefined
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
-  const createDatabase = await prepareDatabase(directory, backup?.folder)
+  const createDatabase = await prepareDatabase(directory, backup?.folder, true)
   return { ...settings, directory, secret, token, reserved, list, backup, createDatabase }
 }
 
