@@ -27,7 +27,7 @@ interface Setup {
 async function run (name: string, machine: Machine, { scope, options, env }: Setup = {}): Promise<EventEmitter> {
   unused.delete(name)
   const process = Object.assign(new EventEmitter(), { env, send () {} })
-  await page.run(name, {
+  await (name === 'dns' ? manual('docs/kubernetes.md') : page).run(name, {
     host: machine.host,
     name: machine.host.split('.')[0],
     secret: 'what only the nodes know of',
