@@ -34,12 +34,15 @@ try {
     import { SimCluster } from '${name}/sim'
     import { Replicator as EventualReplicator } from '${name}/eventual'
     import { exchange, s3 } from '${name}/exchange'
+    import { connect } from '${name}/client'
+    import { serve } from '${name}/serve'
     import { messagePortTransport } from '${name}/transport/message-port'
     import { suite } from '${name}/transport/test'
     import { webSocketTransport } from '${name}/transport/websocket'
     for (const fn of [messagePortTransport, suite, webSocketTransport]) {
       if (typeof fn !== 'function') throw new Error('import gives no transport')
     }
+    if (typeof connect !== 'function' || typeof serve !== 'function') throw new Error('import gives no client')
     for (const fn of [EventualReplicator, exchange, s3]) {
       if (typeof fn !== 'function') throw new Error('import gives no exchange')
     }
@@ -125,6 +128,8 @@ function checkTypes (): void {
     import { Replicator, ReplicatorError } from '${name}'
     import { Replicator as Eventual } from '${name}/eventual'
     import { exchange } from '${name}/exchange'
+    import { connect } from '${name}/client'
+    import { serve } from '${name}/serve'
     import { KeyvStore } from '${name}/keyv'
     import { RateLimitStore } from '${name}/rate-limit'
     import { SessionStore } from '${name}/session'
@@ -137,6 +142,8 @@ function checkTypes (): void {
     import { ClassicLevel } from 'classic-level'
     declare const db: AbstractLevel<any, string, string>
     declare const classic: ClassicLevel
+    export const sum: Promise<number> = connect({ peers: ['db1:3000'], secret: '' }).increment('visits')
+    export const server = serve(Replicator(classic), { clients: [{ secret: '', readOnly: true }] })
     export const replicator = Replicator(db, { host: '127.0.0.1', port: 3000, peers: [] })
     export const overClassic = new Replicator(classic)
     export const overSublevel = Replicator(classic.sublevel('sub'))

@@ -82,6 +82,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/net/exit',
   'unit/net/strangers',
   'unit/replicator/close',
+  'unit/add-ons/serve/serve',
   'unit/replicator/exit',
   'unit/replicator/limits',
   'unit/replicator/logger',

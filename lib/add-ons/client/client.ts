@@ -73,8 +73,8 @@ export class Client<KDefault = string, VDefault = string>
   #draining: Promise<unknown> | null = null
 
   /** @internal */
-  constructor (settings: ClientSettings, encodings: object, internals: ClientInternals) {
-    super(manifest, encodings)
+  constructor (settings: ClientSettings, options: object, internals: ClientInternals) {
+    super(manifest, options)
     this.#settings = settings
     this.#internals = internals
     this.#toData = dataOf(privateApi(this.#level))

@@ -1,7 +1,7 @@
 /** A database without a copy of the data: it asks the nodes that call `serve()`. See `docs/client.md`. */
 import type { AbstractDatabaseOptions } from 'abstract-level'
 import { realEnvironment } from '../../base/env.ts'
-import { callback, number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { callback, hintFor, number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
@@ -38,7 +38,7 @@ export interface ConnectOptions<K = string, V = string>
   failureTimeoutMs?: number | undefined
 }
 
-const readOptions = optionsOf<ConnectOptions<any, any>>()({
+const declarations = {
   peers: unchecked,
   secret: unchecked,
   transport: optional(callback, null),
@@ -46,7 +46,13 @@ const readOptions = optionsOf<ConnectOptions<any, any>>()({
   failureTimeoutMs: optional(number({ min: 10 }), 1000),
   keyEncoding: unchecked,
   valueEncoding: unchecked
-})
+}
+const readOptions = optionsOf<ConnectOptions<any, any>>()(declarations)
+
+/** abstract-level hands unknown options to its hooks. One that resembles an option here is taken for a typo. */
+function isForHooks ([name]: [string, unknown]): boolean {
+  return !(name in declarations) && hintFor(name, Object.keys(declarations)) === ''
+}
 
 /**
  * Returns an abstract-level database whose data are on a cluster. It connects at its first call, and keeps the
@@ -62,7 +68,10 @@ export function connect<K = string, V = string> (
   options: ConnectOptions<K, V>, internals: Partial<ClientInternals>
 ): Client<K, V>
 export function connect (options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}): Client<any, any> {
-  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } = readOptions(options)
+  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+  const given = Object.entries(options)
+  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } =
+    readOptions(Object.fromEntries(given.filter(option => !isForHooks(option))) as typeof options)
   const warn = (warning: string): void => { console.warn(`quorum-level: ${warning}`) }
   const { peers, discovery } = options.peers === undefined && transport !== null
     ? { peers: [{ host: 'transport', port: 0 }], discovery: [] }
@@ -70,5 +79,6 @@ export function connect (options: ConnectOptions<any, any>, internals: Partial<C
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const settings = { peers, discovery, secret: readSecret(options.secret), transport, timeoutMs, failureTimeoutMs }
   const { env = realEnvironment, resolver = systemResolver } = internals
-  return new Client(settings, { keyEncoding, valueEncoding }, { env, resolver })
+  const forHooks = Object.fromEntries(given.filter(isForHooks))
+  return new Client(settings, { ...forHooks, keyEncoding, valueEncoding }, { env, resolver })
 }
