@@ -24,7 +24,8 @@ export const decimal: Codec<number> = {
   write: (writer, value) => { writer.text(String(value)) },
   read (reader) {
     const digits = reader.text(32)
-    return Number.isFinite(Number(digits)) && String(Number(digits)) === digits ? Number(digits) : reader.fail('no number')
+    const value = Number(digits)
+    return Number.isFinite(value) && String(value) === digits ? value : reader.fail('no number')
   }
 }
 

@@ -59,7 +59,8 @@ export class Connector {
   /** Why there is no connection, for people; empty if there is one. */
   get waitingFor (): string {
     if (this.connection?.isOpen === true) return ''
-    return [...this.#failures].map(([name, { message }]) => `${name}: ${message}`).join('; ') || 'no node has answered yet'
+    return [...this.#failures].map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
+      'no node has answered yet'
   }
 
   /** The deadline of a call that begins now. */
@@ -122,7 +123,8 @@ export class Connector {
     const failures = new Map<string, ReplicatorError>()
     const named = await Promise.all(this.settings.discovery.map(name => this.#resolve(name, patienceMs, failures)))
     const given = this.#shuffled([...this.settings.peers, ...named.flat()])
-    const addresses = new Map([...given, ...this.#shuffled(this.connection?.members ?? [])].map(each => [nameOf(each), each]))
+    const learned = this.#shuffled(this.connection?.members ?? [])
+    const addresses = new Map([...given, ...learned].map(each => [nameOf(each), each]))
     const last = addresses.get(this.#lastAddress)
     if (last !== undefined && addresses.delete(this.#lastAddress)) addresses.set(this.#lastAddress, last)
     for (const name of this.#transports.keys()) if (!addresses.has(name)) this.#transports.delete(name)

@@ -87,7 +87,7 @@ async function shakeHands (
   const challenge = await step('auth', auth, reply => new Uint8Array(reply))
   const { code } = decodeChallenge(challenge)
   if (code === codes.unauthorized) {
-    throw new ReplicatorError(code, "it has no option 'secret', and so serves no clients: give it one, and call serve()")
+    throw new ReplicatorError(code, "it serves no clients: give it the option 'secret', and call serve()")
   }
   if (code !== null) throw new ReplicatorError(code, 'it shares no version of the protocol with this client')
 

@@ -18,7 +18,7 @@ export interface FeedOptions<K, V> {
   readonly signal: AbortSignal | undefined
 }
 
-/** A client's `changes()`. It pulls, so a slow consumer costs no memory, and resumes on any node at its last position. */
+/** A client's `changes()`. It pulls, so a slow consumer costs no memory, and it resumes on any node. */
 export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
   const stop = new AbortController()
   const items = pull(options, stop)
@@ -30,7 +30,8 @@ export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator
     return { done: true, value: undefined }
   }
   const { signal } = options
-  const unlisten: (() => void) | undefined = signal?.aborted === false ? onAbort(signal, () => { void end() }) : undefined
+  const unlisten: (() => void) | undefined =
+    signal?.aborted === false ? onAbort(signal, () => { void end() }) : undefined
   return {
     [Symbol.asyncIterator] () { return this },
     async next () {
@@ -61,7 +62,8 @@ async function * pull<K, V> (
       try {
         if (open === null) {
           open = { connection, handle: connection.nextId() }
-          await abortable(connection.call('follow', { handle: open.handle, range: { gte, lt }, since, live }, deadline), signal)
+          const args = { handle: open.handle, range: { gte, lt }, since, live }
+          await abortable(connection.call('follow', args, deadline), signal)
         }
         return await abortable(connection.call('pull', { handle: open.handle }, deadline), signal)
       } catch (error) {

@@ -2,7 +2,8 @@ import type { Gate } from '../../database/gate.ts'
 import { ignoredOptionWarning } from '../../database/write-options.ts'
 
 /** What a client does for the calls that `intercept()` hands on. */
-export type GateHost = Pick<Gate, 'write' | 'transact' | 'age' | 'onCloseCalled' | 'drained' | 'onCloseSettled' | 'onClosing'>
+export type GateHost =
+  Pick<Gate, 'write' | 'transact' | 'age' | 'onCloseCalled' | 'drained' | 'onCloseSettled' | 'onClosing'>
 
 /** The `Gate` of a client. The node decides when a read may be served, so none waits here. */
 export function clientGate (host: GateHost): Gate {

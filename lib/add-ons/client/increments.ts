@@ -47,7 +47,8 @@ export class Increments {
     let gathering = this.#gatherings.get(name)
     if (gathering === undefined || gathering.amounts.length === INCREMENTS_MAX) {
       const amounts: number[] = []
-      gathering = { amounts, sums: this.#send(name, { key, isJson, ttlMs }, amounts, this.#session.env.now() + timeoutMs) }
+      const deadline = this.#session.env.now() + timeoutMs
+      gathering = { amounts, sums: this.#send(name, { key, isJson, ttlMs }, amounts, deadline) }
       this.#gatherings.set(name, gathering)
     }
     const index = gathering.amounts.push(by) - 1

@@ -67,7 +67,9 @@ export function connect<K = string, V = string> (options: ConnectOptions<K, V>):
 export function connect<K = string, V = string> (
   options: ConnectOptions<K, V>, internals: Partial<ClientInternals>
 ): Client<K, V>
-export function connect (options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}): Client<any, any> {
+export function connect (
+  options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}
+): Client<any, any> {
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   const given = Object.entries(options)
   const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } =

@@ -56,7 +56,8 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   }
 
   async _nextv (size: number): Promise<Entry[]> {
-    const wanted = Math.min(CALL_KEYS_MAX, this.limit - this.count, this.#readsAhead ? Math.max(size, NEXT_ENTRIES) : size)
+    const ahead = this.#readsAhead ? NEXT_ENTRIES : 0
+    const wanted = Math.min(CALL_KEYS_MAX, this.limit - this.count, Math.max(size, ahead))
     const opened = await (this.#opened ??= this.#open(this.#target === undefined ? wanted : 0))
     if (this.#target !== undefined || (this.#at >= this.#piece.entries.length && !this.#piece.isEnd)) {
       this.#piece = await this.#fetch(opened, wanted)
@@ -85,7 +86,8 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     const { reverse, values = true } = this.#options
     return readState(this.#session, this.#held, async (connection, state, deadline) => {
       const handle = connection.nextId()
-      this.#piece = await connection.call('iterate', { handle, state, range: this.#range, reverse, values, size }, deadline)
+      const args = { handle, state, range: this.#range, reverse, values, size }
+      this.#piece = await connection.call('iterate', args, deadline)
       return { connection, handle }
     })
   }

@@ -84,7 +84,8 @@ export class Leases {
       for (const operation of operationsOf(body)) {
         const name = toHex(operation.key)
         // This write has replaced the puts that were acknowledged before it was sent, and its own earlier ones.
-        const leases = this.#leases.get(name)?.filter(lease => lease.order > sending.order && lease.order !== order) ?? []
+        const leases = (this.#leases.get(name) ?? [])
+          .filter(lease => lease.order > sending.order && lease.order !== order)
         if (deadline > 0 && operation.type === 'put' && operation.lasts === 'owned') {
           const { key, value } = operation
           const bytes = key.length + value.length

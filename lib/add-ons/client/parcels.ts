@@ -95,7 +95,8 @@ export class Parcels {
     const now = this.#session.env.now()
     const isTooLarge = error.code === codes.tooLarge && parcel.length > 1
     const isLate = now >= (parcel[0] as Write).deadline
-    const again = parcel.filter(({ deadline }) => error.outcome === 'aborted' && (isTooLarge || (isLate && deadline > now)))
+    const again = parcel.filter(({ deadline }) =>
+      error.outcome === 'aborted' && (isTooLarge || (isLate && deadline > now)))
     for (const write of parcel.slice(0, parcel.length - again.length)) write.reject(error)
     for (const write of again) {
       write.isAlone ||= isTooLarge

@@ -47,13 +47,13 @@ export class Reads {
   getMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> {
     // A transaction learns TTLs from the expiry records of its store, which a node does not hand out as they are.
     if (keys[0] !== undefined && isGoing(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
-    return this.#read(keys, held, (keys, held) =>
-      readState(this.#session, held, (connection, state, deadline) => connection.call('get', { state, keys }, deadline)))
+    return this.#read(keys, held, (keys, held) => readState(this.#session, held,
+      (connection, state, deadline) => connection.call('get', { state, keys }, deadline)))
   }
 
   hasMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly boolean[]> {
-    return this.#read(keys, held, (keys, held) =>
-      readState(this.#session, held, (connection, state, deadline) => connection.call('has', { state, keys }, deadline)))
+    return this.#read(keys, held, (keys, held) => readState(this.#session, held,
+      (connection, state, deadline) => connection.call('has', { state, keys }, deadline)))
   }
 
   async #expiryRecords (keys: readonly Uint8Array[], held: HeldState | null): Promise<Value[]> {
@@ -77,7 +77,9 @@ export class Reads {
     const size = Math.min(CALL_KEYS_MAX, Math.ceil(keys.length / 2))
     try {
       const parts: Array<readonly Item[]> = []
-      for (let i = 0; i < keys.length; i += size) parts.push(await this.#read(keys.slice(i, i + size), held ?? snapshot, call))
+      for (let i = 0; i < keys.length; i += size) {
+        parts.push(await this.#read(keys.slice(i, i + size), held ?? snapshot, call))
+      }
       return parts.flat() as Item[]
     } finally {
       await snapshot?.close()

@@ -43,7 +43,8 @@ export class RemoteSnapshot extends AbstractSnapshot implements HeldState {
 
   async read<Result> (read: StateRead<Result>): Promise<Result> {
     const { connection, handle } = await this.#opened
-    return await read(connection, handle, this.#session.connector.deadline()).catch(error => throwLost(error, connection))
+    const deadline = this.#session.connector.deadline()
+    return await read(connection, handle, deadline).catch(error => throwLost(error, connection))
   }
 
   async _close (): Promise<void> {

@@ -31,10 +31,13 @@ export class Tickets {
   /** Resolves with a slot that nobody else uses until `free()`. Callers get one in the order of their calls. */
   async take (deadline: number, signal?: () => AbortSignal): Promise<number> {
     let slot: number | undefined
-    const takes = (): boolean => (slot = this.#free.pop() ?? (this.#slots < SLOTS_MAX ? this.#slots++ : undefined)) !== undefined
+    const takes = (): boolean => {
+      slot = this.#free.pop() ?? (this.#slots < SLOTS_MAX ? this.#slots++ : undefined)
+      return slot !== undefined
+    }
     if (!takes()) await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
     if (slot !== undefined) return slot
-    throw new ReplicatorError(codes.timeout, 'Too many other transactions of this client came first', { outcome: 'aborted' })
+    throw new ReplicatorError(codes.timeout, 'Too many transactions of this client came first', { outcome: 'aborted' })
   }
 
   free (slot: number): void {
@@ -90,7 +93,7 @@ export class Tickets {
         return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
       }, deadline)
       if (is !== 'forgotten') return is === 'void' ? is : { yielded }
-      throw new ReplicatorError(codes.connectionLost, 'The answer to this write was lost, and the cluster has no record of it')
+      throw new ReplicatorError(codes.connectionLost, 'The answer to this write was lost, and no node has a receipt')
     } catch (error) {
       throw withOutcome(error, 'unknown')
     }

@@ -82,7 +82,8 @@ export class Transactions {
     const { connector } = this.#session
     let run: Run | undefined
     try {
-      const begun = connection.call('begin', { handle, timeoutMs: connector.timeLeft(deadline), idempotencyKey }, deadline)
+      const timeoutMs = connector.timeLeft(deadline)
+      const begun = connection.call('begin', { handle, timeoutMs, idempotencyKey }, deadline)
       // Without a key, the function need not wait for the answer.
       if (idempotencyKey === '') begun.catch(() => {})
       else if ((await call.within(begun)).is === 'repeated') return repeated

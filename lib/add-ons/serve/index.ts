@@ -85,7 +85,7 @@ export function serve (replicator: Replicator<any>, options: ServeOptions): Clie
   const { db, settings } = kernel
   if (kernel.isClosed) throw closedError('replicator')
   if (settings.role === 'observer' || settings.role === 'witness' || replicator.stats().consistency === 'eventual') {
-    throw new ReplicatorError(codes.notSupported, 'Only a member of a consistent cluster that holds data serves clients')
+    throw new ReplicatorError(codes.notSupported, 'Only a member with data, in a consistent cluster, serves clients')
   }
   if (settings.secrets.length === 0) {
     throw new TypeError("serve() needs a replicator with the option 'secret': without one, any client could join")

@@ -68,7 +68,7 @@ export class Rights {
     const stored = isOwnedBy('locks', key) ? this.#lockKey(key) : this.key(key)
     const { keyBytesMax } = this.#limits
     if (stored.length <= keyBytesMax || (isReserved(stored) && stored.length <= 2 ** 20)) return stored
-    throw tooLarge(`A key of ${stored.length} bytes exceeds the limit of ${keyBytesMax}: raise keyBytesMax on the nodes`)
+    throw tooLarge(`A key of ${stored.length} bytes exceeds the limit of ${keyBytesMax}: raise the nodes' keyBytesMax`)
   }
 
   /** A stored key within these rights, as the client names it. */

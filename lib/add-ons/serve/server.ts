@@ -144,7 +144,7 @@ export class Server implements SessionOwner {
   #refusalOf (version: number, grant: Grant): ReplicatorError | null {
     const { kernel } = this.host
     const { refusals } = this.counts
-    if (version !== CLIENT_VERSION) return new ReplicatorError(codes.upgrade, 'it is too old for this client: upgrade it')
+    if (version !== CLIENT_VERSION) return new ReplicatorError(codes.upgrade, 'it is older than this client')
     if (this.#indexOf(grant) === -1) {
       refusals.secret++
       return new ReplicatorError(codes.unauthorized, 'it has just revoked this secret')

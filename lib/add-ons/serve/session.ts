@@ -186,7 +186,10 @@ export class ClientSession implements LinkHandler {
   }
 
   #startReads (): void {
-    for (; this.#reads < READS_MAX && this.unread === 0 && this.#paced.length > 0; this.#reads++) this.#paced.shift()?.()
+    while (this.#reads < READS_MAX && this.unread === 0 && this.#paced.length > 0) {
+      this.#reads++
+      this.#paced.shift()?.()
+    }
   }
 }
 

@@ -46,7 +46,7 @@ export class Writes {
     return hidden.exists ? null : hidden.create('The writes of clients').catch(error => { throw notWritten(error) })
   }
 
-  /** Submits the bodies as one write. Usually that takes no read: the coordinator checks that the receipt is unchanged. */
+  /** Submits the bodies as one write, usually without a read: the coordinator checks that the receipt is unchanged. */
   async write ({ ticket, timeoutMs, idempotencyKey, bodies }: ArgsOf<'write'>): Promise<Yielded> {
     const { kernel: { env, settings }, serving } = this.#host
     const deadline = env.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
@@ -87,7 +87,7 @@ export class Writes {
     })
   }
 
-  /** Extends, or deletes, those ephemeral keys that still have the deadline and the value that this client gave them. */
+  /** Extends, or deletes, the ephemeral keys that still have the deadline and value that this client gave them. */
   renew ({ ticket, timeoutMs, isRelease, keys: leased }: ArgsOf<'renew'>): Promise<Yielded> {
     const keys = leased.map(({ key }) => this.#rights.writableKey(key))
     const transacted = transactedKeysOf(this.#host.kernel.db)
@@ -111,7 +111,9 @@ export class Writes {
   }
 
   /** Adds what a client's function has written to the node's transaction. */
-  async enter (view: TransactionView, { ticket, body, deadlines }: NonNullable<ArgsOf<'end'>['write']>): Promise<Yielded> {
+  async enter (
+    view: TransactionView, { ticket, body, deadlines }: NonNullable<ArgsOf<'end'>['write']>
+  ): Promise<Yielded> {
     const operations = this.#rights.operations(body)
     for (const { index, age } of deadlines) {
       const operation = operations[index]
