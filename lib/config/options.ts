@@ -186,6 +186,11 @@ export interface ReplicatorOptions {
    */
   demotion?: 'auto' | 'off' | undefined
   /**
+   * `'auto'` (default): between two nodes on classic-level, a copy of the data is sent as LevelDB's files, where that
+   * is safe. `'entries'`: this node gives and takes copies entry by entry.
+   */
+  snapshotTransfer?: 'auto' | 'entries' | undefined
+  /**
    * The level of the protocol: the cluster rises to it once all members can, goes no further, and never goes back.
    * Default: a new cluster starts at the newest level; an existing one rises to 2, and to 3 when a feature needs that.
    */

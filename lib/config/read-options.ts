@@ -51,6 +51,7 @@ const readEach = optionsOf<ReplicatorOptions>()({
   replaces: optional(checked('the name or id of a member', isName), ''),
   coordinator: optional(oneOf('auto', 'fixed'), 'auto'),
   demotion: optional(oneOf('auto', 'off'), 'auto'),
+  snapshotTransfer: optional(oneOf('auto', 'entries'), 'auto'),
   level: optional(integer({ min: 1, max: NEWEST_LEVEL })),
   schema: optional(readSchema, { newest: 1, oldest: 1 }),
   logger: optional(checked('an object with the methods debug, info, warn and error, like console', isLogger), null)

@@ -47,6 +47,8 @@ export class Core implements Host {
   #wall: number
   #wasFit = true
   #isDamaged = false
+  /** The log after this position is kept, as set by the input `pin`. */
+  #pinned = Infinity
   #ready: boolean
 
   /** `unresolved` counts the peer addresses whose nodes are not known yet. `now` and `wall` are as in `step()`. */
@@ -118,6 +120,15 @@ export class Core implements Host {
       case 'restored':
         copying.onRestored()
         catchUp.onRestored()
+        break
+      case 'imaging':
+        catchUp.onImaging(input)
+        break
+      case 'imaged':
+        catchUp.onImaged(input)
+        break
+      case 'pin':
+        this.#pinned = input.position
         break
       case 'chunk':
         source.onChunk(input)
@@ -268,8 +279,9 @@ export class Core implements Host {
     // This node is listed explicitly, because it may not be a member yet.
     const all = alone ?? [this.self, ...holders(knownView), ...peers.newHolders(knownView)]
     const live = alone ?? [this.self, ...knownView.live.map(({ id }) => id)]
+    const appliedBy = (ids: readonly MemberId[]): number => Math.min(heartbeats.appliedBy(ids), this.#pinned)
     // Until the founders' data are in the log, a lagging member cannot get a snapshot, and needs all of the log.
-    log.truncate(heartbeats.appliedBy(all), standing.settledData ? heartbeats.appliedBy(live) : 0)
+    log.truncate(appliedBy(all), standing.settledData ? appliedBy(live) : 0)
   }
 
   #onPersisted (id: number, applied: number): void {

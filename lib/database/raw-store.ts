@@ -81,6 +81,10 @@ export class RawStore implements Store {
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
   readonly #iterators = new Set<PrivateIterator>()
+  /** The batches that have begun and not ended. */
+  #writing = 0
+  /** While this is set, reads and writes wait for it. */
+  #held: Promise<void> | null = null
   readonly #index = new KeyIndex(([gte, lt]) => this.keys({ gte, lt }), () => nextTurnOf(realEnvironment))
 
   constructor (root: PrivateLevel, raw: RawApi, prefix: Uint8Array, native: NativeFormat, settle: Settle = () => null) {
@@ -104,13 +108,16 @@ export class RawStore implements Store {
    * error.
    */
   async batch (operations: Iterable<Operation>, { sync }: { sync: boolean }): Promise<void> {
+    if (this.#held !== null) await this.#held
     this.assertUsable()
+    this.#writing++
     const noted = this.#index.begin()
     let written: Noted | null = null
     try {
       await this.#write(operations, sync, noted)
       written = noted
     } finally {
+      this.#writing--
       this.#index.end(written)
     }
   }
@@ -170,12 +177,14 @@ export class RawStore implements Store {
   }
 
   async get (key: Uint8Array): Promise<Uint8Array | undefined> {
+    if (this.#held !== null) await this.#held
     this.assertUsable()
     const value = await this.#watch(this.#raw._get(this.#rootKey(key), this.#formats))
     return value as Uint8Array | undefined
   }
 
   async getMany (keys: readonly Uint8Array[], snapshot: object | null = null): Promise<Array<Uint8Array | undefined>> {
+    if (this.#held !== null) await this.#held
     this.assertUsable()
     const options = snapshot === null ? this.#formats : { ...this.#formats, snapshot }
     const values = await this.#watch(this.#raw._getMany(keys.map(key => this.#rootKey(key)), options))
@@ -223,6 +232,7 @@ export class RawStore implements Store {
   async * #chunks (
     range: ByteRange, options: RawRangeOptions, values: boolean, size: number
   ): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
+    if (this.#held !== null) await this.#held
     const { signals } = (this.#root as unknown as AbstractLevel<unknown>).supports
     const probe = this.flushes && signals?.iterators === true ? new StatusProbe() : null
     const iterator = this.iterate(range, options, values, probe)
@@ -272,6 +282,16 @@ export class RawStore implements Store {
   /** Whether the storage is open. Native stores crash the process if they are used when it is not. */
   get usable (): boolean {
     return this.#state === 'open' || (this.#state === 'released' && this.#root.status === 'open')
+  }
+
+  /**
+   * Makes batches and reads wait until `released` resolves, so that the storage can be reopened beneath its node.
+   * Returns false, and does nothing, while a batch or a scan is under way.
+   */
+  hold (released: Promise<void>): boolean {
+    if (this.#writing + this.#iterators.size > 0) return false
+    this.#held = released.then(() => { this.#held = null })
+    return true
   }
 
   /** The storage is open. Returns whether that is news. */

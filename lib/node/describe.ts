@@ -23,6 +23,14 @@ export interface Others {
  * nothing does.
  */
 export function describeWaiting (core: Core | null, minConsensus: number | null, others: Others): string {
+  const reason = describeObstacle(core, minConsensus, others)
+  const progress = core?.progress
+  if (reason === '' || progress?.phase !== 'copy' || progress.total === 0) return reason
+  const [done, total] = [progress.done, progress.total].map(bytes => (bytes / 1e6).toFixed(1))
+  return `${reason} (copied ${done} of ${total} MB from ${others.labelOf(progress.source)})`
+}
+
+function describeObstacle (core: Core | null, minConsensus: number | null, others: Others): string {
   const { missing } = others
   const obstacle = core?.ready === false ? core.autopilot?.waitingFor ?? '' : ''
   if (obstacle !== '') return obstacle

@@ -244,6 +244,9 @@ export class Disk {
     }
   }
 
+  /** An image has replaced the data. */
+  onImage (): void { this.#going.forget() }
+
   /** A scrub has restored entries of the expiry index. */
   onIndexed (): void { this.#going.onIndexed() }
 

@@ -4,6 +4,7 @@ import type { Group } from '../core/model/entry.ts'
 import type { Links } from '../net/links/links.ts'
 import { describe } from '../wire/describe.ts'
 import { describeDelay } from './describe.ts'
+import type { Images } from './image-host.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { Ending } from './rejection.ts'
 import type { Requests } from './requests.ts'
@@ -16,6 +17,7 @@ const debugWrite = createDebug('quorum-level:write')
 
 interface EffectsHost extends Ending {
   readonly requests: Requests
+  readonly images: Images | undefined
   /** What keeps this node from being ready, for people. */
   readonly waitingFor: string
 }
@@ -64,6 +66,9 @@ export class Effects {
       case 'chunk':
       case 'digest':
         disk?.execute(effect)
+        break
+      case 'image':
+        this.#host.images?.take(effect.from, effect.applied)
         break
       case 'settle':
         this.#host.requests.callers.settle(effect.ticket, effect.settlement, this.#host, () =>

@@ -27,6 +27,7 @@ import { beginsWithout, coreConfig } from './core-config.ts'
 import { BUSY_STORE, describePause, describeWaiting, REPAIRING } from './describe.ts'
 import { Disk } from './disk.ts'
 import { Effects } from './effects.ts'
+import type { ImageHost, Images } from './image-host.ts'
 import { Integrity } from './integrity.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { NodeEvents, NodeLife } from './node-events.ts'
@@ -67,6 +68,8 @@ export class Node {
   readonly session: OwnerSession
   readonly integrity: Integrity
   readonly scrubber: Scrubber
+  /** Absent unless the store is a whole LevelDB. */
+  readonly images: Images | undefined
   /** Of work that was under way when this node failed. */
   readonly laterFailures: ReplicatorError[] = []
 
@@ -101,7 +104,8 @@ export class Node {
     trace: Trace,
     events: NodeEvents,
     life: NodeLife,
-    resolver?: Resolver
+    resolver?: Resolver,
+    makeImages?: (host: ImageHost) => Images
   ) {
     this.#store = store
     this.#directory = directory
@@ -147,6 +151,7 @@ export class Node {
           if (input.type === 'up') this.scrubber.notices?.onUp(input.peer)
         },
         onScrub: (from, message) => { this.scrubber.onMessage(from, message) },
+        onImage: (from, body) => { this.images?.onMessage(from, body) },
         onOutput: () => {
           this.#steps.scheduleTurn()
         },
@@ -172,6 +177,14 @@ export class Node {
     this.#steps = new Steps(this, this.standing, env, this.#effects, this.#links, this.#tracer)
     this.#seeding = new Seeding(this, store)
     this.scrubber = new Scrubber(scrubHostOf(this, { env, store, settings, links: this.#links, events }))
+    this.images = makeImages?.({
+      env,
+      standing: this.standing,
+      links: this.#links,
+      input: input => { this.input(input) },
+      fail: error => { this.fail(error) }
+    })
+    this.#links.givesImages = this.images?.gives === true
     this.integrity.compare = (range, signal) => this.scrubber.confirm(range, signal)
     for (const peer of settings.peers) this.#links.addConfigured(peer, false)
   }
@@ -211,7 +224,10 @@ export class Node {
     const freshCluster = toHex(this.#env.randomBytes(16))
     const defers = disk.logPlace === 'files' && this.#store.isShared !== true
     const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots, defers })
-    const core = new Core(config, found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall())
+    const core = new Core(
+      { ...config, takesImages: this.images?.takes === true },
+      found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall()
+    )
     this.standing.core = core
     // Do not tell of a view that was recovered from the disk.
     this.#wasView = core.knownView
@@ -226,6 +242,7 @@ export class Node {
     )
 
     disk.begin()
+    this.images?.start()
     this.#links.start(found)
     this.scrubber.start(found.scrub)
   }
@@ -335,8 +352,9 @@ export class Node {
 
   async #release (): Promise<void> {
     const scrubbing = this.scrubber.end(this.stopError, this.#failure === null)
+    const imaging = this.images?.end()
     await this.#network.close()
-    await Promise.all([scrubbing, this.#seeding.ended, this.#notes.stop()])
+    await Promise.all([scrubbing, imaging, this.#seeding.ended, this.#notes.stop()])
     await this.standing.disk?.end(this.#failure === null)
   }
 
@@ -465,6 +483,7 @@ export class Node {
     if (core === null) return
 
     this.scrubber.observe()
+    this.images?.observe()
     this.requests.onChange(core)
     this.session.observe()
     if (core.intact) this.standing.disk?.onIntact()

@@ -16,6 +16,7 @@ import { Run } from './life/run.ts'
 import type { ClientAcceptor } from '../net/client-acceptor.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
+import type { ImageHost, Images } from '../node/image-host.ts'
 import { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
 import { fitRemedy } from '../node/remedy.ts'
@@ -66,6 +67,7 @@ export class Runner {
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
   readonly #busy: BusyWait
+  readonly #makeImages: ((host: ImageHost) => Images) | undefined
   /** Replaces a node that has failed, if that can help. */
   readonly #restarter: Restarter | null
 
@@ -102,6 +104,8 @@ export class Runner {
       isOpening: () => db.status === 'opening',
       log: text => { this.notices.log(text) }
     })
+    this.#makeImages =
+      internals.images?.(db, settings, () => this.interception, message => { this.notices.log(message, 'warn') })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
     this.#settings = this.autopilot?.settings ?? settings
     this.#restarter = internals.restarter?.({
@@ -292,7 +296,9 @@ export class Runner {
       makeNode: (life, network) => {
         network.clients = () => this.clients
         const events = this.reporter.nodeEvents()
-        const node = new Node(store, directory, network, this.#settings, env, context, trace, events, life, resolver)
+        const node = new Node(
+          store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#makeImages
+        )
         for (const address of this.#addedPeers) node.addPeer(address)
         this.trust.handOver(node)
         return node

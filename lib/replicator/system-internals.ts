@@ -1,6 +1,12 @@
 // In a browser, `lib/browser/system-internals.ts` takes the place of this file.
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Settings } from '../config/options.ts'
+import type { Interception } from '../database/intercept.ts'
+import type { ImageHost, Images } from '../node/image-host.ts'
+import { ImageTransfers } from '../node/images/transfers.ts'
 import type { Directory } from '../store/files.ts'
 import { NodeDirectory } from '../store/node-directory.ts'
+import { LevelDbImageStore } from './image-store.ts'
 import type { Restarter } from './life/restarter.ts'
 import type { RestarterHost } from './life/shortage-restarter.ts'
 import { ShortageRestarter } from './life/shortage-restarter.ts'
@@ -12,6 +18,10 @@ export interface SystemInternals {
   readonly directory?: (
     path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
   ) => Directory | null
+  /** Called before anything wraps `db`. The result serves each node. Default: snapshots go by entries. */
+  readonly images?: (
+    db: AnyLevel, settings: Settings, interception: () => Interception, warn: (message: string) => void
+  ) => ((host: ImageHost) => Images) | undefined
   /** Default: a shortage of the system is a failure like any other. */
   readonly restarter?: (host: RestarterHost) => Restarter
   /** One for each run of a transaction. Default: the heap is not watched. */
@@ -20,6 +30,10 @@ export interface SystemInternals {
 
 export const systemInternals: SystemInternals = {
   directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
+  images (db, settings, interception, warn) {
+    const database = LevelDbImageStore.of(db, interception)
+    return database === null ? undefined : host => new ImageTransfers(host, database, settings, warn)
+  },
   restarter: host => new ShortageRestarter(host),
   heapBudget: () => new HeapBudget()
 }

@@ -221,7 +221,9 @@ export async function makeDirectory (directory: string): Promise<void> {
  * Writes a file and syncs its content, but not its name. Deno ignores the option `flush` of `writeFile()`, so this
  * calls `sync()` itself.
  */
-export async function writeSynced (file: string, chunks: Iterable<string> | AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeSynced (
+  file: string, chunks: Iterable<string | Uint8Array> | AsyncIterable<Uint8Array>
+): Promise<void> {
   const handle = await untilFree(() => fs.promises.open(file, 'w'))
   try {
     for await (const chunk of chunks) await handle.writeFile(chunk)

@@ -7,6 +7,8 @@ import { catchingUp, stampedSnapshot } from './catch-up-messages.ts'
 import type { FlowMessage } from './flow-messages.ts'
 import { flow } from './flow-messages.ts'
 import { following, stampedHeartbeat } from './following-messages.ts'
+import type { ImageMessage } from './image-messages.ts'
+import { image } from './image-messages.ts'
 import type { Format } from './message-format.ts'
 import { readAddresses, writeAddresses } from './message-parts.ts'
 import { observing } from './observer-messages.ts'
@@ -20,7 +22,7 @@ export interface AddressesMessage {
   readonly addresses: ReadonlyArray<{ readonly host: string, readonly port: number }>
 }
 
-export type WireMessage = Message | AddressesMessage | FlowMessage | ScrubMessage
+export type WireMessage = Message | AddressesMessage | FlowMessage | ScrubMessage | ImageMessage
 
 /** In one frame. */
 export const MESSAGES_MAX = 10_000
@@ -40,6 +42,7 @@ const formats: { readonly [T in WireMessage['type']]: Format<Extract<WireMessage
   ...observing,
   ...flow,
   ...scrubbing,
+  image,
   addresses
 }
 

@@ -461,6 +461,7 @@ export class Generator {
         const result = { tables: this.integer(), repairedKeys: this.integer() }
         return { type: 'checked', id: this.integer(), result: this.flag() ? result : null }
       },
+      image: () => ({ type: 'image', body: Uint8Array.of(this.integer() % 9, this.integer() % 256) }),
       scrubbed: () => {
         const [keys, bytes, damagedKeys, disputedKeys] = [this.integer(), this.integer(), this.integer(), this.integer()]
         const findings = { keys, bytes, damagedKeys, repairedKeys: this.integer(), disputedKeys }

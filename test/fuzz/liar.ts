@@ -171,7 +171,7 @@ class LiarRun {
     const random = this.#random
     if (random.chance(0.3)) {
       const other = this.#lies.message()
-      if (isScrubMessage(other)) return message
+      if (isScrubMessage(other) || other.type === 'image') return message
       return other.type === 'addresses' || other.type === 'piece' || other.type === 'mark' || other.type === 'receipt' ? message : other
     }
     const other = this.#lies.messages[message.type]() as unknown as Record<string, unknown>

@@ -697,6 +697,7 @@ export class CoreCluster {
           this.#say(`${node.name} settles ${record?.value}: ${effect.settlement.outcome}`)
           break
         }
+        case 'image': throw new Error('no node of a CoreCluster takes images')
         default: effect satisfies never
       }
       if (node.core === null) return

@@ -51,6 +51,7 @@ export const all: Required<ReplicatorOptions> = {
   overwrite: undefined,
   replaces: maybe.name,
   demotion: 'off',
+  snapshotTransfer: 'entries',
   coordinator: 'fixed'
 }
 export const replicator = Replicator(db, all)

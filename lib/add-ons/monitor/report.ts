@@ -192,7 +192,9 @@ function stateOf (
   const isLearner = own.slowMembers.some(({ id, learner }) => learner && id === (peer?.id ?? own.id))
   if (isLearner && (self === null || self.sync === '')) return { health: 'fair', state: 'learner' }
   if (self !== null && self.sync !== '') {
-    return { health: 'fair', state: `catching up, ${Math.floor(100 * self.syncDone)} %` }
+    const { syncDone, syncBytes = 0 } = self
+    const bytes = syncBytes === 0 ? '' : ` (${size(Math.round(syncDone * syncBytes))} of ${size(syncBytes)})`
+    return { health: 'fair', state: `catching up, ${Math.floor(100 * syncDone)} %${bytes}` }
   }
   return { health: 'fair', state: (peer === undefined ? self?.why : peer.why) || 'not live' }
 }

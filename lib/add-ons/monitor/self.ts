@@ -64,6 +64,8 @@ export interface Self {
   sync: string
   /** How much of that it has, from 0 to 1. */
   syncDone: number
+  /** The size of the copy that it is getting; 0 if there is none, or its size is not known. */
+  syncBytes?: number
   waitingWrites: number
   waitingBytes: number
   logBytes: number
@@ -94,6 +96,7 @@ const nobody: Self = {
   applied: 0,
   sync: '',
   syncDone: 0,
+  syncBytes: 0,
   waitingWrites: 0,
   waitingBytes: 0,
   logBytes: 0,
@@ -123,6 +126,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
     applied: stats.applied,
     sync: sync?.phase ?? '',
     syncDone: sync === null || sync.total === 0 ? 0 : sync.done / sync.total,
+    syncBytes: sync?.phase === 'copy' ? sync.total : 0,
     waitingWrites: stats.pendingWrites + stats.queuedWrites,
     waitingBytes: stats.waitingBytes,
     logBytes: stats.logBytes,

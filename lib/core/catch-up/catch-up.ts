@@ -2,10 +2,12 @@ import type { Application } from '../log/application.ts'
 import type { CoreConfig } from '../model/config.ts'
 import { CopyCheck } from './copy-check.ts'
 import type { Copying } from './copying.ts'
+import type { Input } from '../model/effects.ts'
 import type { MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
+import { SCRUB_LEVEL } from '../model/level.ts'
 import type { Log } from '../log/log.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
 import { LEARNER_VERSION } from '../model/messages.ts'
@@ -81,6 +83,11 @@ export class CatchUp {
   readonly #follows: boolean
   readonly #part: Part | null
   readonly #compares: boolean
+  readonly #takesImages: boolean
+  /** The last member that has given no image for this copy. */
+  #imageless: MemberId | null = null
+  /** The data of this copy are an image. */
+  #isImage = false
   #source: MemberId | null = null
   #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
   #askedAt = 0
@@ -106,7 +113,8 @@ export class CatchUp {
     host: Host,
     { ownViews, peers, health, paceReports, log, application, copying }: CatchUpParts,
     patienceMs: number,
-    { tailBytesMax, observer, part, compares }: Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares'>,
+    { tailBytesMax, observer, part, compares, takesImages }:
+    Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares' | 'takesImages'>,
     announce: () => void
   ) {
     this.#host = host
@@ -121,6 +129,7 @@ export class CatchUp {
     this.#follows = observer
     this.#part = part
     this.#compares = compares
+    this.#takesImages = takesImages === true
     this.#patienceMinMs = this.#patienceMs = patienceMs
     this.#tailBytesMax = tailBytesMax
   }
@@ -152,7 +161,7 @@ export class CatchUp {
       return {
         phase: 'copy',
         done: this.#copied,
-        total: copy.after !== null && this.#left === 0 ? 0 : this.#copied + this.#left,
+        total: copy.after !== null && this.#left === 0 && !this.#isImage ? 0 : this.#copied + this.#left,
         source
       }
     }
@@ -277,6 +286,8 @@ export class CatchUp {
     // Applied entries are never undone.
     if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
     this.#copied = 0
+    this.#imageless = null
+    this.#isImage = false
     this.#check.forgetNotices()
     this.#verifying = null
     this.#waiting = 'disk'
@@ -307,6 +318,27 @@ export class CatchUp {
       copy: { after: end, high: Math.max(copy.high, high) }
     })
     this.#fetchNext = true
+  }
+
+  onImaging ({ done, total }: Input & { type: 'imaging' }): void {
+    this.#isImage = true
+    this.#copied = done
+    this.#left = total - done
+  }
+
+  /** An image is like one chunk with all keys. */
+  onImaged ({ from, image }: Input & { type: 'imaged' }): void {
+    this.#copying.onImaged(image?.high ?? null)
+    this.#isImage = image !== null
+    if (image === null) {
+      this.#imageless = from
+      this.#copied = this.#left = 0
+    } else {
+      if (image.isUnconfirmed) this.#check.onUnconfirmed(from)
+      this.#check.onChunk(from, true)
+      this.#fetchNext = true
+    }
+    this.onRestored()
   }
 
   onRestored (): void {
@@ -410,13 +442,21 @@ export class CatchUp {
       this.#fetchNext = false
       return
     }
-    if (copy.after !== null) {
+    if (copy.after?.length === 0 && this.#takesImages && this.#imageless !== source) {
+      this.#waiting = 'disk'
+      this.#copying.takeImage(source)
+    } else if (copy.after !== null) {
       this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
-    } else if (this.#part !== null || !this.#compares) {
+    } else if (this.#part !== null || !this.#compares || this.#isConfirmedLater) {
       // No member has the digest of a part; and it would read all of its data for nothing.
       this.#waiting = 'disk'
       this.#finish()
     } else this.#conclude()
+  }
+
+  /** A member's image is marked as unconfirmed, and compared in the background. Observers have no scrubs. */
+  get #isConfirmedLater (): boolean {
+    return this.#isImage && !this.#follows && (this.#ownViews.knownView?.level ?? 1) >= SCRUB_LEVEL
   }
 
   /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */

@@ -2,6 +2,7 @@ import type { Application } from '../log/application.ts'
 import type { CoreConfig, Recovered } from '../model/config.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { CopyState, Effect, Persist } from '../model/effects.ts'
+import type { MemberId } from '../model/entry.ts'
 import { emptyLog } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import { noLineage } from '../model/lineage.ts'
@@ -97,6 +98,18 @@ export class Copying {
     this.#pace.onBusy(true)
     this.#state = effect.copy
     this.#host.emit({ type: 'restore', ...effect })
+  }
+
+  /** An image is fetched. That may take hours, so the store does not count as busy. */
+  takeImage (from: MemberId): void {
+    this.#restoring = true
+    this.#host.emit({ type: 'image', from, applied: this.#application.applied })
+  }
+
+  /** `high`: the position of the image; null if none was installed. */
+  onImaged (high: number | null): void {
+    this.#restoring = false
+    if (high !== null) this.#state = { after: null, high }
   }
 
   onRestored (): void {

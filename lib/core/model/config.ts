@@ -74,6 +74,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly part: Part | null
   /** Its store can give a digest of one moment, to compare with that of another node. */
   readonly compares: boolean
+  /** It tries to get an image before it asks for chunks. */
+  readonly takesImages?: boolean
   /** It may found a cluster, with at least so many nodes. */
   readonly mayFound: boolean
   readonly founders: number

@@ -100,6 +100,8 @@ export type Effect =
     readonly entries: ReadonlyArray<readonly [Uint8Array, Uint8Array]>
     readonly copy: CopyState
   }
+  /** Try to replace all data by an image of a member, at `applied` or later. Like a restore; `imaged` follows. */
+  | { readonly type: 'image', readonly from: MemberId, readonly applied: number }
   /** Settle the caller of the write that was submitted with this ticket. */
   | { readonly type: 'settle', readonly ticket: number, readonly settlement: Settlement }
   /** Read about `bytes` of groups from the log, beginning with the one that holds `from`, for the `loaded` input. */
@@ -143,6 +145,16 @@ export type Input =
   | { readonly type: 'persisted', readonly id: number, readonly applied: number }
   | { readonly type: 'applied', readonly through: number }
   | { readonly type: 'restored' }
+  /** So many bytes of an image have arrived. */
+  | { readonly type: 'imaging', readonly done: number, readonly total: number }
+  /** The data are those of the image, which is of position `high`. Null: they are as before. */
+  | {
+    readonly type: 'imaged'
+    readonly from: MemberId
+    readonly image: { readonly high: number, readonly isUnconfirmed: boolean } | null
+  }
+  /** The receiver of an image needs the log after this position. Infinity: none does. */
+  | { readonly type: 'pin', readonly position: number }
   | {
     readonly type: 'chunk'
     readonly to: MemberId

@@ -28,6 +28,10 @@ export class Link {
   told = ''
   /** This node has ended the session. */
   isDropped = false
+  /** The peer has said that it gives images. */
+  givesImages = false
+  /** It has said so, or has asked for one. */
+  knowsImages = false
   /** When the session began, by the monotonic clock. */
   readonly openedAt: number
   readonly #env: Environment

@@ -12,6 +12,7 @@ import type { Resolver } from '../resolver.ts'
 import type { Settings } from '../../config/options.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { VersionRange } from '../../wire/handshake.ts'
+import { IMAGE_VERSION, imageNotice } from '../../wire/image-messages.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
 import { isScrubMessage } from '../../wire/scrub-messages.ts'
 import { Addresses } from './addresses.ts'
@@ -39,6 +40,8 @@ const SILENCE_MS = 600
 
 /** The sessions of one node: turns frames into inputs of the core, and messages of the core into frames. */
 export class Links implements NetworkHandler {
+  /** Whether new sessions are told that this node gives images. */
+  givesImages = false
   readonly #network: Network
   readonly #env: Environment
   readonly #trace: LinkTrace | null
@@ -153,6 +156,19 @@ export class Links implements NetworkHandler {
     this.#events.onOutput()
   }
 
+  /** Stands for the present session with a peer that gives images; null if there is none. */
+  imageSession (peer: MemberId): object | null {
+    const link = this.#links.get(peer)
+    return link?.givesImages === true ? link : null
+  }
+
+  /** Dropped unless the peer has shown in this session that it knows images. */
+  sendImage (to: MemberId, body: Uint8Array): void {
+    const link = this.#links.get(to)
+    if (link?.knowsImages === true) link.outbox.push({ type: 'image', body })
+    this.#events.onOutput()
+  }
+
   /** The end of a turn. */
   flush (): void {
     for (const { outbox } of this.#links.values()) outbox.flush()
@@ -202,6 +218,7 @@ export class Links implements NetworkHandler {
     const { peer, address, outbound, version } = session
     const link = new Link(session, this.#env, () => this.frameBytesMaxOf(peer))
     this.#links.set(peer.id, link)
+    if (this.givesImages && version >= IMAGE_VERSION) link.outbox.push(imageNotice)
     this.#admission.onSession(link)
     this.#trace?.record('up', {
       peer: peer.id,
@@ -222,6 +239,11 @@ export class Links implements NetworkHandler {
     let messages: Received[]
     try {
       messages = link.inbox.take(body)
+      for (const message of messages) {
+        if (message.type !== 'image') continue
+        link.knowsImages = true
+        this.#events.onImage?.(session.peer.id, message.body)
+      }
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       debug('an invalid frame from %s: %s', session.peer.id.slice(0, 8), error.message)
@@ -235,7 +257,9 @@ export class Links implements NetworkHandler {
         this.#addresses.update()
       } else if (isScrubMessage(message)) {
         this.#events.onScrub?.(session.peer.id, message)
-      } else this.#events.onInput({ type: 'message', from: session.peer.id, message })
+      } else if (message.type === 'digest' && message.position === imageNotice.position) {
+        link.givesImages = link.knowsImages = true
+      } else if (message.type !== 'image') this.#events.onInput({ type: 'message', from: session.peer.id, message })
     }
   }
 

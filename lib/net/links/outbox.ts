@@ -44,7 +44,8 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'snapshot',
   'verifying',
   'digest',
-  'compared'
+  'compared',
+  'image'
 ])
 /** These carry data. */
 const bulky: ReadonlySet<WireMessage['type']> = new Set([
@@ -55,7 +56,8 @@ const bulky: ReadonlySet<WireMessage['type']> = new Set([
   'snapshot',
   'chunk',
   'relay',
-  'compared'
+  'compared',
+  'image'
 ])
 
 /**

@@ -103,7 +103,7 @@ function isTruncated (manifest: Manifest, tables: ReadonlySet<number>, logs: Rea
 }
 
 /** One bad read is no proof: memory can fail too, and another process may be opening the database. */
-async function twice<Result> (attempt: () => Promise<Result>): Promise<Result> {
+export async function twice<Result> (attempt: () => Promise<Result>): Promise<Result> {
   try {
     return await attempt()
   } catch (error) {
@@ -116,6 +116,6 @@ function numbersIn (names: readonly string[], pattern: RegExp): Set<number> {
   return new Set(names.flatMap(name => pattern.exec(name)?.[1] ?? []).map(Number))
 }
 
-function nameOf (table: number): string {
+export function nameOf (table: number): string {
   return `${String(table).padStart(6, '0')}.ldb`
 }

@@ -43,9 +43,14 @@ export class Cursor {
   }
 }
 
-/** Whether four stored bytes are this CRC-32C, which LevelDB rotates and offsets before it stores it. */
+/** LevelDB rotates and offsets a CRC-32C before it stores it. */
+export function masked (crc: number): number {
+  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
+}
+
+/** Whether four stored bytes are this CRC-32C. */
 export function isChecksum (stored: Uint8Array, crc: number): boolean {
-  return new Cursor(stored).fixed(4) === (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
+  return new Cursor(stored).fixed(4) === masked(crc)
 }
 
 /** Fills `buffer` from a position of the file, and returns the filled part: less at the end of the file. */

@@ -5,11 +5,12 @@ import { crc32c } from '../../wire/crc32c.ts'
 import { unless, untilFree } from '../system-files.ts'
 import { Cursor, Damage, isChecksum, readAt } from './format.ts'
 
-const BLOCK_BYTES = 32 * 1024
-const HEADER_BYTES = 7
+export const BLOCK_BYTES = 32 * 1024
+export const HEADER_BYTES = 7
 const READ_BYTES = 4 * BLOCK_BYTES
-const fragments = { zero: 0, full: 1, first: 2, last: 4 } as const
-const tags = {
+export const COMPARATOR = 'leveldb.BytewiseComparator'
+export const fragments = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const
+export const tags = {
   comparator: 1, log: 2, nextFile: 3, lastSequence: 4, compactPointer: 5, deletedTable: 6, newTable: 7, previousLog: 9
 } as const
 /** A key in a table ends with its sequence number and type. */
@@ -22,6 +23,8 @@ export interface Table {
   readonly size: number
   readonly smallest: Uint8Array
   readonly largest: Uint8Array
+  /** The same two keys, each with its sequence number and type. */
+  readonly bounds: readonly [Uint8Array, Uint8Array]
 }
 
 /** Follows a database's MANIFEST, in which LevelDB records each table that it adds or removes. Only reads. */
@@ -32,6 +35,8 @@ export class Manifest {
   name = ''
   /** The number of the oldest write-ahead log that is not in a table yet. */
   log = 0
+  /** No entry in the tables has a higher sequence number. */
+  sequence = 0
   /** False for another store's dialect, of which nothing is assumed. */
   isKnown = true
   readonly #location: string
@@ -86,17 +91,19 @@ export class Manifest {
   /** Returns false if the record has something that LevelDB does not write. */
   #apply (edit: Cursor): boolean {
     const text = (): Uint8Array => edit.bytes(edit.varint())
-    const key = (): Uint8Array => text().slice(0, -KEY_SUFFIX_BYTES)
+    const key = (bound: Uint8Array): Uint8Array => bound.subarray(0, -KEY_SUFFIX_BYTES)
     while (!edit.isAtEnd) {
       switch (edit.varint()) {
         case tags.comparator:
-          if (new TextDecoder().decode(text()) !== 'leveldb.BytewiseComparator') return false
+          if (new TextDecoder().decode(text()) !== COMPARATOR) return false
           break
         case tags.log:
           this.log = edit.varint()
           break
-        case tags.nextFile:
         case tags.lastSequence:
+          this.sequence = edit.varint()
+          break
+        case tags.nextFile:
         case tags.previousLog:
           edit.varint()
           break
@@ -111,7 +118,8 @@ export class Manifest {
           break
         case tags.newTable: {
           const [level, number, size] = [edit.varint(), edit.varint(), edit.varint()]
-          this.tables.set(number, { number, level, size, smallest: key(), largest: key() })
+          const bounds = [text().slice(), text().slice()] as const
+          this.tables.set(number, { number, level, size, bounds, smallest: key(bounds[0]), largest: key(bounds[1]) })
           break
         }
         default:

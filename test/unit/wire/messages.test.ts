@@ -292,6 +292,7 @@ const arbitraries: Arbitraries = {
   checked: fc.record({
     type: fc.constant('checked'), id: integer, result: fc.option(fc.record({ tables: integer, repairedKeys: integer }))
   }),
+  image: fc.record({ type: fc.constant('image'), body: fc.uint8Array() }),
   scrubbed: fc.record({
     type: fc.constant('scrubbed'),
     tookMs: integer,

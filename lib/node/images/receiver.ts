@@ -1,0 +1,159 @@
+import fs from 'node:fs/promises'
+import { sleep } from '../../base/wait.ts'
+import type { Input } from '../../core/model/effects.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import { bytesOf } from '../../store/leveldb/linked-image.ts'
+import type { ImageLayout } from '../../store/leveldb/manifest-writer.ts'
+import { StagedImage } from '../../store/leveldb/staged-image.ts'
+import { storeError } from '../../store/store-error.ts'
+import type { ImageContext } from './context.ts'
+import type { Answer, Request } from './messages.ts'
+
+/** A node that is not ready after so many images takes entries, with which it follows the log as it goes. */
+const ATTEMPTS_MAX = 3
+/** An image must leave this much of the disk free, for the node's own writes and LevelDB's compactions. */
+const SPARE_BYTES = 128 * 1024 * 1024
+const ANSWER_MS = 120_000
+/** A lost source is awaited for this many failure timeouts. */
+const RECONNECT_TIMEOUTS = 3
+/** The node's own reads and writes get this long to leave a moment in which none is under way. */
+const HOLD_MS = 10_000
+const HOLD_POLL_MS = 5
+const KEEP_MS = 1000
+
+type Call = Omit<Request & { type: 'open' }, 'id'> | Omit<Request & { type: 'read' }, 'id'>
+type Outcome = (Input & { type: 'imaged' })['image']
+
+/** Fetches an image, and makes it the data of this node. If anything fails, the core asks for entries. */
+export class ImageReceiver {
+  readonly #context: ImageContext
+  /** A source may still answer an earlier start of this node. */
+  #lastId = Math.floor(Math.random() * 2 ** 48)
+  #call: { readonly peer: MemberId, readonly id: number, answer: Answer | null } | null = null
+  /** The images that were offered since this node was last ready. */
+  #attempts = 0
+  /** Counts the calls of `take()`. */
+  #transfers = 0
+
+  constructor (context: ImageContext) {
+    this.#context = context
+  }
+
+  take (source: MemberId, applied: number): void {
+    this.#context.track(this.#take(source, applied, ++this.#transfers))
+  }
+
+  onAnswer (from: MemberId, answer: Answer): void {
+    if (this.#call?.peer === from && this.#call.id === answer.id) this.#call.answer = answer
+  }
+
+  onReady (): void { this.#attempts = 0 }
+
+  async #take (source: MemberId, applied: number, transfer: number): Promise<void> {
+    const { host, database, changed, signal, send, warn } = this.#context
+    const core = this.#context.core()
+    const isAsked = this.#attempts < ATTEMPTS_MAX && database.canReopen && host.links.imageSession(source) !== null
+    const image = await (isAsked ? this.#receive(source, applied) : Promise.resolve(null)).catch((error: unknown) => {
+      warn('This node has given up an image of the data, and takes them anew', error)
+      return null
+    })
+    if (signal.aborted) return
+    if (isAsked && image === null) send(source, { type: 'close' })
+    host.input({ type: 'imaged', from: source, image })
+    if (image === null) return
+    const isReplaced = (): boolean => transfer !== this.#transfers
+    const isOver = (): boolean => isReplaced() || core.ready || (core.complete && core.progress === null)
+    while (!await changed.until(isOver, { timeoutMs: KEEP_MS })) send(source, { type: 'keep', applied: core.applied })
+    if (!isReplaced()) send(source, { type: 'close' })
+  }
+
+  async #receive (source: MemberId, applied: number): Promise<Outcome> {
+    const { host, database, send, warn } = this.#context
+    await this.#context.tidied()
+    const offer = await this.#ask(source, { type: 'open', applied })
+    if (offer?.type !== 'offer') return null
+    this.#attempts++
+    const [{ bavail, bsize }, bytes] = [await fs.statfs(database.location), bytesOf(offer.layout.tables)]
+    if (bavail * bsize < bytes + SPARE_BYTES) throw new Error(`the disk has no room for ${bytes} more bytes`)
+
+    const staged = await StagedImage.create(database.location, database.Store, offer.layout)
+    try {
+      await this.#download(source, offer.id, offer.layout, staged)
+      send(source, { type: 'keep', applied })
+      const high = await staged.strip(applied)
+      await this.#install(staged, high)
+      host.standing.disk?.onImage()
+      return { high, isUnconfirmed: offer.isUnconfirmed }
+    } finally {
+      await staged.remove(database.isOpen).catch((error: unknown) => {
+        warn('The files of an image could not be deleted', error)
+      })
+    }
+  }
+
+  /** Each piece is written while the next is on its way. */
+  async #download (source: MemberId, image: number, { tables }: ImageLayout, staged: StagedImage): Promise<void> {
+    const { host } = this.#context
+    const total = bytesOf(tables)
+    let done = 0
+    let writing: Promise<void> = Promise.resolve()
+    host.input({ type: 'imaging', done, total })
+    for (const [table, { size }] of tables.entries()) {
+      for (let offset = 0; offset < size;) {
+        const results = await Promise.allSettled([this.#ask(source, { type: 'read', image, table, offset }), writing])
+        for (const result of results) if (result.status === 'rejected') throw result.reason
+        const answer = (results[0] as PromiseFulfilledResult<Answer | null>).value
+        if (answer?.type !== 'bytes') throw new Error('its source has stopped giving it')
+        const { length } = answer.bytes
+        if (length === 0 || offset + length > size) throw new Error('its source has sent a piece of the wrong size')
+        offset += length
+        host.input({ type: 'imaging', done: done += length, total })
+        writing = staged.append(table, answer.bytes, offset === size)
+      }
+    }
+    await writing
+  }
+
+  async #install (staged: StagedImage, high: number): Promise<void> {
+    const { host, database, signal } = this.#context
+    let release = (): void => {}
+    const released = new Promise<void>(resolve => { release = resolve })
+    for (const end = host.env.now() + HOLD_MS; !database.hold(released);) {
+      if (host.env.now() > end) throw new Error('the store stays in use')
+      await sleep(host.env, HOLD_POLL_MS, signal)
+    }
+    try {
+      await staged.adopt(range => database.read(range), high)
+      signal.throwIfAborted()
+      await database.reopen(() => staged.install())
+    } catch (error) {
+      // Either state is sound, but only a new start can tell which one the store has.
+      if (staged.isInstalled || !database.isOpen) host.fail(storeError('An image could not be installed', error))
+      throw error
+    } finally {
+      release()
+    }
+  }
+
+  /** Asks again in each new session. Null if the source stays away, or does not answer. */
+  async #ask (peer: MemberId, request: Call): Promise<Answer | null> {
+    const { host: { links }, changed, settings, send, signal } = this.#context
+    const core = this.#context.core()
+    const call = this.#call = { peer, id: ++this.#lastId, answer: null as Answer | null }
+    const reconnect = { timeoutMs: RECONNECT_TIMEOUTS * settings.failureTimeoutMs }
+    try {
+      while (call.answer === null && await changed.until(() => links.imageSession(peer) !== null, reconnect)) {
+        signal.throwIfAborted()
+        const session = links.imageSession(peer)
+        const isLost = (): boolean => links.imageSession(peer) !== session
+        const isOver = (): boolean => call.answer !== null || isLost() || core.agreement.statusOf(peer)?.fit === false
+        send(peer, { ...request, id: call.id })
+        await changed.until(isOver, { timeoutMs: ANSWER_MS })
+        if (!isLost()) break
+      }
+      return call.answer
+    } finally {
+      this.#call = null
+    }
+  }
+}

@@ -1,0 +1,140 @@
+import type { MemberId } from '../../core/model/entry.ts'
+import { isUnreadable } from '../../store/leveldb/checker.ts'
+import { Damage } from '../../store/leveldb/format.ts'
+import { bytesOf, LinkedImage } from '../../store/leveldb/linked-image.ts'
+import { corruptionError, storeError } from '../../store/store-error.ts'
+import type { ImageContext } from './context.ts'
+import type { Answer, Request } from './messages.ts'
+
+/** Less is sent by entries, which takes a second or so, and is compared with another member before it is used. */
+const IMAGE_BYTES_MIN = 4 * 1024 * 1024
+/** One answer has a usual table whole. */
+const PIECE_BYTES = 4 * 1024 * 1024
+/** The keys in an offer, which has to fit into a frame. */
+const OFFER_BYTES_MAX = 16 * 1024 * 1024
+const RECEIVERS_MAX = 8
+/** A transfer without a request for this long has stalled. */
+const IDLE_MS = 60_000
+
+/** What this node holds for one receiver. */
+interface Transfer {
+  /** The newest request, until it is taken up. */
+  request: Request | null
+  image: LinkedImage | null
+  /** That of the request which has opened the image. */
+  id: number
+  bytes: number
+  /** The log after this position is kept. */
+  applied: number
+}
+
+/** Gives images of this node's store, and keeps the log that their receivers need afterwards. */
+export class ImageSource {
+  readonly #context: ImageContext
+  readonly #transfers = new Map<MemberId, Transfer>()
+
+  constructor (context: ImageContext) {
+    this.#context = context
+  }
+
+  onRequest (peer: MemberId, request: Request): void {
+    const known = this.#transfers.get(peer)
+    if (known !== undefined) {
+      known.request = request
+    } else if (request.type === 'open' && this.#transfers.size < RECEIVERS_MAX) {
+      const transfer = { request, image: null, id: 0, bytes: 0, applied: Infinity }
+      this.#transfers.set(peer, transfer)
+      this.#context.track(this.#serve(peer, transfer))
+    } else if ('id' in request) {
+      this.#context.send(peer, { type: 'refused', id: request.id })
+    }
+  }
+
+  /** Handles the requests of one receiver in turn, across its sessions. */
+  async #serve (peer: MemberId, transfer: Transfer): Promise<void> {
+    const context = this.#context
+    const isDue = (): boolean => transfer.request !== null || this.#isLogTooLong(transfer)
+    try {
+      while (await context.changed.until(isDue, { timeoutMs: IDLE_MS }) && !this.#isLogTooLong(transfer)) {
+        const request = transfer.request as Request
+        transfer.request = null
+        if (request.type === 'keep') {
+          this.#pin(transfer, Math.max(transfer.applied, request.applied))
+          await this.#unlink(transfer)
+          continue
+        }
+        const answer = request.type === 'close' ? null : await this.#answer(transfer, request)
+        if ('id' in request) context.send(peer, answer ?? { type: 'refused', id: request.id })
+        if (answer === null && transfer.request === null) break
+      }
+    } finally {
+      this.#transfers.delete(peer)
+      const { request } = transfer
+      if (request !== null && 'id' in request) context.send(peer, { type: 'refused', id: request.id })
+      this.#pin(transfer, Infinity)
+      await this.#unlink(transfer)
+    }
+  }
+
+  /** Null: the request is refused. */
+  async #answer (transfer: Transfer, request: Request & { type: 'open' | 'read' }): Promise<Answer | null> {
+    const { host } = this.#context
+    try {
+      const answer = await (request.type === 'open' ? this.#open(transfer, request) : this.#read(transfer, request))
+      return this.#isTrusted ? answer : null
+    } catch (error) {
+      if (error instanceof Damage) host.fail(corruptionError(error))
+      // LevelDB maps its tables into memory, so one that the disk cannot read would kill the process.
+      else if (request.type === 'read' && isUnreadable(error)) host.fail(storeError('A table could not be read', error))
+      else this.#context.warn('This node gives its data entry by entry, because it could not give an image', error)
+      return null
+    }
+  }
+
+  async #open (transfer: Transfer, { id, applied }: Request & { type: 'open' }): Promise<Answer | null> {
+    const { database, changed, settings } = this.#context
+    const core = this.#context.core()
+    await this.#unlink(transfer)
+    if (!this.#isTrusted || database.store.isShared === true || core.base.position > applied) return null
+    this.#pin(transfer, applied)
+    if (!await changed.until(() => core.applied >= applied, { timeoutMs: settings.failureTimeoutMs })) return null
+    await this.#context.tidied()
+    // The mark may end while the image is taken, after repairs that the image lacks.
+    const isUnconfirmed = core.unconfirmed !== null
+    const image = transfer.image = await LinkedImage.take(database.location, database.store, IMAGE_BYTES_MIN)
+    if (image === null) return null
+    const keyBytes = image.tables.reduce((bytes, { bounds }) => bytes + bounds[0].length + bounds[1].length, 0)
+    if (keyBytes > OFFER_BYTES_MAX) return null
+    transfer.id = id
+    transfer.bytes = bytesOf(image.tables)
+    return { type: 'offer', id, isUnconfirmed, layout: image }
+  }
+
+  async #read (transfer: Transfer, { id, image, table, offset }: Request & { type: 'read' }): Promise<Answer | null> {
+    const bytes = image === transfer.id ? await transfer.image?.read(table, offset, PIECE_BYTES) : null
+    return bytes == null ? null : { type: 'bytes', id, bytes }
+  }
+
+  get #isTrusted (): boolean {
+    const core = this.#context.core()
+    return core.hasCopy && !core.isDamaged
+  }
+
+  /** Bounds what a slow receiver costs this node's disk. A new copy would be cheaper than so much log. */
+  #isLogTooLong ({ applied, bytes }: Transfer): boolean {
+    const { core, settings: { logBytesMax } } = this.#context
+    return applied !== Infinity && core().logBytes > logBytesMax + Math.max(logBytesMax, bytes)
+  }
+
+  #pin (transfer: Transfer, applied: number): void {
+    transfer.applied = applied
+    const position = Math.min(...[...this.#transfers.values()].map(({ applied }) => applied))
+    this.#context.host.input({ type: 'pin', position })
+  }
+
+  async #unlink (transfer: Transfer): Promise<void> {
+    const { image } = transfer
+    transfer.image = null
+    await image?.remove()
+  }
+}

@@ -1,0 +1,82 @@
+import { closedError } from '../../base/errors.ts'
+import { Conditions } from '../../base/wait.ts'
+import type { Settings } from '../../config/options.ts'
+import type { Core } from '../../core/core.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import { removeLeftoverImages } from '../../store/leveldb/image-files.ts'
+import type { ImageHost, Images } from '../image-host.ts'
+import type { ImageContext, ImageStore } from './context.ts'
+import { decode, encode } from './messages.ts'
+import { ImageReceiver } from './receiver.ts'
+import { ImageSource } from './source.ts'
+
+/** Joins the two sides of the transfer of images to one node. */
+export class ImageTransfers implements Images {
+  readonly gives: boolean
+  readonly takes: boolean
+  readonly #context: ImageContext
+  readonly #source: ImageSource
+  readonly #receiver: ImageReceiver
+  readonly #ended = new AbortController()
+  #tidied: Promise<void> = Promise.resolve()
+  readonly #work = new Set<Promise<void>>()
+
+  constructor (host: ImageHost, database: ImageStore, settings: Settings, log: (message: string) => void) {
+    const isOn = settings.snapshotTransfer === 'auto' && database.isPlain && settings.role !== 'witness'
+    this.gives = isOn && settings.role !== 'observer'
+    this.takes = isOn && settings.part === null
+    const { signal } = this.#ended
+    const warn: ImageContext['warn'] = (what, cause) => {
+      if (!signal.aborted) log(`${what}: ${cause instanceof Error ? cause.message : String(cause)}`)
+    }
+    this.#context = {
+      host,
+      database,
+      settings,
+      signal,
+      warn,
+      core: () => host.standing.core as Core,
+      tidied: () => this.#tidied,
+      changed: new Conditions(host.env),
+      send: (to, message) => { host.links.sendImage(to, encode(message)) },
+      track: work => {
+        const tracked = work
+          .catch((error: unknown) => { warn('The transfer of an image has failed', error) })
+          .finally(() => { this.#work.delete(tracked) })
+        this.#work.add(tracked)
+      }
+    }
+    this.#source = new ImageSource(this.#context)
+    this.#receiver = new ImageReceiver(this.#context)
+  }
+
+  start (): void {
+    this.#tidied = removeLeftoverImages(this.#context.database.location).catch((error: unknown) => {
+      this.#context.warn('The files of an earlier image could not be deleted', error)
+    })
+    this.#context.track(this.#tidied)
+  }
+
+  take (from: MemberId, applied: number): void { this.#receiver.take(from, applied) }
+
+  onMessage (from: MemberId, body: Uint8Array): void {
+    const message = decode(body)
+    if (this.#ended.signal.aborted) return
+    if (message.type === 'offer' || message.type === 'bytes' || message.type === 'refused') {
+      this.#receiver.onAnswer(from, message)
+    } else if (this.gives) this.#source.onRequest(from, message)
+    this.#context.changed.check()
+  }
+
+  observe (): void {
+    if (this.#context.core().ready) this.#receiver.onReady()
+    this.#context.changed.check()
+  }
+
+  async end (): Promise<void> {
+    const error = closedError('replicator')
+    this.#ended.abort(error)
+    this.#context.changed.end(error)
+    await Promise.all(this.#work)
+  }
+}

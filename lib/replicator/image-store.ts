@@ -1,0 +1,83 @@
+import { resolve } from 'node:path'
+import { AbstractLevel } from 'abstract-level'
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Interception } from '../database/intercept.ts'
+import { privateApi } from '../database/private-api.ts'
+import type { RawStore } from '../database/raw-store.ts'
+import type { ImageStore } from '../node/images/context.ts'
+import type { ByteRange } from '../store/keys.ts'
+import type { LevelDbClass } from '../store/leveldb/staged-image.ts'
+import { StoreGuard } from './life/store-guard.ts'
+
+/** Whoever overrides one of these may store other bytes than it is given, or expect to see every write. */
+const STORAGE_METHODS = [
+  '_open', '_close', '_get', '_getSync', '_getMany', '_has', '_hasMany', '_put', '_del', '_batch', '_chainedBatch',
+  '_clear', '_iterator', '_keys', '_values'
+]
+
+/** The `ImageStore` of a root database in a directory. */
+export class LevelDbImageStore implements ImageStore {
+  readonly location: string
+  readonly Store: LevelDbClass
+  readonly isPlain: boolean
+  readonly #db: AnyLevel
+  readonly #given: string
+  readonly #interception: () => Interception
+
+  /** Null for any other database. Call it before anything wraps the methods of `db`. */
+  static of (db: AnyLevel, interception: () => Interception): LevelDbImageStore | null {
+    if (!(db instanceof AbstractLevel) || privateApi(db).parent != null) return null
+    const { location } = db as { readonly location?: unknown }
+    const hasFiles = typeof location === 'string' && db.supports.additionalMethods['compactRange'] === true
+    return hasFiles ? new LevelDbImageStore(db, location, interception) : null
+  }
+
+  private constructor (db: AnyLevel, location: string, interception: () => Interception) {
+    let base: object = db
+    while (![AbstractLevel.prototype, null].includes(Object.getPrototypeOf(base))) base = Object.getPrototypeOf(base)
+    this.location = resolve(location)
+    this.Store = base.constructor as LevelDbClass
+    // The installation holds the lock through a symbolic link, which Windows lets few programs make.
+    this.isPlain = process.platform !== 'win32' && Object.hasOwn(base, 'getProperty') &&
+      STORAGE_METHODS.every(name => Reflect.get(db, name) === Reflect.get(base, name))
+    this.#db = db
+    this.#given = location
+    this.#interception = interception
+  }
+
+  get store (): RawStore { return this.#interception().store }
+
+  get isOpen (): boolean { return this.store.usable }
+
+  get canReopen (): boolean {
+    // A relative location means another directory once the program has changed its own.
+    return this.#interception().isOpenedHere && !this.store.isShared && this.#db.status === 'open' &&
+      StoreGuard.of(this.#db)?.hasResources === false && resolve(this.#given) === this.location
+  }
+
+  hold (released: Promise<void>): boolean { return this.store.hold(released) }
+
+  async * read (range: ByteRange): AsyncGenerator<Array<[key: Uint8Array, value: Uint8Array]>> {
+    const iterator = this.store.iterate(range, {})
+    try {
+      for (let entries; (entries = await iterator.nextv(1000)).length > 0;) {
+        yield entries as Array<[Uint8Array, Uint8Array]>
+      }
+    } finally {
+      await iterator.close()
+    }
+  }
+
+  async reopen (change: () => Promise<void>): Promise<void> {
+    if (!this.canReopen) throw new Error('the program is using the database')
+    const interception = this.#interception()
+    await (StoreGuard.of(this.#db) as StoreGuard).whileReopening(async () => {
+      await interception.detach(async () => {})
+      try {
+        await change()
+      } finally {
+        await interception.attach()
+      }
+    })
+  }
+}

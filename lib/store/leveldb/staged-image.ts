@@ -1,0 +1,158 @@
+import fs from 'node:fs/promises'
+import { join } from 'node:path'
+import type { AbstractLevel } from 'abstract-level'
+import { compareBytes } from '../../wire/bytes.ts'
+import { Digest } from '../digest.ts'
+import type { ByteRange } from '../keys.ts'
+import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
+import { appliedKey, copyKey, decodeApplied, encodeCopy, goingStart, partKey, repairKey, soonRange } from '../layout.ts'
+import { syncDirectory, writeSynced } from '../system-files.ts'
+import { nameOf } from './checker.ts'
+import { highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests } from './image-files.ts'
+import { Manifest } from './manifest.ts'
+import type { ImageLayout, ImageTable } from './manifest-writer.ts'
+import { manifestOf } from './manifest-writer.ts'
+import { checkTable } from './table.ts'
+
+type Entries = ReadonlyArray<readonly [key: Uint8Array, value: Uint8Array]>
+type Database = AbstractLevel<Uint8Array, Uint8Array, Uint8Array>
+
+/** classic-level's class. */
+export type LevelDbClass = new (location: string, options: object) => Database
+
+/** The records that belong to one node: all of the reserved space but the data, and the expiry index made of them. */
+const LOCAL: readonly ByteRange[] =
+  [{ gte: RESERVED, lt: goingStart }, { gte: soonRange[1], lt: HIDDEN }, { gte: HIDDEN_END }]
+
+/**
+ * An image at its receiver, which is built beside the store and then takes its place. Call the methods in their order
+ * here, and `remove()` in any case. All file names are made here. See `spec/images.md`, "Installation".
+ */
+export class StagedImage {
+  /** True from the moment at which the store may be the image. */
+  isInstalled = false
+  readonly #location: string
+  readonly #directory: string
+  readonly #Store: LevelDbClass
+  readonly #layout: ImageLayout
+  #db: Database | null = null
+  #hasMovedFiles = false
+
+  /** `location`: that of the store. */
+  static async create (location: string, Store: LevelDbClass, layout: ImageLayout): Promise<StagedImage> {
+    return new StagedImage(location, await makeImageDirectory(location), Store, layout)
+  }
+
+  private constructor (location: string, directory: string, Store: LevelDbClass, layout: ImageLayout) {
+    this.#location = location
+    this.#directory = directory
+    this.#Store = Store
+    this.#layout = layout
+  }
+
+  /** Adds bytes to a table. With its last, the table is checked and synced. Throws a `Damage` if a block fails. */
+  async append (index: number, bytes: Uint8Array, isLast: boolean): Promise<void> {
+    const file = await fs.open(this.#at(nameOf(index + 1)), 'a+')
+    try {
+      await file.appendFile(bytes)
+      if (!isLast) return
+      const { size } = this.#layout.tables[index] as ImageTable
+      const [isChecked] = await Promise.all([checkTable(file, size, () => {}), file.sync()])
+      if (!isChecked) throw new Error('a table has an unknown compression')
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** Deletes the source's own records, and returns the position of the data, which must not be before `applied`. */
+  async strip (applied: number): Promise<number> {
+    const { name, bytes } = manifestOf(this.#layout, 1)
+    await fs.writeFile(this.#at(name), bytes)
+    await fs.writeFile(this.#at('CURRENT'), `${name}\n`)
+    const db = await this.#open()
+    const [record, ...marks] = await db.getMany([appliedKey, copyKey, repairKey, partKey])
+    if (marks.some(mark => mark !== undefined)) throw new Error('it is no complete state of the database')
+    const position = record === undefined ? 0 : decodeApplied(record).position
+    if (position < applied) throw new Error(`it is of position ${position}, and this node has applied ${applied}`)
+    for (const range of LOCAL) await db.clear(range)
+    return position
+  }
+
+  /**
+   * Writes this node's own records, which must not change until the installation. Its copy record then says that all
+   * keys are there, and right once `high` is applied.
+   */
+  async adopt (read: (range: ByteRange) => AsyncIterable<Entries>, high: number): Promise<void> {
+    const [written, found] = [new Digest(), new Digest()]
+    for (const range of LOCAL) {
+      for await (const entries of read(range)) {
+        await (this.#db as Database).batch(entries.map(([key, own]) => {
+          const value = compareBytes(key, copyKey) === 0 ? encodeCopy({ after: null, high }) : own
+          written.add(key, value)
+          return { type: 'put', key, value }
+        }))
+      }
+    }
+    // An opening turns the write-ahead log into a synced table, but skips what it cannot read.
+    await this.#close()
+    const db = await this.#open()
+    for (const range of LOCAL) for await (const [key, value] of db.iterator(range)) found.add(key, value)
+    await this.#close()
+    if (found.hex() !== written.hex()) throw new Error("it has not kept this node's own records")
+    await fs.mkdir(this.#at('lock'))
+    await fs.symlink(join(this.#location, 'LOCK'), this.#at('lock/LOCK'))
+  }
+
+  /**
+   * Makes the closed store this image, by one rename. When LevelDB opens, it deletes the files of the other state, so a
+   * crash needs no recovery.
+   */
+  async install (): Promise<void> {
+    // An empty database holds the store's lock meanwhile: another process may be waiting for it.
+    const lock = new this.#Store(this.#at('lock'), {})
+    await lock.open()
+    try {
+      const manifest = new Manifest(this.#directory)
+      await manifest.update()
+      const tables = [...manifest.tables.values()].sort((a, b) => a.number - b.number)
+      const first = await highestNumber(this.#location) + 1
+      const { name, bytes } = manifestOf({ tables, sequence: manifest.sequence }, first)
+      await writeSynced(this.#at('next-manifest'), [bytes])
+      await writeSynced(this.#at('next-current'), [`${name}\n`])
+      this.#hasMovedFiles = true
+      await syncDirectory(this.#location, async () => {
+        for (const [i, { number }] of tables.entries()) await this.#move(nameOf(number), nameOf(first + i))
+        await this.#move('next-manifest', name)
+      })
+      await syncDirectory(this.#location, async () => {
+        this.isInstalled = true
+        await this.#move('next-current', 'CURRENT')
+      })
+    } finally {
+      await lock.close()
+    }
+  }
+
+  /** `isStoreOpen`: if not, what an unfinished installation has left stays for the next start. */
+  async remove (isStoreOpen: boolean): Promise<void> {
+    await this.#close()
+    if (this.#hasMovedFiles && !isStoreOpen) return
+    if (this.#hasMovedFiles) await removeUnusedManifests(this.#location)
+    await removeImageDirectory(this.#directory)
+  }
+
+  async #open (): Promise<Database> {
+    this.#db = new this.#Store(this.#directory, { keyEncoding: 'view', valueEncoding: 'view', createIfMissing: false })
+    await this.#db.open()
+    return this.#db
+  }
+
+  async #close (): Promise<void> {
+    await this.#db?.close()
+    this.#db = null
+  }
+
+  #move (from: string, to: string): Promise<void> { return fs.rename(this.#at(from), join(this.#location, to)) }
+
+  #at (name: string): string { return join(this.#directory, name) }
+}
