@@ -1,5 +1,6 @@
 /** Three members of etcd on the loopback, as they come: everything is synced before it is acknowledged. */
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { DelayProxy } from './delay-proxy.ts'
 import { Server } from './server.ts'
@@ -12,6 +13,14 @@ interface Status {
   leader: string
 }
 
+interface Listed {
+  ID: string
+  /** Absent until the member has started. */
+  name?: string
+  peerURLs: string[]
+  clientURLs: string[]
+}
+
 export interface EtcdMember {
   /** For clients. */
   url: string
@@ -22,7 +31,7 @@ export interface EtcdMember {
 
 /** Resolves with what `use` makes of the members. The leader is the first. */
 export async function withEtcd<T> (
-  folder: string, use: (members: EtcdMember[]) => Promise<T>, options = { proxies: false }
+  folder: string, use: (members: EtcdMember[]) => Promise<T>, options: { proxies: boolean, args?: string[] } = { proxies: false }
 ): Promise<T> {
   const ports = await freePorts(2 * members.length)
   const clientUrls = members.map((_, i) => `${host}:${ports[2 * i]}`)
@@ -38,7 +47,8 @@ export async function withEtcd<T> (
     '--listen-peer-urls', peerUrls[i]!,
     '--initial-advertise-peer-urls', advertised[i]!,
     '--initial-cluster', cluster,
-    '--logger', 'zap'
+    '--logger', 'zap',
+    ...options.args ?? []
   ]))
   try {
     // It says so when it knows of a leader.
@@ -49,6 +59,37 @@ export async function withEtcd<T> (
   } finally {
     await Promise.all(servers.map((server) => server.kill()))
     for (const proxy of proxies) proxy.close()
+  }
+}
+
+/** Kills and removes a member, and adds a new one. Resolves with a function that starts it. */
+export async function prepareReplacement (folder: string, leader: EtcdMember, lost: EtcdMember): Promise<() => Promise<Server>> {
+  const [clientUrl, peerUrl] = (await freePorts(2)).map((port) => `${host}:${port}`) as [string, string]
+  const listed = await changeMembers(leader, 'list', {})
+  await lost.server.kill()
+  await changeMembers(leader, 'remove', { ID: listed.find(({ clientURLs }) => clientURLs.includes(lost.url))!.ID })
+  const all = await changeMembers(leader, 'add', { peerURLs: [peerUrl] })
+  return async () => new Server('etcd', [
+    '--name', 'new',
+    '--data-dir', join(folder, 'new'),
+    '--listen-client-urls', clientUrl,
+    '--advertise-client-urls', clientUrl,
+    '--listen-peer-urls', peerUrl,
+    '--initial-advertise-peer-urls', peerUrl,
+    '--initial-cluster', all.map(({ name = 'new', peerURLs }) => `${name}=${peerURLs[0]}`).join(','),
+    '--initial-cluster-state', 'existing',
+    '--logger', 'zap'
+  ])
+}
+
+/** etcd refuses a change until its members have been connected for 5 s. */
+async function changeMembers ({ url }: EtcdMember, action: 'list' | 'remove' | 'add', body: object): Promise<Listed[]> {
+  for (let attempt = 1; ; attempt++) {
+    const response = await fetch(`${url}/v3/cluster/member/${action}`, { method: 'POST', body: JSON.stringify(body) })
+    const text = await response.text()
+    if (response.ok) return (JSON.parse(text) as { members: Listed[] }).members
+    if (attempt === 30) throw new Error(`etcd does not ${action} a member: ${text}`)
+    await delay(500)
   }
 }
 

@@ -23,6 +23,8 @@ const presets = {
   loadAverage: { full: 4, quick: 4, about: 'to which busy processes raise the machine while short failure timeouts are tried' },
   timeoutsMs: { full: 90_000, quick: 3000, about: 'for which each of them is tried' },
   catchUpMegabytes: { full: 96, quick: 24, about: 'that a node lacks' },
+  replacementEntries: { full: 1_000_000, quick: 100_000, about: 'in a cluster whose member is replaced, and a tenth of that' },
+  replacementValueBytes: { full: 100, quick: 100, about: 'of each of them, beside a key of 16' },
   pendingWrites: { full: 4000, quick: 4000, about: 'that are held up to see what they take; a node sends 4,096, the others queue' },
   loadMegabytes: { full: 300, quick: 30, about: 'that are loaded into one node, and then ten times as many' },
   ttlWrites: { full: 1_800_000, quick: 60_000, about: 'puts with a TTL, while the heap is watched' },
@@ -92,7 +94,7 @@ For the scenario compare. Without --only, each of these runs nothing else:
 
 How long and how much, with the defaults in full and with --quick:
 
-${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(26)}${presets[name].full}, ${presets[name].quick}: ${presets[name].about}`).join('\n')}
+${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(29)}${presets[name].full}, ${presets[name].quick}: ${presets[name].about}`).join('\n')}
 `
 
 export function parseOptions (args: string[]): BenchOptions {

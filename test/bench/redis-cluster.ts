@@ -21,18 +21,23 @@ export interface RedisNode {
   server: Server
 }
 
+/** A replica of the node at the port `primary`, or a primary. Does not wait for it. */
+export async function startRedis (directory: string, primary?: number): Promise<RedisNode> {
+  const [port] = await freePorts(1) as [number]
+  await mkdir(directory)
+  const role = primary === undefined ? [] : ['--replicaof', host, String(primary)]
+  return { port, server: new Server('redis-server', ['--port', String(port), '--dir', directory, ...settings, ...role]) }
+}
+
 /** Resolves with what `use` makes of the nodes. The primary is the first. */
 export async function withRedis<T> (folder: string, use: (nodes: RedisNode[]) => Promise<T>): Promise<T> {
   const nodes: RedisNode[] = []
   try {
-    for (const port of await freePorts(3)) {
+    while (nodes.length < 3) {
       const [primary] = nodes
-      const directory = join(folder, `redis-${nodes.length}`)
-      await mkdir(directory)
-      const role = primary === undefined ? [] : ['--replicaof', host, String(primary.port)]
-      const server = new Server('redis-server', ['--port', String(port), '--dir', directory, ...settings, ...role])
-      nodes.push({ port, server })
-      await server.logged(primary === undefined ? /Ready to accept connections/ : /sync: Finished with success/)
+      const node = await startRedis(join(folder, `redis-${nodes.length}`), primary?.port)
+      nodes.push(node)
+      await node.server.logged(primary === undefined ? /Ready to accept connections/ : /sync: Finished with success/)
     }
     return await use(nodes)
   } finally {

@@ -15,6 +15,7 @@ import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
 import { reads } from './scenarios/reads.ts'
+import { replacement } from './scenarios/replacement.ts'
 import { scaling } from './scenarios/scaling.ts'
 import { scrub } from './scenarios/scrub.ts'
 import { slowMember } from './scenarios/slow-member.ts'
@@ -22,4 +23,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, memory, growth, fairness, transactions, changes, live, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, changes, live, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]

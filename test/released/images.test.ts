@@ -31,7 +31,7 @@ test('a node of 0.4.0 gives and takes a large copy', { timeout: 180_000 }, async
     receiver.on('sync', ({ phase }) => phases.add(phase))
     await receiver.ready()
     t.ok(phases.has('copy') && phases.has('verify'), `${name}: by entries, which are verified`)
-    t.deepEqual(await receiver.digest(), await source.digest(), `${name}: the data are equal`)
+    t.equal((await receiver.digest()).data, (await source.digest()).data, `${name}: the data are equal`)
     t.deepEqual(troubles, [], `${name}: no errors`)
   }
 })

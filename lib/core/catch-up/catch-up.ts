@@ -336,6 +336,8 @@ export class CatchUp {
     } else {
       if (image.isUnconfirmed) this.#check.onUnconfirmed(from)
       this.#check.onChunk(from, true)
+      // Only that member has kept the log for it, and a lost session may have made another the source.
+      this.#source = from
       this.#fetchNext = true
     }
     this.onRestored()

@@ -1,5 +1,6 @@
 /** One node of a cluster: what an application would do, and the load that it would have. */
 import { setTimeout as delay } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
 import type * as Library from '../../../index.ts'
 import type { ReplicaDigest, ReplicatorOptions, ReplicatorStats, SyncProgress } from '../../../index.ts'
 import { freshKey, numberedKey, valueOf } from './entries.ts'
@@ -37,6 +38,8 @@ export interface NodeConfig {
   replicator: ReplicatorOptions
   /** Memory is watched from the start. */
   watchMemory?: boolean
+  /** The database is wrapped before it opens. */
+  wrapsFirst?: boolean
   /** The URL of another build's index.js. Default: this tree. */
   library?: string | undefined
 }
@@ -84,7 +87,8 @@ export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods,
 const config = JSON.parse(process.argv[2] as string) as NodeConfig
 const { Replicator } = config.library === undefined ? await import('../../../index.ts') : await import(config.library) as typeof Library
 const footprint = footprintMethods()
-const db = await openLevel(config.location)
+// A node takes no image into a database that was open before it was wrapped.
+const db: Level = config.wrapsFirst === true ? new ClassicLevel(config.location) : await openLevel(config.location)
 if (config.watchMemory === true) footprint.watchMemory()
 
 const begun = performance.now()

@@ -68,6 +68,13 @@ const changing: Target[] = [
   })))
 ]
 
+const replacing: Target[] = [
+  ratio('replacement, until ready / etcd', (find) => find('replacement', 'image', 'readyMs') / find('replacement', 'etcd', 'readyMs'), { atMost: 0.5 }),
+  { name: 'writes pause: a replacement', unit: 'ms', digits: 0, atMost: 1000, compute: (find) => find('replacement', 'image', 'pauseMs') },
+  ratio('replacement, memory / at a tenth of the size', (find) =>
+    find('replacement', 'image', 'newMegabytes') / find('replacement', 'image, a tenth', 'newMegabytes'), { atMost: 1.5 })
+]
+
 const slow: Target[] = slowCases.flatMap(({ name, fault, judged }) => {
   const target = (figure: string, key: string, atMost: number): Target =>
     ({ name: `${name}: ${figure}`, unit: 'ms', digits: 0, atMost, compute: (find) => find('slow-member', name, key) })
@@ -97,4 +104,4 @@ const following: Target[] = [
   ratio('live copies, a write to one range for all / bare', (find) => find('live', 'one range for all: ratio', 'p50Ms'), { atMost: 2.5 })
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...slow, ...following, ...exchanging, ...archiving]
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...exchanging, ...archiving]
