@@ -56,7 +56,7 @@ class Process {
   ): Promise<Awaited<ReturnType<ImageNodeMethods[Name]>>> {
     const [child, id] = [this.#child!, ++this.#calls]
     await this.#up
-    return await new Promise((resolve, reject) => {
+    return await new Promise<never>((resolve, reject) => {
       const onExit = (): void => { reject(new Error('the process has died')) }
       if (child !== this.#child) return onExit()
       child.once('exit', onExit).on('message', function onReply (reply: Reply) {

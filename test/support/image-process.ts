@@ -43,7 +43,7 @@ const calls = fs as unknown as Record<string, (...args: unknown[]) => Promise<un
 for (const name of ['mkdir', 'open', 'writeFile', 'link', 'symlink', 'rename', 'rm']) {
   const original = calls[name]!
   calls[name] = async (...args) => {
-    const path = args.find(arg => typeof arg === 'string' && arg.includes('quorum-level.images/')) as string | undefined
+    const path = args.find(arg => typeof arg === 'string' && arg.includes('quorum-level-images/')) as string | undefined
     if (path === undefined) return await original(...args)
     const label = `${name} ${basename(path).replace(/^[\da-f-]{36}$/, 'directory').replace(/\d+/, 'N')}`
     if (name === 'link' && compacts) {

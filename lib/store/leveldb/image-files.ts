@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { removeIfEmpty, unless } from '../system-files.ts'
 
 /** Beside LevelDB's files, and not in the node's directory, which may be another file system. */
-const DIRECTORY = 'quorum-level.images'
+const DIRECTORY = 'quorum-level-images'
 const NUMBERED = /^(?:MANIFEST-(\d+)|(\d+)\.(?:log|ldb|sst|dbtmp))$/
 
 /** Makes an empty directory for one image of the database in `location`. */

@@ -44,7 +44,7 @@ async function filled (t: Test): Promise<TestCluster> {
 function before (t: Test, name: 'rename' | 'link' | 'open', hook: (path: string) => unknown): () => void {
   const original = fs[name] as (...args: unknown[]) => Promise<never>
   const mocked = mock.method(fs, name, async (...args: unknown[]) => {
-    const path = args.map(String).find(arg => arg.includes('quorum-level.images'))
+    const path = args.map(String).find(arg => arg.includes('quorum-level-images'))
     if (path !== undefined) await hook(path)
     return await original(...args)
   })
@@ -69,7 +69,7 @@ async function isEqual (one: Pick<TestNode, 'replicator'>, other: TestNode): Pro
 }
 
 function hasLeftovers (nodes: readonly TestNode[]): boolean {
-  return nodes.some(({ directory }) => existsSync(join(directory!, 'quorum-level.images')))
+  return nodes.some(({ directory }) => existsSync(join(directory!, 'quorum-level-images')))
 }
 
 test('a new member gets an image, shows its progress, and is confirmed later', { timeout }, async t => {
@@ -131,7 +131,7 @@ test('where an image is not safe, the copy goes by entries', { timeout }, async 
       await Reflect.apply(Reflect.get(ClassicLevel.prototype, '_batch'), this, args)
     }
   }
-  await observe('a subclass that sees the writes', new Counting(join(root, 'subclass')))
+  await observe('a subclass that sees the writes', new Counting(join(root, 'subclass')) as unknown as ClassicLevel)
   const restore = before(t, 'link', () => { throw Object.assign(new Error('no links'), { code: 'EPERM' }) })
   await observe('a source without hard links', new ClassicLevel(join(root, 'links')))
   restore()
