@@ -165,7 +165,7 @@ test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothin
   const steps = await transfer(member, 'receiver', null)
   t.ok(steps.receiver.includes('switched #1') && steps.source.includes('link N.link #2'), 'an image was installed')
   const isSampled = sampler(0.2)
-  for (const side of ['receiver', 'source'] as const) {
+  for (const side of ['source', 'receiver'] as const) {
     for (const step of steps[side]) {
       for (const kind of step.startsWith('rm ') ? ['kill'] as const : ['kill', 'full'] as const) {
         if (isSampled()) await transfer(random.chance(0.7) ? member : observer, side, { step, kind })

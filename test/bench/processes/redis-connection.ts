@@ -26,7 +26,8 @@ export class RedisConnection {
   /** Sends SET or MSET and both waits in one pipeline. Resolves when all three nodes have synced it. */
   async write (command: readonly string[]): Promise<void> {
     const reply = await this.#request(encode(command) + waits, 5)
-    if (reply !== synced) throw new Error(`Redis has not synced a write on three nodes: it answered "${reply}", not "${synced}"`)
+    // A third replica, as in a replacement, may answer too.
+    if (reply.replaceAll(':3', ':2') !== synced) throw new Error(`Redis has not synced a write on three nodes: it answered "${reply}", not "${synced}"`)
   }
 
   async count (): Promise<number> {
