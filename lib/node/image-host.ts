@@ -23,7 +23,7 @@ export interface Images {
   /** Carries out the effect `image`. */
   take (from: MemberId, applied: number): void
   /** Throws a WireError if the body is invalid. */
-  onMessage (from: MemberId, body: Uint8Array): void
+  onMessage (from: MemberId, start: number, body: Uint8Array): void
   /** Call it after each step of the core. */
   observe (): void
   /** Resolves when no transfer uses the store or has files any more. */

@@ -151,7 +151,7 @@ export class Node {
           if (input.type === 'up') this.scrubber.notices?.onUp(input.peer)
         },
         onScrub: (from, message) => { this.scrubber.onMessage(from, message) },
-        onImage: (from, body) => { this.images?.onMessage(from, body) },
+        onImage: (from, start, body) => { this.images?.onMessage(from, start, body) },
         onOutput: () => {
           this.#steps.scheduleTurn()
         },

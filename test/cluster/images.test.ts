@@ -123,7 +123,10 @@ test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothin
     const name = `${receiver === member ? 'member' : 'observer'}, ${side}: ${fault?.kind ?? 'no fault'} at ${fault?.step ?? 'all'}`
     // Until the logs have lost what the receiver lacks.
     for (let i = 0; i < 8; i++) await write(100)
-    await delay(1000)
+    await eventually(async () => {
+      await write(5)
+      return Math.max(...await Promise.all(sources.map(node => node.call('logBytes')))) < 600_000
+    }, 90_000)
     for (const node of sources) await node.call('arm', side === 'source' ? fault : null, isCompacting)
     const all = [...sources, receiver]
     for (const node of all) node.deaths = 0

@@ -77,6 +77,7 @@ const methods = {
   },
   write: (entries: Array<[string, string]>) => db.batch(entries.map(([key, value]) => ({ type: 'put', key, value }))),
   hasAll: async (keys: string[]) => (await db.hasMany(keys)).every(Boolean),
+  logBytes: () => replicator.stats().logBytes,
   digest: () => replicator.digest(),
   close: () => db.close()
 }

@@ -242,7 +242,7 @@ export class Links implements NetworkHandler {
       for (const message of messages) {
         if (message.type !== 'image') continue
         link.knowsImages = true
-        this.#events.onImage?.(session.peer.id, message.body)
+        this.#events.onImage?.(session.peer.id, session.peer.start, message.body)
       }
     } catch (error) {
       if (!(error instanceof WireError)) throw error

@@ -27,7 +27,7 @@ export interface LinkEvents {
   onInput (input: Input): void
   onScrub? (from: MemberId, message: ScrubMessage): void
   /** Throws a WireError if the body is invalid. */
-  onImage? (from: MemberId, body: Uint8Array): void
+  onImage? (from: MemberId, start: number, body: Uint8Array): void
   /** Something waits for the end of the turn. */
   onOutput (): void
   onConnect (address: Address): void

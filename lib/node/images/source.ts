@@ -20,6 +20,8 @@ const IDLE_MS = 60_000
 interface Transfer {
   /** The newest request, until it is taken up. */
   request: Request | null
+  /** The start of the receiver that has sent it. A later start knows nothing of this transfer. */
+  start: number
   image: LinkedImage | null
   /** That of the request which has opened the image. */
   id: number
@@ -37,12 +39,13 @@ export class ImageSource {
     this.#context = context
   }
 
-  onRequest (peer: MemberId, request: Request): void {
+  onRequest (peer: MemberId, start: number, request: Request): void {
     const known = this.#transfers.get(peer)
     if (known !== undefined) {
       known.request = request
+      known.start = start
     } else if (request.type === 'open' && this.#transfers.size < RECEIVERS_MAX) {
-      const transfer = { request, image: null, id: 0, bytes: 0, applied: Infinity }
+      const transfer = { request, start, image: null, id: 0, bytes: 0, applied: Infinity }
       this.#transfers.set(peer, transfer)
       this.#context.track(this.#serve(peer, transfer))
     } else if ('id' in request) {
@@ -53,10 +56,13 @@ export class ImageSource {
   /** Handles the requests of one receiver in turn, across its sessions. */
   async #serve (peer: MemberId, transfer: Transfer): Promise<void> {
     const context = this.#context
-    const isDue = (): boolean => transfer.request !== null || this.#isLogTooLong(transfer)
+    const core = context.core()
+    const isOver = (): boolean => this.#isLogTooLong(transfer) || (core.isUp(peer) && !core.isUp(peer, transfer.start))
+    const isDue = (): boolean => transfer.request !== null || isOver()
     try {
-      while (await context.changed.until(isDue, { timeoutMs: IDLE_MS }) && !this.#isLogTooLong(transfer)) {
-        const request = transfer.request as Request
+      while (await context.changed.until(isDue, { timeoutMs: IDLE_MS }) && !isOver()) {
+        const { request } = transfer
+        if (request === null) continue
         transfer.request = null
         if (request.type === 'keep') {
           this.#pin(transfer, Math.max(transfer.applied, request.applied))

@@ -59,12 +59,12 @@ export class ImageTransfers implements Images {
 
   take (from: MemberId, applied: number): void { this.#receiver.take(from, applied) }
 
-  onMessage (from: MemberId, body: Uint8Array): void {
+  onMessage (from: MemberId, start: number, body: Uint8Array): void {
     const message = decode(body)
     if (this.#ended.signal.aborted) return
     if (message.type === 'offer' || message.type === 'bytes' || message.type === 'refused') {
       this.#receiver.onAnswer(from, message)
-    } else if (this.gives) this.#source.onRequest(from, message)
+    } else if (this.gives) this.#source.onRequest(from, start, message)
     this.#context.changed.check()
   }
 
