@@ -207,7 +207,7 @@ test('a damaged table stops its source, and one that is damaged on its way is no
   await eventually(() => !hasLeftovers([...nodes, d, e]))
 })
 
-test('a MANIFEST of several blocks is read as it was written, also by LevelDB', async t => {
+test('a MANIFEST of several blocks is read as it was written, also by LevelDB', { timeout }, async t => {
   const directory = await tempDirectory(t)
   const key = (i: number): Uint8Array => new TextEncoder().encode(`${String(i).padStart(200, '0')}\x01\0\0\0\0\0\0\0`)
   const tables = Array.from({ length: 300 }, (_, i) => ({ level: 6, size: 2 ** 33 + i, bounds: [key(2 * i), key(2 * i + 1)] as const }))
@@ -226,7 +226,7 @@ test('a MANIFEST of several blocks is read as it was written, also by LevelDB', 
   t.equal(readdirSync(directory).filter(name => name.endsWith('.ldb')).length, 300)
 })
 
-test('an offer with an impossible table is refused', async t => {
+test('an offer with an impossible table is refused', { timeout }, async t => {
   const table = { level: 0, size: 48, bounds: [new Uint8Array(8), new Uint8Array(8)] as const }
   const codeOf = (change: object): Promise<string> => errorCode(() => decode(
     encode({ type: 'offer', id: 1, isUnconfirmed: false, layout: { sequence: 1, tables: [{ ...table, ...change }] } })
