@@ -73,9 +73,9 @@ async function foundAndFill (cluster: Cluster, filler: Filler): Promise<Trio> {
   return [a, b, c]
 }
 
-test('catch-up: a node behind the beginning of the log gets a copy', { timeout }, async function (t) {
+test('catch-up: a node behind the beginning of the log gets a copy by entries', { timeout }, async function (t) {
   t.comment(`TEST_SEED=${seed}`)
-  const cluster = await startCluster(t, { replicator: { ...replicator, logBytesMax: 256 * 1024 } })
+  const cluster = await startCluster(t, { replicator: { ...replicator, logBytesMax: 256 * 1024, snapshotTransfer: 'entries' } })
   const filler = new Filler()
   const [a, b, c] = await foundAndFill(cluster, filler)
   const load = new Load([a, b], { random: new Random(seed), clientsPerNode: 1, keys })

@@ -15,7 +15,7 @@ import type { Fault, ImageNodeConfig, ImageNodeMethods } from '../support/image-
 import { sampler } from '../support/tier.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 
-const SEED = Number(process.env.SEED ?? 1)
+const SEED = Number(process.env.TEST_SEED ?? 1)
 const KEYS = 7000
 const host = '127.0.0.1'
 

@@ -5,7 +5,13 @@ import { ByteReader, ByteWriter, readList } from '../../wire/bytes.ts'
 export type Request =
   /** Asks for an image at `applied` or later. `id` names it from now on. */
   | { readonly type: 'open', readonly id: number, readonly applied: number }
-  | { readonly type: 'read', readonly id: number, readonly image: number, readonly table: number, readonly offset: number }
+  | {
+    readonly type: 'read'
+    readonly id: number
+    readonly image: number
+    readonly table: number
+    readonly offset: number
+  }
   /** The tables have arrived, and the receiver still needs the log after `applied`. */
   | { readonly type: 'keep', readonly applied: number }
   | { readonly type: 'close' }
@@ -56,7 +62,9 @@ function readMessage (reader: ByteReader): Request | Answer {
     case codes.open:
       return { type: 'open', id: reader.varint(), applied: reader.varint() }
     case codes.read:
-      return { type: 'read', id: reader.varint(), image: reader.varint(), table: reader.varint(), offset: reader.varint() }
+      return {
+        type: 'read', id: reader.varint(), image: reader.varint(), table: reader.varint(), offset: reader.varint()
+      }
     case codes.keep:
       return { type: 'keep', applied: reader.varint() }
     case codes.close:

@@ -89,9 +89,9 @@ export class ImageSource {
       const answer = await (request.type === 'open' ? this.#open(transfer, request) : this.#read(transfer, request))
       return this.#isTrusted ? answer : null
     } catch (error) {
-      if (error instanceof Damage) host.fail(corruptionError(error))
       // LevelDB maps its tables into memory, so one that the disk cannot read would kill the process.
-      else if (request.type === 'read' && isUnreadable(error)) host.fail(storeError('A table could not be read', error))
+      if (request.type === 'read' && isUnreadable(error)) host.fail(storeError('A table could not be read', error))
+      else if (error instanceof Damage) host.fail(corruptionError(error))
       else this.#context.warn('This node gives its data entry by entry, because it could not give an image', error)
       return null
     }
