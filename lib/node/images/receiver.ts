@@ -1,9 +1,8 @@
-import fs from 'node:fs/promises'
 import { sleep } from '../../base/wait.ts'
 import type { Input } from '../../core/model/effects.ts'
 import type { MemberId } from '../../core/model/entry.ts'
-import { bytesOf } from '../../store/leveldb/linked-image.ts'
 import type { ImageLayout } from '../../store/leveldb/manifest-writer.ts'
+import { bytesOf } from '../../store/leveldb/manifest-writer.ts'
 import { StagedImage } from '../../store/leveldb/staged-image.ts'
 import { storeError } from '../../store/store-error.ts'
 import type { ImageContext } from './context.ts'
@@ -11,8 +10,6 @@ import type { Answer, Request } from './messages.ts'
 
 /** A node that is not ready after so many images takes entries, with which it follows the log as it goes. */
 const ATTEMPTS_MAX = 3
-/** An image must leave this much of the disk free, for the node's own writes and LevelDB's compactions. */
-const SPARE_BYTES = 128 * 1024 * 1024
 const ANSWER_MS = 120_000
 /** A lost source is awaited for this many failure timeouts. */
 const RECONNECT_TIMEOUTS = 3
@@ -73,9 +70,6 @@ export class ImageReceiver {
     const offer = await this.#ask(source, { type: 'open', applied })
     if (offer?.type !== 'offer') return null
     this.#attempts++
-    const [{ bavail, bsize }, bytes] = [await fs.statfs(database.location), bytesOf(offer.layout.tables)]
-    if (bavail * bsize < bytes + SPARE_BYTES) throw new Error(`the disk has no room for ${bytes} more bytes`)
-
     const staged = await StagedImage.create(database.location, database.Store, offer.layout)
     try {
       await this.#download(source, offer.id, offer.layout, staged)

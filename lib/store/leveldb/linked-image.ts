@@ -8,6 +8,7 @@ import { highestNumber, makeImageDirectory, removeImageDirectory } from './image
 import type { Table } from './manifest.ts'
 import { Manifest } from './manifest.ts'
 import type { ImageLayout } from './manifest-writer.ts'
+import { bytesOf } from './manifest-writer.ts'
 import { checkTable } from './table.ts'
 
 /** A flush nearly always rotates the write-ahead log, and each attempt to link keeps the links of those before. */
@@ -103,8 +104,4 @@ export class LinkedImage implements ImageLayout {
   }
 
   #pathOf (number: number): string { return join(this.#directory, `${number}.link`) }
-}
-
-export function bytesOf (tables: ImageLayout['tables']): number {
-  return tables.reduce((bytes, { size }) => bytes + size, 0)
 }

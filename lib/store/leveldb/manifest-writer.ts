@@ -18,6 +18,10 @@ export interface ImageLayout {
   readonly sequence: number
 }
 
+export function bytesOf (tables: ImageLayout['tables']): number {
+  return tables.reduce((bytes, { size }) => bytes + size, 0)
+}
+
 /**
  * The MANIFEST of a database whose tables are numbered from `first` on. It declares all write-ahead logs with lower
  * numbers obsolete.

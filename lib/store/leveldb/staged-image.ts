@@ -11,7 +11,7 @@ import { nameOf } from './checker.ts'
 import { highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests } from './image-files.ts'
 import { Manifest } from './manifest.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
-import { manifestOf } from './manifest-writer.ts'
+import { bytesOf, manifestOf } from './manifest-writer.ts'
 import { checkTable } from './table.ts'
 
 type Entries = ReadonlyArray<readonly [key: Uint8Array, value: Uint8Array]>
@@ -19,6 +19,9 @@ type Database = AbstractLevel<Uint8Array, Uint8Array, Uint8Array>
 
 /** classic-level's class. */
 export type LevelDbClass = new (location: string, options: object) => Database
+
+/** An image must leave this much of the disk free, for the node's own writes and LevelDB's compactions. */
+const SPARE_BYTES = 128 * 1024 * 1024
 
 /** The records that belong to one node: all of the reserved space but the data, and the expiry index made of them. */
 const LOCAL: readonly ByteRange[] =
@@ -38,8 +41,10 @@ export class StagedImage {
   #db: Database | null = null
   #hasMovedFiles = false
 
-  /** `location`: that of the store. */
+  /** `location`: that of the store. Rejects if its disk has no room for the image. */
   static async create (location: string, Store: LevelDbClass, layout: ImageLayout): Promise<StagedImage> {
+    const [{ bavail, bsize }, bytes] = [await fs.statfs(location), bytesOf(layout.tables)]
+    if (bavail * bsize < bytes + SPARE_BYTES) throw new Error(`the disk has no room for ${bytes} more bytes`)
     return new StagedImage(location, await makeImageDirectory(location), Store, layout)
   }
 
