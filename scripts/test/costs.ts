@@ -11,7 +11,6 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/catch-up': 60,
   'cluster/disks': 120,
   'cluster/faults': 60,
-  'cluster/images': 45,
   'cluster/kills': 60,
   'cluster/leaks': 100,
   'cluster/membership': 100,
