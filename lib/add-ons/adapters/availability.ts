@@ -1,8 +1,6 @@
-import type { Replicator, ReplicatorStats } from '../../../index.ts'
 import type { Environment } from '../../base/env.ts'
-import { realEnvironment } from '../../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
-import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { Handle, Outage } from '../handle/index.ts'
 
 /** The default of `failFastAfterMs` for rate limits, and the lowest default for the other stores. */
 export const FAIL_FAST_AFTER_MS = 2000
@@ -11,23 +9,21 @@ export const FAIL_FAST_AFTER_MS = 2000
 const OUTAGE_READ_MS = 1000
 
 /**
- * Keeps the requests of an application from waiting for a node that is known to be away. An *outage* is a status of
- * `notready` that has lasted `failFastAfterMs`. A failover is none, because a member stays `ready` during it.
+ * Keeps the requests of an application from waiting for a cluster that is known to be away. Only an outage that has
+ * lasted `failFastAfterMs` counts here.
  */
 export class Availability {
-  readonly #replicator: Replicator<any>
+  readonly #handle: Handle
   readonly #failFastAfterMs: number
   readonly #env: Environment
   readonly #readsLocally: boolean
 
   /** Without `failFastAfterMs`, a restart that a write would wait out is no outage. `timeoutMs`: the store's own. */
-  constructor (replicator: Replicator<any>, failFastAfterMs: number | undefined, timeoutMs = 0) {
-    const kernel = kernelOf(replicator)
-    this.#replicator = replicator
-    this.#failFastAfterMs = failFastAfterMs ??
-      Math.max(FAIL_FAST_AFTER_MS, timeoutMs, kernel?.settings.writeTimeoutMs ?? Infinity)
-    this.#env = kernel?.env ?? realEnvironment
-    this.#readsLocally = kernel?.settings.reads === 'local'
+  constructor (handle: Handle, failFastAfterMs: number | undefined, timeoutMs = 0) {
+    this.#handle = handle
+    this.#failFastAfterMs = failFastAfterMs ?? Math.max(FAIL_FAST_AFTER_MS, timeoutMs, handle.writeTimeoutMs)
+    this.#env = handle.env
+    this.#readsLocally = handle.readsLocally
   }
 
   /** Throws in an outage. Call it before a write, or before anything else that needs other nodes. */
@@ -47,33 +43,31 @@ export class Availability {
   /** Throws in an outage in which no transaction can begin: even one that only reads waits for undecided writes. */
   assertTransacts (): void {
     const outage = this.#outage()
-    if (outage !== null && (!outage.readable || outage.end > outage.committed)) throw this.#errorOf(outage)
+    if (outage !== null && !outage.canTransact) throw this.#errorOf(outage)
   }
 
-  /** Throws in an outage in which the node cannot read, and returns whether there is one in which it can. */
-  assertReadable (): boolean {
+  /** Throws in an outage in which the node cannot read, and returns one in which it can. */
+  assertReadable (): Outage | null {
     const outage = this.#readsLocally ? null : this.#outage()
-    if (outage?.readable === false) throw this.#errorOf(outage)
-    return outage !== null
+    if (outage?.canRead === false) throw this.#errorOf(outage)
+    return outage
   }
 
   /** Runs a read outside a transaction. Whether its key has an undecided write shows only in that the read waits. */
   async read<Result> (read: () => Promise<Result>): Promise<Result> {
-    if (!this.assertReadable()) return await read()
+    const outage = this.assertReadable()
+    if (outage === null) return await read()
     return await new Promise((resolve, reject) => {
-      const timer = this.#env.setTimer(() => { reject(this.#errorOf(this.#replicator.stats())) }, OUTAGE_READ_MS)
+      const timer = this.#env.setTimer(() => { reject(this.#errorOf(this.#outage() ?? outage)) }, OUTAGE_READ_MS)
       read().finally(() => { timer.cancel() }).then(resolve, reject)
     })
   }
 
-  #outage (): ReplicatorStats | null {
-    if (this.#replicator.status !== 'notready') return null
-    const stats = this.#replicator.stats()
-    return this.#env.wall() - stats.statusSince >= this.#failFastAfterMs ? stats : null
-  }
+  #outage (): Outage | null { return this.#handle.outage(this.#failFastAfterMs) }
 
-  #errorOf ({ statusSince, waitingFor }: ReplicatorStats): ReplicatorError {
-    const message = `This node has not been ready for ${secondsOf(this.#env.wall() - statusSince)}: ${waitingFor}`
+  #errorOf ({ ms, waitingFor }: Outage): ReplicatorError {
+    const what = this.#handle.isClient ? 'This client has reached no node' : 'This node has not been ready'
+    const message = `${what} for ${secondsOf(ms)}: ${waitingFor}`
     return new ReplicatorError(codes.unreachable, message, { outcome: 'aborted' })
   }
 }

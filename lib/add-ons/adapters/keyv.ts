@@ -1,8 +1,7 @@
 import { EventEmitter } from 'events'
-import type { Replicator } from '../../../index.ts'
 import { optional, optionsOf } from '../../base/options.ts'
 import { Namespace } from './keyv-namespace.ts'
-import type { StoreOptions } from './table.ts'
+import type { Backend, StoreOptions } from './table.ts'
 import { failFastAfterMs, Table, tableName, toTtl } from './table.ts'
 import { inOrder } from './write-order.ts'
 
@@ -20,7 +19,7 @@ export class KeyvStore extends EventEmitter {
   readonly #table: Table
   readonly #namespace = new Namespace()
 
-  constructor (replicator: Replicator<any>, options: KeyvStoreOptions = {}) {
+  constructor (replicator: Backend, options: KeyvStoreOptions = {}) {
     super()
     this.#table = new Table(replicator, readOptions(options))
   }

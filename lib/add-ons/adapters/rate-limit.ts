@@ -1,11 +1,10 @@
-import type { Replicator } from '../../../index.ts'
 import { optional, optionsOf } from '../../base/options.ts'
 import { FAIL_FAST_AFTER_MS } from './availability.ts'
 import type { Count } from './counters.ts'
 import { Counters } from './counters.ts'
 import type { FastifyStoreClass } from './fastify-rate-limit.ts'
 import { fastifyStoreOf } from './fastify-rate-limit.ts'
-import type { StoreOptions } from './table.ts'
+import type { Backend, StoreOptions } from './table.ts'
 import { duration, failFastAfterMs, Table, tableName } from './table.ts'
 
 export type { FastifyStoreClass }
@@ -33,7 +32,7 @@ const readOptions = optionsOf<RateLimitStoreOptions>()({
  *
  * @example await fastify.register(rateLimit, { max: 100, store: fastifyStore(replicator) })
  */
-export function fastifyStore (replicator: Replicator<any>, options: RateLimitStoreOptions = {}): FastifyStoreClass {
+export function fastifyStore (replicator: Backend, options: RateLimitStoreOptions = {}): FastifyStoreClass {
   return fastifyStoreOf(new Counters(new Table(replicator, readOptions(options))))
 }
 
@@ -49,7 +48,7 @@ export class RateLimitStore {
   readonly #counters: Counters
   #windowMs: number | undefined
 
-  constructor (replicator: Replicator<any>, options: RateLimitStoreOptions = {}) {
+  constructor (replicator: Backend, options: RateLimitStoreOptions = {}) {
     const settings = readOptions(options)
     this.#table = new Table(replicator, settings)
     this.#counters = new Counters(this.#table)

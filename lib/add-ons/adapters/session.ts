@@ -1,7 +1,7 @@
 import { EventEmitter } from 'events'
-import type { AnyLevel, Replicator, Transaction } from '../../../index.ts'
+import type { AnyLevel, Transaction } from '../../../index.ts'
 import { number, optional, optionsOf, unchecked } from '../../base/options.ts'
-import type { StoreOptions } from './table.ts'
+import type { Backend, StoreOptions } from './table.ts'
 import { duration, failFastAfterMs, Table, tableName, toTtl } from './table.ts'
 
 export interface SessionStoreOptions extends StoreOptions {
@@ -41,7 +41,7 @@ const readOptions = optionsOf<SessionStoreOptions>()({
 
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
-  readonly #replicator: Replicator<any>
+  readonly #replicator: Backend
   readonly #table: Table
   readonly #express: ExpressMethods | undefined
   readonly #ttlMs: number
@@ -50,7 +50,7 @@ export class SessionStore extends EventEmitter {
   /** The cookie with which each session object of express-session was loaded. */
   readonly #loaded = new WeakMap<object, Stored>()
 
-  constructor (replicator: Replicator<any>, options: SessionStoreOptions = {}) {
+  constructor (replicator: Backend, options: SessionStoreOptions = {}) {
     super()
     const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
     this.#table = new Table(replicator, settings)
@@ -59,7 +59,7 @@ export class SessionStore extends EventEmitter {
     this.#express = session?.Store?.prototype
     this.#ttlMs = ttlMs
     this.#touchAfterMs = touchAfterMs
-    this.#isObserver = replicator.stats().role === 'observer'
+    this.#isObserver = this.#table.handle.isObserver
     // express-session assigns this when it is set up: a missing option throws then, not at some later request.
     Object.defineProperty(this, 'generate', {
       configurable: true,

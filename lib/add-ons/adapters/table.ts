@@ -3,17 +3,22 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, number, optional } from '../../base/options.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
+import type { Handle } from '../handle/index.ts'
+import { handleOf } from '../handle/index.ts'
 import { Availability } from './availability.ts'
 
 /** The longest TTL that a put takes. */
 const TTL_MS_MAX = 2 ** 48
 
+/** What a store runs on: a replicator, or a client that `connect()` has returned. */
+export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
+
 /** The options that all stores take. */
 export interface StoreOptions {
   /**
-   * Once the node has been `notready` for this many milliseconds, the store rejects at once what the node cannot serve.
-   * `Infinity`: each call waits for its timeout. Default: 2,000 for rate limits; for sessions and Keyv, as long as a
-   * write waits.
+   * Once the node has been `notready` for this many milliseconds, or the client has reached no node, the store rejects
+   * at once what cannot be served. `Infinity`: each call waits for its timeout. Default: 2,000 for rate limits; for
+   * sessions and Keyv, as long as a write waits.
    */
   failFastAfterMs?: number | undefined
 }
@@ -34,27 +39,29 @@ export const duration = optional(number({ min: 1 }))
 /** The sublevel in which an adapter keeps its strings. */
 export class Table {
   readonly availability: Availability
-  readonly #replicator: Replicator<any>
+  readonly handle: Handle
+  readonly #replicator: Backend
   readonly #name: string
   readonly #timeoutMs: number | undefined
 
-  constructor (replicator: Replicator<any>, { name, failFastAfterMs, timeoutMs }: TableSettings) {
+  constructor (replicator: Backend, { name, failFastAfterMs, timeoutMs }: TableSettings) {
     if (typeof replicator?.transaction !== 'function') {
-      throw new TypeError("The first argument 'replicator' must be what Replicator() returns")
+      throw new TypeError("The first argument 'replicator' must be what Replicator() or connect() returns")
     }
-    this.availability = new Availability(replicator, failFastAfterMs, timeoutMs)
+    this.handle = handleOf(replicator)
+    this.availability = new Availability(this.handle, failFastAfterMs, timeoutMs)
     this.#replicator = replicator
     this.#name = name
     this.#timeoutMs = timeoutMs
   }
 
   get db (): OwnSublevel<string> {
-    return ownSublevel(this.#replicator.db, this.#name, 'utf8')
+    return ownSublevel(this.handle.db, this.#name, 'utf8')
   }
 
   /** A second sublevel. No adapter's own name has a `~`. */
   beside (suffix: string): OwnSublevel<string> {
-    return ownSublevel(this.#replicator.db, `${this.#name}~${suffix}`, 'utf8')
+    return ownSublevel(this.handle.db, `${this.#name}~${suffix}`, 'utf8')
   }
 
   /** A transaction that may only read. Before it writes, `fn` checks with `availability.laterAssertReady()`. */
@@ -82,7 +89,7 @@ export class Table {
 
   /** `what` is a promise of the adapter that only a cluster can keep. */
   assertStrong (what: string): void {
-    if (this.#replicator.stats().consistency !== 'eventual') return
+    if (!this.handle.isEventual) return
     const message = `With eventual consistency each node decides alone, so ${what}: say consistency: 'strong'`
     throw new ReplicatorError(codes.notSupported, message)
   }

@@ -1,8 +1,9 @@
 import type { ServerResponse } from 'node:http'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
+import { handleOf } from '../handle/index.ts'
 import type { Source } from './events.ts'
 import { encodeEvent } from './events.ts'
 import { FanOut } from './fan-out.ts'
@@ -85,13 +86,13 @@ class LiveStreams {
   #isClosed = false
 
   constructor (source: Source, options: LiveOptions) {
-    if (typeof source?.changes !== 'function') throw new TypeError('The first argument must be a replicator')
+    if (typeof source?.changes !== 'function') throw new TypeError('The first argument must be a replicator or a client')
     this.#settings = readOptions(options ?? {})
     this.#source = source
     this.#positions = new Positions(this.#settings.secret)
     this.#fanOut = new FanOut(source, this.#positions)
     const { devices, mutatorTimeoutMs, onError } = this.#settings
-    if (devices !== undefined && isEventual(source)) {
+    if (devices !== undefined && handleOf(source).isEventual) {
       throw new ReplicatorError(
         codes.notSupported,
         "With eventual consistency each node decides alone, so a mutation could be applied twice: omit 'devices'"
@@ -219,13 +220,10 @@ class LiveStreams {
   }
 
   #report (error: unknown): void {
-    const isClosed = this.#source.status === 'closed' || (error as { code?: unknown }).code === codes.closed
-    if (!isClosed && !isReadTimeout(error)) this.#settings.onError(error as Error)
+    const handle = handleOf(this.#source)
+    const isClosed = handle.isClosed || (error as { code?: unknown }).code === codes.closed
+    if (!isClosed && !handle.isAway(error)) this.#settings.onError(error as Error)
   }
-}
-
-function isEventual (source: Source & { stats?: () => { consistency?: string } }): boolean {
-  return source.stats?.().consistency === 'eventual'
 }
 
 export type { LiveStreams }

@@ -2,14 +2,14 @@ import { asyncDispose } from '../../base/async-dispose.ts'
 import { abortError } from '../../base/abort-error.ts'
 import { captureContext } from '../../base/context.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { optionsOf, signal, unchecked } from '../../base/options.ts'
+import { oneOf, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
 import { abortable, onAbort, retry } from '../../base/wait.ts'
-import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { handleOf } from '../handle/index.ts'
 import { assertName } from './name.ts'
-import type { Replicated } from './place.ts'
+import type { Lockable, Replicated } from './place.ts'
 import { isClosed, isGone, isLeaving, pauseOf, Place } from './place.ts'
 
-export type { Replicated }
+export type { Lockable, Replicated }
 
 export interface LockOptions {
   /** Ends the waiting with LEVEL_ABORTED. */
@@ -21,6 +21,17 @@ export interface LockOptions {
   queue?: boolean | undefined
 }
 
+export interface RunOnOneOptions extends LockOptions {
+  /**
+   * How the call ends when the replicator or client is closed: it resolves with `undefined`, or rejects with
+   * LEVEL_REPLICATOR_CLOSED. A call that is made after the close always rejects.
+   *
+   * @defaultValue 'reject' for a replicator, 'resolve' for a client
+   */
+  onClose?: 'resolve' | 'reject' | undefined
+}
+
+const readOnClose = optional(oneOf('resolve', 'reject'))
 const readOptions = optionsOf<LockOptions>('any argument')({ signal, queue: unchecked })
 
 /** A lock that is held. No other caller holds it before `signal` aborts. */
@@ -30,14 +41,14 @@ export class Lock {
   readonly token: number
   /** Aborts when the lock is released, or may be lost: in time, as long as this process runs on time. */
   readonly signal: AbortSignal
-  readonly #replicator: Replicated
+  readonly #replicator: Lockable
   readonly #place: Place
   readonly #controller = new AbortController()
   /** The listeners of `signal` run in the async context of the holder. */
   readonly #context = captureContext()
 
   /** `owning`: aborts when what this node owns may be gone. */
-  constructor (replicator: Replicated, name: string, place: Place, token: number, owning: AbortSignal) {
+  constructor (replicator: Lockable, name: string, place: Place, token: number, owning: AbortSignal) {
     this.#replicator = replicator
     this.name = name
     this.#place = place
@@ -74,7 +85,7 @@ export class Lock {
 
   #lose (): void {
     if (this.signal.aborted) return
-    this.#end('The lock may be lost: the cluster has not heard of this node for long, or its replicator was closed')
+    this.#end('The lock may be lost: the cluster has not heard of its holder for long, or the database was closed')
     // If this gets through, the next caller need not wait for the end of this node.
     this.#place.leave().catch(() => {})
   }
@@ -84,20 +95,20 @@ export class Lock {
   }
 }
 
-/** For each node: how many of its callers hold or wait for the lock of each name. */
-const linesOf = new WeakMap<Replicated, Map<string, number>>()
+/** For each node or client: how many of its callers hold or wait for the lock of each name. */
+const linesOf = new WeakMap<Lockable, Map<string, number>>()
 
 /**
- * Waits until this node holds the lock of this name, also while the cluster is away. One caller in the cluster holds it
- * at a time, in the order of the calls. `await using` releases it; so does the end of the node.
+ * Waits until this node or client holds the lock of this name, also while the cluster is away. One caller in the cluster holds it
+ * at a time, in the order of the calls. `await using` releases it; so does the end of the node or client.
  */
-export async function acquire (replicator: Replicated, name: string, options: LockOptions = {}): Promise<Lock> {
+export async function acquire (replicator: Lockable, name: string, options: LockOptions = {}): Promise<Lock> {
   return await stand(replicator, name, options, true) as Lock
 }
 
 /** The same, without waiting: null if another caller holds it, or waits for it. */
 export async function tryAcquire (
-  replicator: Replicated,
+  replicator: Lockable,
   name: string,
   options: LockOptions = {}
 ): Promise<Lock | null> {
@@ -111,18 +122,28 @@ export async function tryAcquire (
  * aborts `signal`, too, and keeps the lock until the function has ended, for at most `drainTimeoutMs`.
  */
 export async function runOnOne<Result> (
-  replicator: Replicated,
-  name: string,
-  fn: (signal: AbortSignal, lock: Lock) => Promise<Result>,
-  options: LockOptions = {}
-): Promise<Result> {
-  const { signal } = options
+  replicator: Replicated, name: string, fn: Job<Result>, options?: LockOptions & { onClose?: 'reject' | undefined }
+): Promise<Result>
+export async function runOnOne<Result> (
+  replicator: Lockable, name: string, fn: Job<Result>, options: LockOptions & { onClose: 'reject' }
+): Promise<Result>
+export async function runOnOne<Result> (
+  replicator: Lockable, name: string, fn: Job<Result>, options?: RunOnOneOptions
+): Promise<Result | undefined>
+export async function runOnOne<Result> (
+  replicator: Lockable, name: string, fn: Job<Result>, options: RunOnOneOptions = {}
+): Promise<Result | undefined> {
+  const { signal, onClose, ...others } = options
   if (typeof fn !== 'function') throw new TypeError("The third argument 'fn' must be a function")
-  let asked = options
+  const handle = handleOf(replicator)
+  const ending = readOnClose(onClose, 'onClose') ?? (handle.isClient ? 'resolve' : 'reject')
+  // Otherwise a loop around this call would spin after the close.
+  const resolvesOnClose = ending === 'resolve' && !handle.isClosed
+  let asked = !Object.hasOwn(options, 'onClose') ? options : { ...others, signal }
   const takeTurn = async (): Promise<Turn<Result>> => {
     const lock = await acquire(replicator, name, asked)
     // Others of this node may come to wait before the next turn.
-    asked = { ...options, queue: true }
+    asked = { ...others, signal, queue: true }
     try {
       // The lock stays until the function has ended: no other node may begin before.
       const turn = (closing?: AbortSignal): Promise<Turn<Result>> => runTurn(fn, lock, closing, signal)
@@ -134,18 +155,23 @@ export async function runOnOne<Result> (
     }
   }
   for (;;) {
-    const turn = await retry(takeTurn, { when: isLeaving, pause: pauseOf(replicator) })
+    const turn = await retry(takeTurn, { when: isLeaving, pause: pauseOf(replicator) }).catch((error: unknown) => {
+      if (resolvesOnClose && isClosed(error)) return { isOver: false, error: undefined, result: undefined }
+      throw error
+    })
     if (!turn.isOver && 'result' in turn) return turn.result
     if (!turn.isOver) throw turn.error
     if (signal?.aborted === true) throw abortedError(name, turn.error ?? signal.reason)
   }
 }
 
+type Job<Result> = (signal: AbortSignal, lock: Lock) => Promise<Result>
+
 /** What the function came to. `isOver`: its signal had aborted by then. */
 type Turn<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
 
 async function runTurn<Result> (
-  fn: (signal: AbortSignal, lock: Lock) => Promise<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
+  fn: Job<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
 ): Promise<Turn<Result>> {
   const over = new AbortController()
   const context = captureContext()
@@ -166,20 +192,20 @@ async function runTurn<Result> (
   return { ...ending, isOver }
 }
 
-const passing = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable, codes.conflict, codes.withdrawn])
+const passing = new Set<unknown>([codes.unreachable, codes.conflict, codes.withdrawn])
 
 /** The cluster is away, or was for so long that this node has lost its keys; or many want the lock. */
-function isPassing (error: unknown): boolean {
+function isPassing (replicator: Lockable, error: unknown): boolean {
   const { code } = error as { code?: unknown }
-  return passing.has(code)
+  return passing.has(code) || handleOf(replicator).isAway(error)
 }
 
 /** Retries while the cluster is away, if the caller `waits`. What else `ready()` rejects with, the next try tells. */
 function insist<Result> (
-  replicator: Replicated, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
+  replicator: Lockable, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
 ): Promise<Result> {
   const pause = (): Promise<unknown> => abortable(Promise.allSettled([replicator.ready()]), signal)
-  return retry(attempt, { when: error => waits && isPassing(error), pause, signal })
+  return retry(attempt, { when: error => waits && isPassing(replicator, error), pause, signal })
 }
 
 function abortedError (name: string, cause: unknown): Error {
@@ -187,18 +213,12 @@ function abortedError (name: string, cause: unknown): Error {
 }
 
 async function stand (
-  replicator: Replicated,
+  replicator: Lockable,
   name: string,
   options: LockOptions,
   waits: boolean
 ): Promise<Lock | null> {
-  requireKernel(replicator)
-  if (replicator.stats().consistency === 'eventual') {
-    throw new ReplicatorError(
-      codes.notSupported,
-      "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
-    )
-  }
+  handleOf(replicator).assertLockable()
   const { signal, queue = false } = readOptions(options)
   assertName(name, 'second')
   const lines = linesOf.get(replicator) ?? new Map<string, number>()
@@ -206,8 +226,8 @@ async function stand (
   if (lines.has(name) && !queue) {
     throw new ReplicatorError(
       codes.lockHeld,
-      `This node holds the lock ${JSON.stringify(name)} already, or waits for it, ` +
-        'and might wait for itself: release it first, or say queue: true'
+      `This ${handleOf(replicator).isClient ? 'client' : 'node'} holds the lock ${JSON.stringify(name)} ` +
+        'already, or waits for it, and might wait for itself: release it first, or say queue: true'
     )
   }
   lines.set(name, (lines.get(name) ?? 0) + 1)
@@ -234,16 +254,17 @@ async function stand (
 
 /** 'lost': the place is gone. Null: it would have to wait. */
 async function comeFirst (
-  replicator: Replicated, name: string, place: Place, signal: AbortSignal | undefined, waits: boolean
+  replicator: Lockable, name: string, place: Place, signal: AbortSignal | undefined, waits: boolean
 ): Promise<Lock | 'lost' | null> {
+  const handle = handleOf(replicator)
   const attempt = async (): Promise<Lock | 'lost' | null> => {
     for (;;) {
-      assertPasses(replicator)
+      handle.assertLocksPass()
       const before = await place.before(signal)
       if (before === 'lost') return before
       if (before === 'none') {
         // All earlier holders had gone by this position, and this one has not: the next look shows it.
-        const token = replicator.stats().applied
+        const token = handle.position
         const owning = await place.own(signal)
         const isStill = await place.before(signal) === 'none' && owning?.aborted === false
         if (isStill) return new Lock(replicator, name, place, token, owning)
@@ -260,21 +281,7 @@ async function comeFirst (
   } catch (error) {
     const left = place.leave().catch(() => {})
     // Where the cluster is away, nobody waits for that.
-    if (signal?.aborted !== true && !isPassing(error)) await left
+    if (signal?.aborted !== true && !isPassing(replicator, error)) await left
     throw error
   }
-}
-
-/**
- * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while the
- * cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
- */
-function assertPasses (replicator: Replicated): void {
-  const { lease, members } = replicator.stats()
-  if (lease !== 'free' || members.length < 2 || requireKernel(replicator).settings.minConsensus !== null) return
-  throw new ReplicatorError(
-    codes.notSupported,
-    'Without minConsensus, this cluster waits for all of its members, ' +
-      'and the lock of a dead one would never pass on: set minConsensus to less than all others'
-  )
 }

@@ -1,8 +1,9 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { hiddenKey, hiddenRange } from '../../replicator/kernel/hidden.ts'
-import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
+import type { Handle } from '../handle/index.ts'
+import { handleOf } from '../handle/index.ts'
 
 type News = { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
 
@@ -25,12 +26,12 @@ export interface Line {
 /** Below level 3: the sublevel `locks`. */
 export class OldLine implements Line {
   readonly isHidden = false
-  readonly #replicator: Watched
+  readonly #replicator: Pick<Watched, 'changes'>
   readonly #db: OwnSublevel<string>
 
-  constructor (replicator: Watched) {
+  constructor (replicator: Pick<Watched, 'changes'>) {
     this.#replicator = replicator
-    this.#db = ownSublevel(replicator.db, 'locks', 'utf8')
+    this.#db = ownSublevel(handleOf(replicator).db, 'locks', 'utf8')
   }
 
   async last (tx: any, gte: string, lt: string): Promise<string> {
@@ -56,27 +57,27 @@ const EMPTY = new Uint8Array(0)
 /** From level 3 on. */
 export class HiddenLine implements Line {
   readonly isHidden = true
-  readonly #kernel: Kernel
+  readonly #handle: Handle
 
-  constructor (kernel: Kernel) {
-    this.#kernel = kernel
+  constructor (handle: Handle) {
+    this.#handle = handle
   }
 
   async last (tx: any, gte: string, lt: string): Promise<string> {
-    const last = await this.#kernel.hidden.lastIn(tx, [keyOf(gte), keyOf(lt)], ALL)
+    const last = await this.#handle.hidden.lastIn(tx, [keyOf(gte), keyOf(lt)], ALL)
     return new TextDecoder().decode(last?.subarray(ALL[0].length))
   }
 
   async has (tx: any, key: string): Promise<boolean> { return await this.last(tx, key, `${key}\0`) !== '' }
 
   put (tx: any, key: string): void {
-    this.#kernel.hidden.writeIn(tx, { type: 'put', key: keyOf(key), value: EMPTY, lasts: 'owned' })
+    this.#handle.hidden.writeIn(tx, { type: 'put', key: keyOf(key), value: EMPTY, lasts: 'owned' })
   }
 
-  async del (key: string): Promise<void> { await this.#kernel.hidden.write([{ type: 'del', key: keyOf(key) }]) }
+  async del (key: string): Promise<void> { await this.#handle.hidden.write([{ type: 'del', key: keyOf(key) }]) }
 
   changes (key: string, signal: AbortSignal): AsyncIterable<News> {
-    return this.#kernel.follow([keyOf(key), keyOf(`${key}\0`)], signal)
+    return this.#handle.follow([keyOf(key), keyOf(`${key}\0`)], signal)
   }
 }
 

@@ -3,8 +3,8 @@ import { captureContext } from '../../base/context.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
 import { abortable, backoff, nextTurnOf, retry, withSignal } from '../../base/wait.ts'
-import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
+import { handleOf } from '../handle/index.ts'
 import { Arrivals } from './arrivals.ts'
 import type { Line, Watched } from './line.ts'
 import { HiddenLine, OldLine } from './line.ts'
@@ -26,6 +26,9 @@ export interface Replicated extends Watched {
   transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
 }
 
+/** What takes a lock: a replicator, or a client that `connect()` has returned. */
+export type Lockable = Omit<Replicated, 'db' | 'on' | 'off' | 'stats'>
+
 /** A place, which need not be this node's. */
 export interface Spot {
   readonly line: Line
@@ -39,7 +42,7 @@ export interface Spot {
 export class Place implements Spot {
   readonly key: string
   readonly line: Line
-  readonly #replicator: Replicated
+  readonly #replicator: Lockable
   readonly #name: string
   readonly #forget: () => void
   /** Aborts when the entry may go. Null if that is not known. */
@@ -47,12 +50,12 @@ export class Place implements Spot {
 
   /** Adds an entry behind all others. `forget`: this node does not wait here any more. */
   static async take (
-    replicator: Replicated,
+    replicator: Lockable,
     name: string,
     signal: AbortSignal | undefined,
     forget: () => void
   ): Promise<Place> {
-    const id = randomId(requireKernel(replicator).env)
+    const id = randomId(handleOf(replicator).env)
     const entrant: Entrant = { id, spot: null, signal, context: captureContext() }
     const { done, isShared } = await arrivalsOf(replicator, name).join(entrant)
     const entered = done.catch(async (error: { code?: unknown }) => {
@@ -72,7 +75,7 @@ export class Place implements Spot {
     })
     const spot = entrant.spot as Spot
     // It may have committed after the rise: then a hidden place may hold the lock already.
-    if (!spot.line.isHidden && requireKernel(replicator).hidden.exists) {
+    if (!spot.line.isHidden && handleOf(replicator).hidden.exists) {
       await abortable(spot.line.del(spot.key).catch(takeBack), signal)
       return await Place.take(replicator, name, signal, forget)
     }
@@ -81,7 +84,7 @@ export class Place implements Spot {
     return place
   }
 
-  private constructor (replicator: Replicated, name: string, { line, key }: Spot, forget: () => void) {
+  private constructor (replicator: Lockable, name: string, { line, key }: Spot, forget: () => void) {
     this.#replicator = replicator
     this.#name = name
     this.#forget = forget
@@ -145,7 +148,7 @@ export async function isGone ({ line, key }: Spot, signal = new AbortController(
 }
 
 /** Passes over the user's keys in the sublevel of the old line. */
-async function lastOldPlace (replicator: Replicated, tx: unknown, prefix: string): Promise<Spot | 'none'> {
+async function lastOldPlace (replicator: Lockable, tx: unknown, prefix: string): Promise<Spot | 'none'> {
   const line = new OldLine(replicator)
   for (let key = `${prefix}:`; (key = await line.last(tx, `${prefix}0`, key)) !== '';) {
     if (isLegacyPlace(new TextEncoder().encode(`!locks!${key}`))) return { line, key }
@@ -166,9 +169,9 @@ interface Entrant {
 /** About how much one transaction writes for its entrants. */
 const GROUP_BYTES = 16 * 1024
 
-const arrivals = new WeakMap<Replicated, Map<string, Arrivals<Entrant>>>()
+const arrivals = new WeakMap<Lockable, Map<string, Arrivals<Entrant>>>()
 
-function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
+function arrivalsOf (replicator: Lockable, name: string): Arrivals<Entrant> {
   const all = arrivals.get(replicator) ?? new Map<string, Arrivals<Entrant>>()
   arrivals.set(replicator, all)
   const prefix = prefixOf(name)
@@ -182,12 +185,11 @@ function arrivalsOf (replicator: Replicated, name: string): Arrivals<Entrant> {
 }
 
 /** Adds their entries behind all others. */
-async function enter (replicator: Replicated, prefix: string, entrants: readonly Entrant[]): Promise<void> {
+async function enter (replicator: Lockable, prefix: string, entrants: readonly Entrant[]): Promise<void> {
   await replicator.transaction(
     async tx => {
-      const kernel = requireKernel(replicator)
-      const space = kernel.hidden
-      const line = space.exists ? new HiddenLine(kernel) : new OldLine(replicator)
+      const handle = handleOf(replicator)
+      const line = handle.hidden.exists ? new HiddenLine(handle) : new OldLine(replicator)
       const last = await line.last(tx, prefix, `${prefix}~`)
       let number = Number(last.slice(prefix.length).split('-')[0])
       for (const entrant of entrants) {
@@ -203,17 +205,18 @@ async function enter (replicator: Replicated, prefix: string, entrants: readonly
 
 /**
  * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
- * are deleted anyway.
+ * are deleted anyway. A client tries once: it no longer renews a place that it has failed to delete.
  */
-async function persist (replicator: Replicated, action: () => Promise<void>): Promise<void> {
+async function persist (replicator: Lockable, action: () => Promise<void>): Promise<void> {
+  if (handleOf(replicator).isClient) return await action()
   const attempt = async (): Promise<void> => {
     if (await replicator.owning().then(() => true, () => false)) await action()
   }
   await retry(attempt, { when: error => !isClosed(error) || isLeaving(error), pause: pauseOf(replicator) })
 }
 
-export function pauseOf (replicator: Replicated): ReturnType<typeof backoff> {
-  return backoff(requireKernel(replicator).env, 20, 1000)
+export function pauseOf (replicator: Lockable): ReturnType<typeof backoff> {
+  return backoff(handleOf(replicator).env, 20, 1000)
 }
 
 /** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
@@ -222,9 +225,9 @@ export function isLeaving (error: unknown): boolean {
 }
 
 /** Null unless this node owns its keys already: it may never do so again. */
-async function ownsNow (replicator: Replicated): Promise<AbortSignal | null> {
+async function ownsNow (replicator: Lockable): Promise<AbortSignal | null> {
   if (replicator.ownedMs === 0) return null
-  return await Promise.race([replicator.owning(), nextTurnOf(requireKernel(replicator).env).then(() => null)])
+  return await Promise.race([replicator.owning(), nextTurnOf(handleOf(replicator).env).then(() => null)])
 }
 
 /** A program may close the database, and the replicator with it. */

@@ -1,0 +1,47 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Environment } from '../../base/env.ts'
+import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+
+/** A node that is not ready, or a client that no node admits. */
+export interface Outage {
+  /** How long it has lasted. */
+  readonly ms: number
+  readonly waitingFor: string
+  readonly canRead: boolean
+  /** Even a transaction that only reads waits for undecided writes. */
+  readonly canTransact: boolean
+}
+
+/**
+ * All that differs between a replicator and a client, for the add-ons that take either. What both have in their public
+ * API, such as `transaction()`, `changes()`, `task()` and `owning()`, the add-ons call directly.
+ */
+export interface Handle {
+  readonly db: AnyLevel
+  readonly env: Environment
+  readonly isClient: boolean
+  readonly isClosed: boolean
+  readonly isEventual: boolean
+  /** Its reads may miss acknowledged writes, unless it calls `sync()` first. */
+  readonly isObserver: boolean
+  /** Its reads wait for no other node. */
+  readonly readsLocally: boolean
+  readonly writeTimeoutMs: number
+  /** A position of the log that is committed, and not before the state that a transaction has just read. */
+  readonly position: number
+  /** The hidden space, as far as locks need it. */
+  readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'>
+  follow (range: Parameters<Kernel['follow']>[0], signal: AbortSignal): ReturnType<Kernel['follow']>
+  /** The present outage, if it has lasted at least `minMs`. */
+  outage (minMs: number): Outage | null
+  /** Whether the error tells of a cluster that may come back, and not of the call. */
+  isAway (error: unknown): boolean
+  /** Throws if a lock would keep nobody out. */
+  assertLockable (): void
+  /** Throws if the lock of a dead holder would never pass on. */
+  assertLocksPass (): void
+}
+
+/** The property in which a client has its handle. Registered, because bundlers may load this module more than once. */
+export const HANDLE = Symbol.for('quorum-level.handle')

@@ -1,0 +1,65 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Environment } from '../../base/env.ts'
+import { realEnvironment } from '../../base/env.ts'
+import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { kernelOf, requireKernel } from '../../replicator/kernel/kernel.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
+import type { Handle, Outage } from './handle.ts'
+
+/** Only locks need the kernel: the stores and `live()` also take a wrapper that has none. */
+export class ReplicatorHandle implements Handle {
+  readonly isClient = false
+  readonly #replicator: DatabaseReplicator<AnyLevel>
+
+  constructor (replicator: object) {
+    this.#replicator = replicator as DatabaseReplicator<AnyLevel>
+  }
+
+  get db (): AnyLevel { return this.#replicator.db }
+  get env (): Environment { return kernelOf(this.#replicator)?.env ?? realEnvironment }
+  get isClosed (): boolean { return this.#replicator.status === 'closed' }
+  get isEventual (): boolean { return this.#replicator.stats?.().consistency === 'eventual' }
+  get isObserver (): boolean { return this.#replicator.stats().role === 'observer' }
+  get readsLocally (): boolean { return kernelOf(this.#replicator)?.settings.reads === 'local' }
+  get writeTimeoutMs (): number { return kernelOf(this.#replicator)?.settings.writeTimeoutMs ?? Infinity }
+  get position (): number { return this.#replicator.stats().applied }
+  get hidden (): Handle['hidden'] { return requireKernel(this.#replicator).hidden }
+
+  follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {
+    return requireKernel(this.#replicator).follow(range, signal)
+  }
+
+  /** A failover is no outage, because a member stays `ready` during it. */
+  outage (minMs: number): Outage | null {
+    if (this.#replicator.status !== 'notready') return null
+    const { statusSince, waitingFor, readable, end, committed } = this.#replicator.stats()
+    const ms = this.env.wall() - statusSince
+    return ms < minMs ? null : { ms, waitingFor, canRead: readable, canTransact: readable && end <= committed }
+  }
+
+  isAway (error: unknown): boolean { return isReadTimeout(error) }
+
+  assertLockable (): void {
+    requireKernel(this.#replicator)
+    if (!this.isEventual) return
+    throw new ReplicatorError(
+      codes.notSupported,
+      "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
+    )
+  }
+
+  /**
+   * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while the
+   * cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
+   */
+  assertLocksPass (): void {
+    const { lease, members } = this.#replicator.stats()
+    if (lease !== 'free' || members.length < 2 || requireKernel(this.#replicator).settings.minConsensus !== null) return
+    throw new ReplicatorError(
+      codes.notSupported,
+      'Without minConsensus, this cluster waits for all of its members, ' +
+        'and the lock of a dead one would never pass on: set minConsensus to less than all others'
+    )
+  }
+}
