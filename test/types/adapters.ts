@@ -8,8 +8,11 @@ import { Keyv } from 'keyv'
 import type { KeyvStoreAdapter } from 'keyv'
 import { Replicator } from '../../index.ts'
 import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
-import { RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
+import { fastifyStore, RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
 import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
+import { connect } from '../../lib/add-ons/client/index.ts'
+import { live } from '../../lib/add-ons/live/index.ts'
+import { acquire, runOnOne } from '../../lib/add-ons/lock/index.ts'
 
 const replicator = Replicator(new ClassicLevel<number, object>('db'))
 
@@ -24,3 +27,17 @@ export const count: Promise<number> = new SessionStore(replicator).length()
 export const wrong = new SessionStore(replicator, { session: fastify })
 // @ts-expect-error the database is no replicator
 export const plain = new KeyvStore(replicator.db)
+
+const client = connect<number, object>({ peers: ['db:3000'], secret: '' })
+
+export const onClient = [new KeyvStore(client), new RateLimitStore(client), new SessionStore(client), fastifyStore(client)]
+export const streams = live(client, { secret: '' })
+export const lock = acquire(client, 'job')
+export const ofNode: Promise<number> = runOnOne(replicator, 'job', async () => 1)
+export const ofClient: Promise<number> = runOnOne(client, 'job', async () => 1, { onClose: 'reject' })
+// @ts-expect-error it resolves with undefined when the client closes
+export const closed: Promise<number> = runOnOne(client, 'job', async () => 1)
+// @ts-expect-error the same, for a replicator that asks for it
+export const optedIn: Promise<number> = runOnOne(replicator, 'job', async () => 1, { onClose: 'resolve' })
+// @ts-expect-error a sublevel is no client
+export const ofSublevel = acquire(client.sublevel('a'), 'job')

@@ -18,9 +18,11 @@ import { incrementing } from '../../replicator/transactions/increment.ts'
 import type { TimeLeftOptions } from '../../replicator/transactions/transaction.ts'
 import { readTimeLeftOptions, Transaction } from '../../replicator/transactions/transaction.ts'
 import { isReserved } from '../../store/keys.ts'
+import { HANDLE } from '../handle/handle.ts'
 import { clientClosedError, refuseLater } from './errors.ts'
 import { follow } from './feed.ts'
 import { clientGate } from './gate.ts'
+import { ClientHandle } from './handle.ts'
 import { Increments } from './increments.ts'
 import { RemoteIterator } from './iterator.ts'
 import { ClientKernel, clientKernels } from './kernel.ts'
@@ -88,9 +90,11 @@ export class Client<KDefault = string, VDefault = string>
       onCloseSettled: () => { this.#draining = null },
       onClosing: () => { this.#parts?.session.beginClosing() }
     }), limits)
-    clientKernels.set(this, new ClientKernel({
+    const kernel = new ClientKernel({
       db: this.#level, env: internals.env, settings, current: () => this.#parts, opened: () => this.#opened()
-    }))
+    })
+    clientKernels.set(this, kernel)
+    Object.defineProperty(this, HANDLE, { value: new ClientHandle(kernel, () => this.ready()) })
   }
 
   /** Resolves when a node that is ready has admitted this client. No other call needs it: each connects by itself. */

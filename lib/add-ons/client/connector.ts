@@ -29,8 +29,6 @@ export class Connector {
   readonly settings: ClientSettings
   /** The last connection, which may have closed. */
   connection: Connection | null = null
-  /** Since when, by `env.now()`, no node has admitted this client; null if one has, or none was asked. */
-  awaySince: number | null = null
   readonly #resolver: Resolver
   readonly #dialling: Dialling
   readonly #stop = new AbortController()
@@ -41,6 +39,9 @@ export class Connector {
   readonly #transports = new Map<string, Transport>()
   #lastAddress = ''
   #isDialling = false
+  /** Since when, by `env.now()`, no node has admitted this client; null if one has, or none was asked. */
+  #awaySince: number | null = null
+  #dialEndedAt = 0
 
   constructor (settings: ClientSettings, { env, resolver }: ClientInternals) {
     this.env = env
@@ -61,6 +62,13 @@ export class Connector {
     if (this.connection?.isOpen === true) return ''
     return [...this.#failures].map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
       'no node has answered yet'
+  }
+
+  /** For how long the dials have failed. Null also if none was made lately: the cluster may be back by now. */
+  get awayMs (): number | null {
+    const now = this.env.now()
+    const isRecent = this.#isDialling || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
+    return this.#awaySince !== null && isRecent ? now - this.#awaySince : null
   }
 
   /** The deadline of a call that begins now. */
@@ -102,8 +110,8 @@ export class Connector {
 
   async #dialWhileWanted (): Promise<void> {
     const { signal } = this.#stop
+    if (this.awayMs === null) this.#awaySince = this.env.now()
     this.#isDialling = true
-    this.awaySince ??= this.env.now()
     for (let [round, patience, refusals] = [0, 1, 0]; this.#waiting.size > 0; round++) {
       if (await this.#round(patience * this.settings.failureTimeoutMs)) break
       const failures = [...this.#failures.values()]
@@ -116,6 +124,7 @@ export class Connector {
       if (this.#waiting.size > 0) await Promise.allSettled([sleep(this.env, pauseMs, signal)])
     }
     this.#isDialling = false
+    this.#dialEndedAt = this.env.now()
   }
 
   /** Tries each peer once, then the members that the last node has named, and the last node itself at the end. */
@@ -136,7 +145,7 @@ export class Connector {
         if (!connection.isOpen) throw new ReplicatorError(codes.connectionLost, 'it has closed the connection')
         this.connection = connection
         this.#lastAddress = name
-        this.awaySince = null
+        this.#awaySince = null
         this.#failures.clear()
         if (this.#stop.signal.aborted) connection.close('the client is closed')
         this.#waiting.check()

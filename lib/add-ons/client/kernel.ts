@@ -6,6 +6,7 @@ import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
 import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { compareBytes } from '../../wire/bytes.ts'
+import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import { follow } from './feed.ts'
 import type { Parcels } from './parcels.ts'
@@ -40,7 +41,7 @@ export class ClientKernel {
     this.hidden = {
       // The node makes the cluster rise before the first transaction or write of a client.
       exists: true,
-      write: async operations => { await (await parts.opened()).parcels.write(encodeOperations(operations), '') },
+      write: operations => this.#write(operations),
       writeIn (tx, operation) { Transaction.viewOf(tx).write([operation], 0, false) },
       lastIn: lastLock
     }
@@ -52,8 +53,7 @@ export class ClientKernel {
   /** For how long no node has admitted this client, and why; null if one has, or if none was asked. */
   get outage (): { readonly ms: number, readonly waitingFor: string } | null {
     const connector = this.#parts.current()?.session.connector
-    if (connector?.awaySince == null) return null
-    return { ms: this.env.now() - connector.awaySince, waitingFor: connector.waitingFor }
+    return connector?.awayMs == null ? null : { ms: connector.awayMs, waitingFor: connector.waitingFor }
   }
 
   /** Like `Kernel.follow()`, for the places of locks. On another node, it begins again with the state. */
@@ -62,6 +62,17 @@ export class ClientKernel {
   ): AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>> {
     const decoder = decoderOf<Uint8Array, Uint8Array>(this.db, this.db, { keyEncoding: 'view', valueEncoding: 'view' })
     return follow({ begin: async () => ({ ...await this.#parts.opened(), decoder, range }), live: true, signal })
+  }
+
+  /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
+  async #write (operations: readonly Operation[]): Promise<void> {
+    const { session, parcels } = await this.#parts.opened()
+    try {
+      await parcels.write(encodeOperations(operations), '')
+    } catch (error) {
+      for (const { type, key } of operations) if (type === 'del') session.leases.abandon(key)
+      throw error
+    }
   }
 }
 

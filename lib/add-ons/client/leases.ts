@@ -28,13 +28,20 @@ interface Lease {
   readonly order: number
   /** An age of the log. */
   deadline: number
-  /** By the client's clock: the key does not expire before. */
-  safeUntil: number
+  /** The key does not expire before. */
+  safeUntil: Instant
 }
 
-/** The moment before a write is first sent. */
-export interface Sending {
+/** A time by both clocks of the client: the monotonic one stands still while the machine is suspended. */
+interface Instant {
   readonly at: number
+  readonly wall: number
+}
+
+const NEVER: Instant = { at: Infinity, wall: Infinity }
+
+/** The moment before a write is first sent. */
+export interface Sending extends Instant {
   readonly order: number
 }
 
@@ -46,8 +53,8 @@ export class Leases {
   /** By the hex digits of the key. Of concurrent puts, only a renewal tells which came last. */
   readonly #leases = new Map<string, Lease[]>()
   readonly #changed: Conditions
-  /** The earliest `safeUntil`, or less; Infinity without keys. */
-  #safeUntil = Infinity
+  /** The earliest `safeUntil`, or less; `NEVER` without keys. */
+  #safeUntil = NEVER
   #term: AbortController | null = null
   #order = 0
   #renewTimer: Timer | null = null
@@ -63,23 +70,23 @@ export class Leases {
   }
 
   get ownedMs (): number {
-    return this.#leases.size === 0 ? 0 : Math.max(0, this.#safeUntil - this.#env.now())
+    return this.#leases.size === 0 ? 0 : this.#safeMs
   }
 
   async owning (): Promise<AbortSignal> {
-    const isSafe = (): boolean => !this.#isClosed && this.#safeUntil > this.#env.now()
+    const isSafe = (): boolean => !this.#isClosed && this.#safeMs > 0
     if (await this.#changed.until(isSafe, { timeoutMs: this.#connector.settings.timeoutMs })) {
       return (this.#term ??= new AbortController()).signal
     }
     throw new ReplicatorError(codes.timeout, `This client cannot renew its keys. ${this.#connector.waitingFor}`)
   }
 
-  begin (): Sending { return { at: this.#env.now(), order: ++this.#order } }
+  begin (): Sending { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
   /** These bodies have committed, and their ephemeral keys have got `deadline`. */
   onWritten (bodies: readonly Uint8Array[], { deadline }: Yielded, sending: Sending): void {
     if (deadline === 0 && this.#leases.size === 0) return
-    const [order, safeUntil] = [++this.#order, sending.at + OWNED_MS]
+    const [order, safeUntil] = [++this.#order, safeAfter(sending)]
     for (const body of bodies) {
       for (const operation of operationsOf(body)) {
         const name = toHex(operation.key)
@@ -94,9 +101,15 @@ export class Leases {
         this.#set(name, leases)
       }
     }
-    if (this.#leases.size === 0) this.#setSafeUntil(Infinity)
-    else if (deadline > 0 && safeUntil < this.#safeUntil) this.#setSafeUntil(safeUntil)
+    if (this.#leases.size === 0) this.#setSafeUntil(NEVER)
+    else if (deadline > 0) this.#setSafeUntil(earlier(safeUntil, this.#safeUntil))
     this.#schedule(sending.at + RENEW_MS - this.#env.now())
+  }
+
+  /** Renews this key no more, so that it expires. */
+  abandon (key: Uint8Array): void {
+    this.#leases.delete(toHex(key))
+    if (this.#leases.size === 0 && !this.#isClosed) this.#setSafeUntil(NEVER)
   }
 
   /** Deletes the keys, if a node answers soon. Otherwise they expire. */
@@ -135,7 +148,7 @@ export class Leases {
     }
     this.#renewing = null
     if (this.#isClosed) return
-    this.#setSafeUntil([...this.#leases.values()].flat().reduce((min, each) => Math.min(min, each.safeUntil), Infinity))
+    this.#setSafeUntil([...this.#leases.values()].flat().reduce((min, each) => earlier(min, each.safeUntil), NEVER))
     this.#schedule(nextMs)
   }
 
@@ -153,7 +166,7 @@ export class Leases {
   }
 
   async #send (keys: readonly Lease[], isRelease: boolean, deadline: number): Promise<void> {
-    const safeUntil = this.#env.now() + OWNED_MS
+    const safeUntil = safeAfter({ at: this.#env.now(), wall: this.#env.wall() })
     const yielded = await this.#tickets.write(RENEWAL_SLOT, deadline, (connection, ticket) =>
       connection.call('renew', { ticket, timeoutMs: this.#connector.timeLeft(deadline), isRelease, keys }, deadline))
     const lost = new Set(yielded.lost)
@@ -169,15 +182,19 @@ export class Leases {
     else this.#leases.set(name, leases)
   }
 
-  #setSafeUntil (time: number): void {
+  get #safeMs (): number {
+    return Math.max(0, Math.min(this.#safeUntil.at - this.#env.now(), this.#safeUntil.wall - this.#env.wall()))
+  }
+
+  #setSafeUntil (time: Instant): void {
     const lapse = (): void => {
       this.#lapse(new ReplicatorError(codes.timeout, 'This client has not renewed its ephemeral keys in time'))
     }
     // After a pause of this process, an answer may be read before the timer fires.
-    if (this.#safeUntil <= this.#env.now()) lapse()
+    if (this.#safeMs === 0) lapse()
     this.#safeUntil = time
     this.#lapseTimer?.cancel()
-    this.#lapseTimer = time === Infinity ? null : this.#env.setTimer(lapse, Math.max(0, time - this.#env.now()), false)
+    this.#lapseTimer = time.at === Infinity ? null : this.#env.setTimer(lapse, this.#safeMs, false)
     this.#changed.check()
   }
 
@@ -186,4 +203,12 @@ export class Leases {
     this.#term = null
     term?.abort(reason)
   }
+}
+
+function safeAfter ({ at, wall }: Instant): Instant {
+  return { at: at + OWNED_MS, wall: wall + OWNED_MS }
+}
+
+function earlier (a: Instant, b: Instant): Instant {
+  return { at: Math.min(a.at, b.at), wall: Math.min(a.wall, b.wall) }
 }

@@ -46,6 +46,8 @@ export class ClientSession implements LinkHandler {
   #reads = 0
   #pendingBytes = 0
   #frame: ByteWriter | null = null
+  /** The applied position that `#frame` begins with. */
+  #frameApplied = 0
   #heardAt: number
 
   constructor (owner: SessionOwner, link: RpcLink, rights: Rights, clientId: string) {
@@ -150,9 +152,12 @@ export class ClientSession implements LinkHandler {
     if (answer.length > BYTES_MAX - 2 * FRAME_BYTES) {
       throw new ReplicatorError(codes.tooLarge, `An answer of ${answer.length} bytes is too large for a client`)
     }
+    const { serving, kernel } = this.#owner.host
+    // A lock's fencing token must not be before the state that an answer has read.
+    if (serving.applied !== this.#frameApplied) this.#flush()
     if (this.#frame === null) {
-      const { serving, kernel } = this.#owner.host
-      progress.write(this.#frame = new ByteWriter(answer.length + 16), { age: serving.age, applied: serving.applied })
+      const applied = this.#frameApplied = serving.applied
+      progress.write(this.#frame = new ByteWriter(answer.length + 16), { age: serving.age, applied })
       // The only pending call is answered at once. Others that end in this turn share the frame.
       if (this.pending > 1 || id === 0) kernel.env.nextTurn(() => { this.#flush() })
     }
