@@ -78,6 +78,8 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/exchange/folder',
   'unit/node/going/going',
   'unit/net/links/old-addresses',
+  'unit/add-ons/handle/locks',
+  'unit/add-ons/handle/stores',
   'unit/add-ons/lock/lock',
   'unit/add-ons/lock/two-members',
   'unit/net/exit',
