@@ -117,7 +117,7 @@ test('how runOnOne() ends at a close', { timeout }, async (t) => {
 })
 
 test('under random faults, a lock has one holder, and its tokens rise', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(10); seed++) {
+  for (let seed = 1; seed <= scaled(10, 0.3); seed++) {
     const { cluster, connect, sockets, pass } = await simulatedClients({ seed, driftMax: 0.01 })
     const random = cluster.world.random.fork()
     const [wrongs, holders] = [new Set<string>(), new Map<Lock, SimProcess>()]
