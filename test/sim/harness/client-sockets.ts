@@ -129,7 +129,10 @@ export class ClientSockets {
     connections.push({ machine, calls, answers })
     this.#pipes.push(calls, answers)
     machine.process.schedule(0, 'accepts', () => {
-      if (['closed', 'failed'].includes(machine.replicator.status)) return void far.destroy()
+      if (['closed', 'failed'].includes(machine.replicator.status)) {
+        far.destroy()
+        return
+      }
       const server = this.#portOf(machine).createServer()
       server.pipe(far).pipe(server)
     })
