@@ -55,6 +55,27 @@ test('a write that a frozen node reads much later has no effect', { timeout }, a
   }
 })
 
+test('an attempt that was settled as void cannot commit before the next one', { timeout }, async (t) => {
+  const { client, wires } = await servedCluster(t)
+  const db = client()
+  await db.put('n', '0')
+  const wire = wires.at(-1) as Wire
+  let late = 0
+  const written = db.transaction(async tx => {
+    if (tx.attempt === 2) {
+      wire.release('calls', late)
+      await eventually(() => wire.held('answers') > 0)
+    }
+    void tx.put('n', String(Number(await tx.get('n')) + 1))
+    if (tx.attempt === 1) wire.hold('calls')
+  })
+  late = await eventually(() => wire.held('calls'))
+  wire.hold('answers')
+  wire.dropClient()
+  await written
+  t.equal(await db.get('n'), '1')
+})
+
 test('a client leaves a node that is silent, and keeps the order of its writes', { timeout }, async (t) => {
   const { client, wires } = await servedCluster(t)
   const db = client({ failureTimeoutMs: 400 })
