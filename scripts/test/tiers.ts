@@ -80,6 +80,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/net/links/old-addresses',
   'unit/add-ons/handle/locks',
   'unit/add-ons/handle/stores',
+  'unit/add-ons/live/mutation-seeds',
   'unit/add-ons/lock/lock',
   'unit/add-ons/lock/two-members',
   'unit/net/exit',

@@ -13,7 +13,7 @@ import type { Copy, MirrorOptions } from '../../../../lib/add-ons/live/client/in
 import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
 import type { LiveOptions, MutatorContext, Mutators, StreamOptions } from '../../../../lib/add-ons/live/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
-import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
+import { defer, errorCode, eventually, manual } from '../../../support/toolkit.ts'
 import type { Fetch } from './support.ts'
 import { createSite, secret, url } from './support.ts'
 
@@ -312,6 +312,31 @@ async function listen (t: Test, server: Server): Promise<string> {
   t.teardown(() => { server.close().closeAllConnections() })
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
+
+test('the examples of the manual', { timeout }, async (t) => {
+  const page = manual('docs/offline-writes.md')
+  const { db, replicator } = createSite(t)
+  const mutators = await page.run('mutators', {}, 'mutators')
+  const app = express().use((request, _, next) => { Object.assign(request, { user: { id: 'ann' } }); next() })
+  const stock = await page.run<MemoryLevel<string, number>>('server', { app, db, replicator, live, mutators, process: { env: { LIVE_SECRET: secret } } }, 'stock')
+  await stock.put('milk', 1)
+  // Somebody else takes the last milk before the page's mutation arrives.
+  const origin = await listen(t, createServer(async (request, response) => {
+    if (request.method === 'POST') await stock.put('milk', 0)
+    app(request, response)
+  }))
+  const copy = await page.run<Copy<string, any>>('page', {
+    BrowserLevel: function (_: string, options: object) { return new MemoryLevel(options) },
+    mirror: (db: MemoryLevel, path: string, options: never) => mirror(db, origin + path, options),
+    me: { id: 'ann' },
+    mutators
+  }, 'copy')
+  defer(t, () => copy.close())
+  await settled(copy)
+  const told: string[] = []
+  await page.run('outbox', { copy, tell: (text: string) => told.push(text) })
+  t.deepEqual([told, await settled(copy)], [['Could not take milk: sold out'], []])
+})
 
 type Handler = (request: any, response: any) => void
 

@@ -1,0 +1,76 @@
+import { BrowserLevel } from 'browser-level'
+import type { Mutation } from 'quorum-level/live/client'
+import { mirror } from 'quorum-level/live/client'
+import type { Todo } from '../mutators.ts'
+import { mutators } from '../mutators.ts'
+import { offlineSwitch } from './offline-switch.ts'
+
+const $ = <T extends HTMLElement>(id: string): T => document.getElementById(id) as T
+const user = new URLSearchParams(location.search).get('user') ?? 'ann'
+
+// One database for each user: a mirror of another user would delete the outbox.
+const local = new BrowserLevel<string, Todo>(`todos-${user}`, { valueEncoding: 'json' })
+const network = offlineSwitch($('offline'), user)
+const copy = await mirror(local, `/live/${user}`, { user, mutators, fetch: network.fetch })
+
+// A call of sync() ends the pause between two attempts to connect.
+network.onBack(() => { copy.sync().catch(showError) })
+
+async function change (name: keyof typeof mutators, id: string, text: string): Promise<void> {
+  await copy.mutate(name, { id, text, user })
+  $('error').textContent = ''
+}
+
+$('add').addEventListener('submit', event => {
+  event.preventDefault()
+  const input = $<HTMLInputElement>('text')
+  // Ids that begin with the time keep the list in order.
+  change('add', `${Date.now()}-${crypto.randomUUID()}`, input.value).then(() => { input.value = '' }, showError)
+})
+
+let renders = 0
+
+async function render (): Promise<void> {
+  const turn = ++renders
+  const hasEnded = copy.status === 'failed'
+  const [todos, { pending, rejected }] = await Promise.all([hasEnded ? [] : copy.db.iterator().all(), copy.outbox()])
+  if (turn !== renders) return
+  const state = hasEnded ? copy.error?.message : copy.status === 'live' ? 'Live' : copy.error === null ? 'Connecting' : 'Offline'
+  $('status').textContent = pending.length === 0 ? `${state}` : `${state}, ${pending.length} pending`
+  $('status').className = copy.status
+  $<HTMLInputElement>('text').disabled = !copy.complete
+  $('todos').replaceChildren(...todos.map(([id, todo]) => todoRow(id, todo, pending.some(({ args }) => args.id === id))))
+  $('rejected').replaceChildren(...rejected.map(rejectionRow))
+}
+
+function todoRow (id: string, { text, owner, done }: Todo, isPending: boolean): HTMLElement {
+  const row = element('li', '', done ? 'done' : '')
+  row.append(element('span', text, 'text'), element('span', isPending ? 'pending' : '', 'pending'), element('span', owner ?? '', 'owner'))
+  if (done) row.append(button('Remove', () => change('remove', id, text)))
+  else if (owner === null) row.append(button('Claim', () => change('claim', id, text)))
+  else if (owner === user) row.append(button('Done', () => change('finish', id, text)))
+  return row
+}
+
+function rejectionRow ({ id, name, args, reason }: Mutation & { reason: string }): HTMLElement {
+  const row = element('li', '')
+  row.append(element('span', `Could not ${name} “${args.text}”: ${reason}`, 'text'), button('Dismiss', () => copy.dismiss(id)))
+  return row
+}
+
+function element (tag: string, textContent: string, className = ''): HTMLElement {
+  return Object.assign(document.createElement(tag), { textContent, className })
+}
+
+function button (label: string, action: () => Promise<void>): HTMLElement {
+  return Object.assign(element('button', label), { onclick: () => action().catch(showError) })
+}
+
+function showError (error: Error): void {
+  $('error').textContent = error.message
+}
+
+$('user').textContent = user
+copy.addEventListener('change', () => { render().catch(showError) })
+await render()
+await navigator.serviceWorker.register('/service-worker.js')
