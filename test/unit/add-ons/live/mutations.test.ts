@@ -149,6 +149,28 @@ test('a database that fails or stalls rejects no mutation, even if the mutator c
   t.deepEqual([await settled(copy), await stock.get('count'), faults.length, errors[0]?.message], [[], 1, 0, 'EIO'])
 })
 
+test('a sublevel that the application closes with the request rejects no mutation', { timeout }, async (t) => {
+  let disconnect: (() => Promise<void>) | undefined
+  const mutators: Mutators = {
+    async add (tx, _, server) {
+      const count = await tx.get('count') ?? 0
+      if (server) await disconnect?.()
+      tx.put('count', count + 1)
+    }
+  }
+  const { db, stock, streams, line, errors, synced } = createShop(t, mutators)
+  const copy = await synced()
+  let pushes = 0
+  line.fetch = (url, init) => {
+    const [own, request] = [db.sublevel('stock', json), new AbortController()]
+    const isCut = String(init.body).includes('add') && ++pushes === 1
+    disconnect = isCut ? async () => { request.abort(); await own.close() } : undefined
+    return streams.response(new Request(url, init), { user: 'ann', db: own, mutators, signal: request.signal })
+  }
+  await copy.mutate('add')
+  t.deepEqual([await settled(copy), await stock.get('count'), pushes, errors], [[], 1, 2, []])
+})
+
 test('an expired session keeps the outbox; another user and purge() delete it', { timeout }, async (t) => {
   const { stock, line, direct, local, open, synced } = createShop(t)
   const expire = async (): Promise<Copy<string, any>> => {
