@@ -1,15 +1,19 @@
-/** Two devices with two tabs each count on three nodes, through lost replies, late requests, reloads and failovers. */
+/**
+ * Two devices with two tabs each count on three nodes, through lost replies, late requests, reloads and failovers. With
+ * an even seed, the web servers are clients of the nodes, and lose their connections too.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
+import type { AnyLevel } from '../../../../index.ts'
 import type { Copy, Mutators } from '../../../../lib/add-ons/live/client/index.ts'
 import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { servedCluster } from '../../../support/served.ts'
 import { scaled } from '../../../support/tier.ts'
 import { eventually } from '../../../support/toolkit.ts'
-import { allReady, createTrio, Switchboard } from '../../replicator/trio.ts'
 import type { Fetch } from './support.ts'
 import { secret, url } from './support.ts'
 
@@ -35,10 +39,11 @@ interface Bug { body?: (body: string) => string, text?: (text: string) => string
 async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Promise<string[]> {
   const [random, network, disk] = [new Random(seed), new Random(seed + 1e6), new Random(seed + 2e6)]
   const wrong: string[] = []
-  const board = new Switchboard()
-  const trio = createTrio(t, { minConsensus: 1, failureTimeoutMs: 400, readTimeoutMs: 200 }, board)
-  await allReady(trio)
-  const nodes = trio.map(({ db, replicator }) => ({
+  const { nodes: members, board, wires, client } = await servedCluster(t, { failureTimeoutMs: 400, readTimeoutMs: 200 })
+  const clients = seed % 2 === 0 ? [client(), client()] : null
+  const servers: Array<{ db: AnyLevel, replicator: Parameters<typeof live>[0] }> =
+    clients?.map(db => ({ db, replicator: db })) ?? [...members]
+  const nodes = servers.map(({ db, replicator }) => ({
     db: db.sublevel<string, any>('counts', json),
     streams: live(replicator, {
       secret,
@@ -127,13 +132,14 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
   })
 
   const failsAt = random.below(80)
-  const port = 1 + random.below(3)
+  const port = random.pick(members).port
   for (let step = 0; step < 100 && wrong.length === 0; step++) {
     const { name, tab } = random.pick(devices)
     const copy = await tab(random.below(2))
     const choice = random.below(20)
     if (step === failsAt) board.unplug(port)
     if (step === failsAt + 15) board.plug(port)
+    if (random.chance(0.1)) wires.at(-1 - random.below(2))?.dropClient()
     if (choice < 12) await copy.mutate('add', { device: name, token: step, isRefused: random.chance(0.15) }).catch(expected)
     else if (choice < 14) await copy.close()
     else if (choice < 16) void late.shift()?.()
@@ -157,7 +163,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     if (JSON.stringify(await (await tab(0)).db.iterator().all()) !== JSON.stringify(stored)) wrong.push(`${name} differs at the end`)
   }
   await Promise.all(devices.flatMap(({ tabs }) => tabs.map(copy => copy?.close())))
-  await Promise.all(trio.map(({ db }) => db.close()))
+  await Promise.all([...clients ?? [], ...members.map(({ db }) => db)].map(db => db.close()))
   return wrong
 }
 
