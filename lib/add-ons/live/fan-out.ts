@@ -126,7 +126,8 @@ export class FanOut {
       if (hasReached(follower.cursor, cursor)) continue
       let event: Buffer | undefined
       // The range has no write between the previous item and this one.
-      if (follower.cursor === previous || (hasReached(follower.cursor, previous) && follower.cursor.line === item.line)) {
+      const isNext = hasReached(follower.cursor, previous) && previous.line === item.line
+      if (isNext || follower.cursor === previous) {
         if (sealed?.scope !== scope) sealed = { scope, event: eventWith(this.#positions.seal(item.position, scope)) }
         event = sealed.event
         follower.cursor = cursor

@@ -19,8 +19,7 @@ import { fetchSink, hijack, nodeSink } from './sinks.ts'
 import { Stream } from './stream.ts'
 
 export type { Mutators, MutatorTransaction } from './format.ts'
-export type { MutatorContext } from './mutations.ts'
-export type { StreamOptions } from './shape.ts'
+export type { MutatorContext, StreamOptions } from './shape.ts'
 
 export interface LiveOptions {
   /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
@@ -187,7 +186,8 @@ class LiveStreams {
     // Another node may have applied the mutations, and `ready` must follow their effects.
     if (push !== undefined) await abortable(this.#source.sync(), signal)
     const since = this.#positions.open(request.header('last-event-id'), scope)
-    await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed: since !== undefined, heartbeatMs, receipt }))
+    const resumed = since !== undefined
+    await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed, heartbeatMs, receipt }))
     return await this.#fanOut.follow(shape, since, stream)
   }
 

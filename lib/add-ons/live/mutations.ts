@@ -9,14 +9,6 @@ import { argsOf } from './format.ts'
 import type { Range, Shape } from './shape.ts'
 import { includes } from './shape.ts'
 
-/** The third argument of a mutator on the server. */
-export interface MutatorContext {
-  /** The `user` of the stream. */
-  readonly user: string
-  /** The transaction of the mutation, which reaches the whole database. */
-  readonly tx: Transaction
-}
-
 /** The record of one outbox: its last decided mutation, and the rejections of its last push. */
 interface Device { n: number, id: string, rejected: Array<[n: number, reason: string]>, usedAt?: number }
 
@@ -29,7 +21,7 @@ const COMMIT_MS = 10_000
 /** Errors of the database that the mutation itself causes, so that a retry would meet them again. */
 const permanent = new Set<unknown>([
   codes.tooLarge, codes.reservedKey, codes.condition, codes.notANumber, 'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE',
-  'LEVEL_DECODE_ERROR', 'LEVEL_HOOK_ERROR', 'LEVEL_ENCODING_NOT_FOUND', 'LEVEL_ENCODING_NOT_SUPPORTED'
+  'LEVEL_DECODE_ERROR', 'LEVEL_HOOK_ERROR'
 ])
 
 /** The only error whose message reaches the page. With a `cause`, that is reported on the server. */
@@ -110,7 +102,8 @@ export class Mutations {
   }
 
   /** One run of a mutator. Aborting `deadline` ends its transaction, and makes its later writes harmless. */
-  async #run (tx: Transaction, call: Call, { user, range, mutators = {} }: Shape, deadline: AbortController): Promise<void> {
+  async #run (tx: Transaction, call: Call, shape: Shape, deadline: AbortController): Promise<void> {
+    const { user, range, mutators = {} } = shape
     if (!Object.hasOwn(mutators, call.name)) throw new Rejection('no such mutator')
     const reads: Reads = { pending: 0, lastAt: 0, failure: undefined }
     const timer = setTimeout(() => {

@@ -38,7 +38,9 @@ export function fromFetch (request: Request): HttpRequest {
 }
 
 /** Resolves with the push of a POST by `user`, or with the status that refuses it. */
-export async function readPush (request: HttpRequest, user: string, origins: readonly string[]): Promise<Push | number> {
+export async function readPush (
+  request: HttpRequest, user: string, origins: readonly string[]
+): Promise<Push | number> {
   // No form can send this type, and a script of another origin only after a CORS preflight.
   if (!/^application\/json\s*(;|$)/i.test(String(request.header('content-type')))) return 415
   // This also holds where CORS allows every origin.

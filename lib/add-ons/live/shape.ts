@@ -1,8 +1,16 @@
+import type { Transaction } from '../../../index.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { bounds, checked, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
 import type { Mutators } from './format.ts'
 import { isMutators } from './format.ts'
-import type { MutatorContext } from './mutations.ts'
+
+/** The third argument of a mutator on the server. */
+export interface MutatorContext {
+  /** The `user` of the stream. */
+  readonly user: string
+  /** The transaction of the mutation, which reaches the whole database. */
+  readonly tx: Transaction
+}
 
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {

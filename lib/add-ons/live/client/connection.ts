@@ -42,7 +42,8 @@ export async function * connect (
     const headers = { accept: 'text/event-stream', ...position === '' ? {} : { 'last-event-id': position } }
     const post = push &&
       { method: 'POST', body: JSON.stringify(push), headers: { ...headers, 'content-type': 'application/json' } }
-    const request = (): Promise<Response> => wait(() => fetch(url, { headers, signal, cache: 'no-store', ...post }), AWAY)
+    const request = (): Promise<Response> =>
+      wait(() => fetch(url, { headers, signal, cache: 'no-store', ...post }), AWAY)
     let response = await request()
     // Only the request right after a renewal is final: during an outage, the new token may expire as well.
     if (isRefusal(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()

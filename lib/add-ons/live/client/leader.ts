@@ -115,7 +115,9 @@ export class Leader {
     for await (const events of connect(url, state.position, this.#settings, attempt, sending?.push)) {
       let isReady = false
       for (const event of events) {
-        if (event.type === 'open') [this.#heartbeatMs, this.#hasWorked, receipt] = [event.heartbeatMs, true, event.receipt]
+        if (event.type === 'open') {
+          [this.#heartbeatMs, this.#hasWorked, receipt] = [event.heartbeatMs, true, event.receipt]
+        }
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
           // Emptying a copy with mutators would hide what is pending.
           isReplacement = outbox !== null && this.#state.complete

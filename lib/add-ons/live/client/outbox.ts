@@ -134,7 +134,8 @@ export class Outbox {
         rows.push([HEAD, head])
       }
       // A mutation that throws now shows nothing, and the server still decides it.
-      if (state.complete) for (const entry of await this.#entries(head.done, head.last)) await draft.run(entry).catch(() => {})
+      const pending = state.complete ? await this.#entries(head.done, head.last) : []
+      for (const entry of pending) await draft.run(entry).catch(() => {})
       await draft.commit(rows, state)
     })
   }

@@ -86,7 +86,8 @@ export class Store {
     const operation = (sublevel: Sublevel<any, any>, key: unknown, value: unknown): any =>
       ({ type: value === undefined ? 'del' : 'put', sublevel, key, value })
     await this.#db.batch([
-      ...changes.map(([key, value]) => operation(this.data, fromBytes(key), value === undefined ? value : fromBytes(value))),
+      ...changes.map(([key, value]) =>
+        operation(this.data, fromBytes(key), value === undefined ? value : fromBytes(value))),
       ...outbox.map(row => operation(this.outbox, ...row)),
       ...undo.map(row => operation(this.undo, ...row)),
       ...state === undefined ? [] : [operation(this.#meta, STATE, state)]

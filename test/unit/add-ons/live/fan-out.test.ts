@@ -114,3 +114,26 @@ test('a stream takes nothing from a shared feed of another history', { timeout }
   t.deepEqual(keysIn(joined), ['kept'])
   streams.close()
 })
+
+test('when the log leaves the shared feed behind, each stream gets the range again, and follows on', { timeout }, async (t) => {
+  const { db, replicator } = createSite(t)
+  const lost = new Set<string>()
+  const streams = live(withChanges(replicator, async function * (options) {
+    for await (const item of replicator.changes<Buffer, Buffer>({ ...options, since: lost.has(options.since) ? undefined : options.since })) {
+      if (options.live !== false && lost.has(options.since)) yield * replicator.changes<Buffer, Buffer>({ ...options, since: undefined })
+      yield item
+    }
+  }), { secret })
+  await db.put('a', '1')
+  const all = [await read(fetchOf(streams, { user: 'ann', db })), await read(fetchOf(streams, { user: 'bob', db }))]
+  for (const events of all) events.length = 0
+  lost.add((await replicator.changes({ live: false }).next()).value.position)
+  await db.put('b', '1')
+  await eventually(() => all.every(events => events.at(-1)?.type === 'ready'))
+  await db.put('c', '1')
+  await eventually(() => all.every(events => keysIn(events).includes('c')))
+  for (const events of all) {
+    t.deepEqual([events.map(({ type }) => type), keysIn(events)], [['reset', 'changes', 'ready', 'changes'], ['a', 'b', 'c']])
+  }
+  streams.close()
+})

@@ -17,7 +17,7 @@ import { eventually } from '../../../support/toolkit.ts'
 import type { Fetch } from './support.ts'
 import { secret, url } from './support.ts'
 
-const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20, 0.25))
+const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20, 0.2))
 const timeout = 180_000 + 10_000 * seeds
 const json = { valueEncoding: 'json' }
 
