@@ -2,7 +2,8 @@ import { isUtf8 } from 'node:buffer'
 import type { Changed, DatabaseReplicator, Piece } from '../../../index.ts'
 import type { Bytes, Change, LiveEvent } from './format.ts'
 
-export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'sync' | 'task' | 'transaction'>
+export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'sync' | 'task' | 'transaction'> &
+  { readonly status: string }
 
 export type Item = Changed<Buffer, Buffer> | Piece<Buffer, Buffer>
 
