@@ -50,8 +50,8 @@ export class ReplicatorHandle implements Handle {
   }
 
   /**
-   * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while the
-   * cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
+   * Without `minConsensus`, no member is ever excluded, so a dead node keeps its lock. With it, that holds only while
+   * the cluster is too small, as during a replacement: then nothing can be written without the dead node anyway.
    */
   assertLocksPass (): void {
     const { lease, members } = this.#replicator.stats()

@@ -99,8 +99,8 @@ export class Lock {
 const linesOf = new WeakMap<Lockable, Map<string, number>>()
 
 /**
- * Waits until this node or client holds the lock of this name, also while the cluster is away. One caller in the cluster holds it
- * at a time, in the order of the calls. `await using` releases it; so does the end of the node or client.
+ * Waits until this node or client holds the lock of this name, also while the cluster is away. One caller in the
+ * cluster holds it at a time, in the order of the calls. `await using` releases it; so does the end of its holder.
  */
 export async function acquire (replicator: Lockable, name: string, options: LockOptions = {}): Promise<Lock> {
   return await stand(replicator, name, options, true) as Lock
