@@ -1,8 +1,11 @@
 /** The to-do example in Chromium: offline writes with IndexedDB and Web Locks. `SCREENSHOTS` names a folder for pictures. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { pipeline } from 'node:stream'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import test from 'tape'
 import { defer, tempDirectory } from '../support/toolkit.ts'
@@ -19,12 +22,28 @@ test('two tabs write offline, reload, come back, and are refused once', { timeou
     await exited
   })
   const [[line], home] = await Promise.all([once(createInterface(server.stdout), 'line'), startBrowser(t)])
-  const { origin } = new URL(line.slice('ann: '.length))
+  const port = Number(new URL(line.slice('ann: '.length)).port)
+
+  // Ann's line. The browser's own offline mode does not reliably cover a page that a service worker has loaded.
+  const sockets = new Set<Socket>()
+  let isOffline = false
+  const proxy = createServer(socket => {
+    if (isOffline) return socket.destroy()
+    sockets.add(socket)
+    pipeline(socket, connect(port, '127.0.0.1'), socket, () => sockets.delete(socket))
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  defer(t, () => { proxy.close() })
+  const setOffline = async (offline: boolean): Promise<void> => {
+    isOffline = offline
+    if (offline) for (const socket of sockets) socket.destroy()
+    await home.setOffline(offline)
+  }
 
   const visit = async (context: BrowserContext, user: string): Promise<Page> => {
     const page = await context.newPage()
     page.on('pageerror', error => { t.fail(error.stack) }).setDefaultTimeout(60_000)
-    await page.goto(`${origin}/?user=${user}`)
+    await page.goto(`http://127.0.0.1:${user === 'ann' ? (proxy.address() as AddressInfo).port : port}/?user=${user}`)
     return page
   }
   const add = async (page: Page, text: string): Promise<void> => {
@@ -55,7 +74,7 @@ test('two tabs write offline, reload, come back, and are refused once', { timeou
   await shows([first, second, bob], 'Live | Buy milk', 'a write reaches all pages')
 
   await first.evaluate('navigator.serviceWorker.ready.then(() => {})')
-  await home.setOffline(true)
+  await setOffline(true)
   await click(second, 'Buy milk', 'Claim')
   await add(first, 'Water <b>plants</b>')
   await click(second, 'Water', 'Claim')
@@ -67,7 +86,7 @@ test('two tabs write offline, reload, come back, and are refused once', { timeou
 
   await click(bob, 'Buy milk', 'Claim')
   await shows([bob], 'Live | Buy milk bob', 'another user is first')
-  await home.setOffline(false)
+  await setOffline(false)
   const list = 'Buy milk bob | Water <b>plants</b> ann'
   await shows([first, second], `Live | Could not claim “Buy milk”: bob was first | ${list}`, 'one write is refused')
   await shows([bob], `Live | ${list}`, 'the others are applied')

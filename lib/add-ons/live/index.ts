@@ -85,7 +85,9 @@ class LiveStreams {
   #isClosed = false
 
   constructor (source: Source, options: LiveOptions) {
-    if (typeof source?.changes !== 'function') throw new TypeError('The first argument must be a replicator or a client')
+    if (typeof source?.changes !== 'function') {
+      throw new TypeError('The first argument must be a replicator or a client')
+    }
     this.#settings = readOptions(options ?? {})
     this.#source = source
     this.#positions = new Positions(this.#settings.secret)
