@@ -36,6 +36,7 @@ const presets = {
   scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
+  clientKeys: { full: 1_000_000, quick: 20_000, about: "beside 1,000, in the cluster from which a new client reads" },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
   exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
   exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },
@@ -79,7 +80,7 @@ const latest = fileURLToPath(new URL('../../.tmp/bench/latest.json', import.meta
 export const optionsHelp = `npm run bench -- [OPTIONS]
 
   --only A,B                these scenarios
-  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare 1
+  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare or client 1
   --quick                   short measurements
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it
   --resume                  goes on with the runs that FILE has
@@ -108,8 +109,8 @@ export function parseOptions (args: string[]): BenchOptions {
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   if (hasLineup && !scenarios.includes('compare')) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
-    // The comparison has its repetitions within a run.
-    runs: number('runs', quick || scenarios.join() === 'compare' ? 1 : runsDefault),
+    // These two have their repetitions within a run.
+    runs: number('runs', quick || ['compare', 'client'].includes(scenarios.join()) ? 1 : runsDefault),
     scenarios,
     lineup: { rows: rows ?? [], with: others, against: against ?? (others === null ? [baseline] : []) },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,

@@ -19,6 +19,8 @@ import { readerMethods } from './readers.ts'
 import type { ReaderMethods } from './readers.ts'
 import { timeReads } from './reads.ts'
 import type { ReadSpec } from './reads.ts'
+import { servingMethods } from './remote.ts'
+import type { ServingMethods } from './remote.ts'
 import { scalingMethods } from './scaling.ts'
 import type { ScalingMethods } from './scaling.ts'
 import { Scans } from './scans.ts'
@@ -53,7 +55,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, SlowdownMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -122,6 +124,7 @@ const methods: NodeMethods = {
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
   ...scrubMethods(replicator),
+  ...servingMethods(replicator),
   ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {

@@ -104,4 +104,18 @@ const following: Target[] = [
   ratio('live copies, a write to one range for all / bare', (find) => find('live', 'one range for all: ratio', 'p50Ms'), { atMost: 2.5 })
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...exchanging, ...archiving]
+const clients: Target[] = [
+  ...([
+    ['get, c=1', 'etcd3', 2.5],
+    ['get, c=64', 'etcd3', 20],
+    ['get, c=64', 'ioredis', 0.75],
+    ['put, c=1', 'etcd3', 1],
+    ['put, c=64', 'etcd3', 6],
+    ['increment of one key, c=64', 'node', 0.5]
+  ] as const).map(([row, peer, atLeast]) => ratio(`client, ${row} / ${peer}`, (find) => find('client', row, `${peer}Ratio`), { atLeast })),
+  ratio('client, start to first read with many keys / with few', (find) =>
+    find('client', 'start to first read, many keys', 'ms') / find('client', 'start to first read, few keys', 'ms'), { atMost: 1.15 }),
+  { name: 'memory of 1,000 idle clients', unit: 'MB', digits: 0, atMost: 100, compute: (find) => find('client', '1,000 idle clients', 'megabytes') }
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...exchanging, ...archiving]

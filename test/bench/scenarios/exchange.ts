@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { Child } from '../child.ts'
-import { installPouchdb, pouchdbPackage } from '../pouchdb.ts'
+import { installPackage, pouchdbPackage } from '../peer-packages.ts'
 import { bytesOf } from '../processes/entries.ts'
 import type { ExchangeConfig, ExchangeMethods } from '../processes/exchange.ts'
 import { median } from '../report/statistics.ts'
@@ -67,7 +67,7 @@ export const exchange: Scenario = {
     { key: 'ratio', title: 'ratio', digits: 2, range: true }
   ],
   async measure ({ folder, note, settings: { exchangeKeys, exchangeLiveWrites, exchangeRounds } }) {
-    const pouchdb = installPouchdb(note)
+    const pouchdb = installPackage(pouchdbPackage, note)
     const tell = (what: string, round: number): void => { note(`${what}, ${round === 0 ? 'warming up' : `round ${round} of ${exchangeRounds}`}`) }
     return await withProcess({ location: join(folder, 'ours'), pouchdb: null }, (ours) =>
       withProcess({ location: join(folder, 'other'), pouchdb }, async (other) => [
