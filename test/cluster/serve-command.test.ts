@@ -82,6 +82,10 @@ test('without peers, it shares a database among the processes of a machine', { t
   t.equal(await second.exited, 2)
   t.match(second.output.stderr, /EADDRINUSE.*Choose another --port/)
 
+  const waiting = serve(t, [directory, '--port', otherPort, '--monitor', 'off'])
+  await eventually(() => waiting.output.stderr !== '')
+  t.equal(await waiting.stop(), 0, `it stops while it waits for the directory: ${waiting.output.stderr}`)
+
   // As in a reload: the next process waits for the directory and the ports.
   const next = serve(t, words)
   await db.put('last', 'write')
@@ -91,8 +95,8 @@ test('without peers, it shares a database among the processes of a machine', { t
   defer(t, () => restored.close())
   await restore({ folder: join(root, 'backup'), into: restored })
   t.equal(await restored.get('last'), 'write', 'the archive has the last write')
+  t.equal(await db.get('last'), 'write', 'the data and the secret outlast a restart, for which a call waits')
   await next.ready()
-  t.equal(await db.get('last'), 'write', 'the data and the secret outlast a restart')
   t.equal(await next.stop('SIGINT'), 0, next.output.stderr)
 })
 

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Logger } from '../../../../index.ts'
 import type { ClientAccess } from '../../../add-ons/serve/index.ts'
@@ -10,6 +9,9 @@ import { fixedLimits } from '../../../config/limits.ts'
 import { UsageError } from '../command.ts'
 import type { Saved } from './secrets.ts'
 import { checkedSecret, fromFile, fromVariables, textOf } from './secrets.ts'
+
+/** In the directory of a node that was given no secret for clients. `checkDatabaseDirectory()` accepts this name. */
+export const SECRET_FILE = 'quorum-level-client-secret'
 
 const POLL_MS = 1000
 const SECRETS_MAX = fixedLimits.clientSecrets.value
@@ -99,15 +101,9 @@ function entriesOf ({ source: list, bytes }: Saved): Entry[] {
   return isPadded ? [only, { ...only, secret: bytes }] : entries
 }
 
-/**
- * The path of the clients' secret of a node that was given none. It is made at the first start, for its owner alone,
- * and has a name that `checkDatabaseDirectory()` accepts. Call it with the database open, which locks the directory.
- */
-export async function ownClientsFile (directory: string): Promise<string> {
-  const path = join(directory, 'quorum-level-client-secret')
-  if (!existsSync(path)) {
-    await writeFile(`${path}.tmp`, randomBytes(32).toString('hex'), { mode: 0o600, flush: true })
-    await rename(`${path}.tmp`, path)
-  }
-  return path
+/** Makes a secret for its owner alone, unless there is one. Call it with the database open, which locks the directory. */
+export async function createSecretFile (path: string): Promise<void> {
+  if (existsSync(path)) return
+  await writeFile(`${path}.tmp`, randomBytes(32).toString('hex'), { mode: 0o600, flush: true })
+  await rename(`${path}.tmp`, path)
 }

@@ -1,10 +1,13 @@
 /** `quorum-level serve`: a member that serves clients, with autopilot, the monitor and an optional archive. */
+import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import type { Server } from 'node:http'
+import { join } from 'node:path'
 import { Replicator } from '../../../../index.ts'
 import type { ArchiveOptions, Folder } from '../../../add-ons/archive/index.ts'
 import { archive } from '../../../add-ons/archive/index.ts'
 import { monitor } from '../../../add-ons/monitor/index.ts'
+import type { ClientAccess } from '../../../add-ons/serve/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
 import { closedError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/wait.ts'
@@ -15,7 +18,7 @@ import { directoryOf } from '../database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { prepareDatabase } from '../open-database.ts'
 import type { Output } from '../output.ts'
-import { ClientList, ownClientsFile } from './clients.ts'
+import { ClientList, createSecretFile, SECRET_FILE } from './clients.ts'
 import { loggerOf } from './logger.ts'
 import { hostAndPort, listenForHttp, monitorsOfPeers } from './monitor-server.ts'
 import type { Flags, NodeSettings } from './options.ts'
@@ -26,9 +29,11 @@ interface Plan extends NodeSettings {
   readonly directory: string
   readonly secret: readonly Buffer[]
   readonly token: string | undefined
-  /** What no client's secret may be. */
-  readonly reserved: readonly Buffer[]
   readonly list: ClientList
+  /** Null at the first start of a node that makes the clients' secret itself. */
+  readonly clients: readonly ClientAccess[] | null
+  /** Where it keeps that secret; null if secrets were given. */
+  readonly secretFile: string | null
   readonly backup: { readonly folder: Folder, readonly options: ArchiveOptions } | null
   readonly createDatabase: Awaited<ReturnType<typeof prepareDatabase>>
 }
@@ -69,18 +74,20 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   const [secret, token] = [await memberSecrets(flags, settings.isAlone), await adminToken(flags)]
   readOptions({ ...settings.replicator, secret })
   const reserved = token === undefined ? secret : [...secret, Buffer.from(token)]
-  const list = new ClientList(flags['clients-file'], reserved)
-  if (list.isGiven) await list.read()
-  else if (!settings.isAlone) {
+  const given = new ClientList(flags['clients-file'], reserved)
+  if (!given.isGiven && !settings.isAlone) {
     throw new UsageError("Give the clients' secrets with --clients-file FILE, or one in QUORUM_LEVEL_CLIENT_SECRET")
   }
+  const secretFile = given.isGiven ? null : join(directory, SECRET_FILE)
+  const list = secretFile === null ? given : new ClientList(secretFile, reserved)
+  const clients = secretFile === null || existsSync(secretFile) ? await list.read() : null
   if (flags.keep !== undefined && flags.archive === undefined) throw new UsageError('--keep needs --archive')
   const keepMs = flags.keep === undefined ? undefined : readAge(flags.keep)
   const backup = flags.archive === undefined
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
-  return { ...settings, directory, secret, token, reserved, list, backup, createDatabase }
+  return { ...settings, directory, secret, token, list, clients, secretFile, backup, createDatabase }
 }
 
 /** Resolves after a graceful shutdown. Rejects if the node fails, so that its supervisor starts it again. */
@@ -98,7 +105,9 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   let http: Server | undefined
 
   async function start (): Promise<void> {
-    const { endpoint, monitor: at } = plan
+    const { endpoint, monitor: at, list, clients, secretFile } = plan
+    // Before the port opens, so that no client is told that this node serves none.
+    const early = clients === null ? null : serveClients(replicator, { clients })
     await replicator.listen({ ...endpoint, exclusive: true }).catch((error: NodeJS.ErrnoException) => {
       throw error.syscall === 'listen' ? new Error(`${error.message}. Choose another --port or --bind`) : error
     })
@@ -108,10 +117,8 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       http = await listenForHttp(show, at)
       http.on('error', ({ message }) => { logger.error(`The monitor: ${message}`) })
     }
-    if (!plan.list.isGiven) await replicator.ready()
-    const secretFile = plan.list.isGiven ? null : await ownClientsFile(plan.directory)
-    const list = secretFile === null ? plan.list : new ClientList(secretFile, plan.reserved)
-    const server = serveClients(replicator, { clients: await list.read() })
+    if (early === null && secretFile !== null) await replicator.ready().then(() => createSecretFile(secretFile))
+    const server = early ?? serveClients(replicator, { clients: await list.read() })
     void list.follow(clients => { server.update(clients) }, logger, ended.signal)
     await replicator.ready()
     const { name, cluster } = replicator.stats()
