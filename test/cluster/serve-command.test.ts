@@ -104,7 +104,6 @@ test('three nodes: rights, rotations, a rolling restart, a damaged and a lost di
   const root = await tempDirectory(t)
   const [port, monitorPort] = (await freePorts(2)).map(String) as [string, string]
   // Linux has all of 127/8 on its loopback interface, so the nodes share their ports as pods do.
-  if (process.platform !== 'linux') return t.skip('needs 127.0.0.2')
   const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
   const [peers, monitors] = [port, monitorPort].map(port => hosts.map(host => `${host}:${port}`)) as [string[], string[]]
   const [old, fresh, token] = ['the old secret of the members', 'the new secret of the members', 'the-token-of-the-admin']
