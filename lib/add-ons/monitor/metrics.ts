@@ -318,8 +318,8 @@ ofClients('gauge', 'client_secret_connections', 'Those of them that use this sec
   secrets.map(({ clients }, secret) => [{ secret }, clients]))
 ofClients('gauge', 'client_pending_calls', 'Calls of clients that are not answered yet.', ({ pending }) => pending)
 ofClients('gauge', 'client_handles', 'Their open iterators, snapshots, feeds and transactions.', stats => stats.handles)
-ofClients('counter', 'client_connections_total', 'Connections of clients that were accepted.', stats => stats.connections)
-ofClients('counter', 'client_calls_total', 'Calls of clients; one may carry many reads or writes.', stats => stats.calls)
+ofClients('counter', 'client_connections_total', 'Accepted connections of clients.', stats => stats.connections)
+ofClients('counter', 'client_calls_total', 'Calls of clients, each with its reads or writes.', stats => stats.calls)
 ofClients('counter', 'client_refusals_total', 'Connections and calls of clients that were refused.', ({ refusals }) =>
   Object.entries(refusals).map(([reason, count]) => [{ reason: reason === 'notReady' ? 'notready' : reason }, count]))
 

@@ -2,10 +2,12 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Logger } from '../../../../index.ts'
 import type { ClientAccess } from '../../../add-ons/serve/index.ts'
 import { fixedLimits } from '../../../config/limits.ts'
+import { syncDirectory, writeSynced } from '../../../store/system-files.ts'
 import { UsageError } from '../command.ts'
 import type { Saved } from './secrets.ts'
 import { checkedSecret, fromFile, fromVariables, textOf } from './secrets.ts'
@@ -101,9 +103,11 @@ function entriesOf ({ source: list, bytes }: Saved): Entry[] {
   return isPadded ? [only, { ...only, secret: bytes }] : entries
 }
 
-/** Makes a secret for its owner alone, unless there is one. Call it with the database open, which locks the directory. */
+/** Makes a secret for its owner alone, unless there is one. The open database must hold the directory's lock. */
 export async function createSecretFile (path: string): Promise<void> {
   if (existsSync(path)) return
-  await writeFile(`${path}.tmp`, randomBytes(32).toString('hex'), { mode: 0o600, flush: true })
-  await rename(`${path}.tmp`, path)
+  const temporary = `${path}.tmp`
+  await writeFile(temporary, '', { mode: 0o600 })
+  await writeSynced(temporary, [randomBytes(32).toString('hex')])
+  await syncDirectory(dirname(path), () => rename(temporary, path))
 }

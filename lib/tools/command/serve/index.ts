@@ -40,7 +40,7 @@ interface Plan extends NodeSettings {
 
 export const serve = command({
   summary: 'Runs a node that holds the data and serves clients, until it is stopped.',
-  notes: `A PEER is HOST:PORT, dns:NAME:PORT for all addresses of a name, or srv:NAME. The node itself may be among them.
+  notes: `A PEER is HOST:PORT, dns:NAME:PORT for all addresses of a name, or srv:NAME. This node may be among them.
 Without peers, it serves the processes of this machine, and keeps a secret for them in DIR.
 In place of --clients-file, QUORUM_LEVEL_CLIENT_SECRET may hold one secret, and QUORUM_LEVEL_CLIENTS such lines.
 
@@ -49,7 +49,7 @@ ${environmentHelp}`,
   options,
   examples: [
     ['serve ./data', 'one database for the processes of this machine'],
-    ['serve ./data db1:3000 db2:3000 db3:3000 --secret-file secret --clients-file clients', 'on each of three machines'],
+    ['serve ./data db1:3000 db2:3000 db3:3000 --secret-file secret --clients-file clients', 'on three machines'],
     ['serve /data/db dns:db.default.svc.cluster.local:3000', 'in a StatefulSet, with the secrets in the environment']
   ],
   async run ([directory = '', ...peers], flags, output) {

@@ -10,7 +10,8 @@ export function loggerOf (output: Output): Logger {
   const errors = new Map<string, number>()
   const write = (level: string, text: string): void => {
     const [time, message] = [new Date().toISOString(), text.replace(/^quorum-level( \(.*?\))?: /, '')]
-    output.note(output.isJson ? printableJson({ time, level, message }) : `${time} ${level} ${printableInLine(message)}`)
+    if (output.isJson) output.note(printableJson({ time, level, message }))
+    else output.note(`${time} ${level} ${printableInLine(message)}`)
   }
   return {
     debug () {},
