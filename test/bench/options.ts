@@ -36,7 +36,7 @@ const presets = {
   scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
-  clientKeys: { full: 1_000_000, quick: 20_000, about: "beside 1,000, in the cluster from which a new client reads" },
+  clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
   exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
   exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },
