@@ -32,6 +32,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/clones',
   'sim/cluster',
   'sim/crowd',
+  'sim/directories',
   'sim/disk-use',
   'sim/exchange-rollbacks',
   'sim/failover',

@@ -61,12 +61,17 @@ export function namesakeOf (view: View, name: string, self: MemberId): MemberId 
   return view.members.find(id => id !== self && nameOf(view, id) === name && !view.witnesses.includes(id)) ?? null
 }
 
+/** Whether data with this id, on a node with this name, are those of another member. */
+export function isOtherMember (view: View, id: MemberId, name: string): boolean {
+  return view.members.includes(id) && nameOf(view, id) !== name
+}
+
 /**
  * The view in which a majority of a cluster works without the data of `self`; null if these statuses show none.
- * `isOwn` tells the cluster of those data, and its heirs.
+ * `isOwn` tells the cluster of those data, and its heirs. `name` is that of the node that has them.
  */
 export function workingView (
-  statuses: ReadonlyMap<MemberId, StatusMessage>, self: MemberId, isOwn: (cluster: string) => boolean
+  statuses: ReadonlyMap<MemberId, StatusMessage>, self: MemberId, name: string, isOwn: (cluster: string) => boolean
 ): View | null {
   const views = [...statuses.values()].flatMap(({ view }) => view !== null && isOwn(view.cluster) ? [view] : [])
   const view = views.sort((a, b) => b.epoch - a.epoch)[0]
@@ -78,8 +83,9 @@ export function workingView (
     return takesPart && status.installed === view.epoch && status.promised === view.epoch
   })
   // A member with this id that still answers is another process, on a copy of the disk. It may be the coordinator.
-  const working = answering.filter(id => id !== self)
-  const isAwaited = isLive(view, self) && !working.every(id => statuses.get(id)?.connected.includes(self))
+  const others = answering.filter(id => id !== self)
+  const isAwaited = isLive(view, self) && !others.every(id => statuses.get(id)?.connected.includes(self))
+  const working = isOtherMember(view, self, name) ? answering : others
   return working.length >= majority(view.members) && answering.includes(view.coordinator) && !isAwaited
     ? view
     : null

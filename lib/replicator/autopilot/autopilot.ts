@@ -136,15 +136,19 @@ export class Autopilot implements Restarter {
 
   closeResources (): Promise<void> { return this.#guard.closeResources() }
 
-  /** Opens the storage. Resolves with false if it is damaged, and stays closed until its files are set aside. */
+  /** Opens the storage. Resolves with false if it stays closed until its files are set aside, or room is made. */
   async openStore (open: () => Promise<void>): Promise<boolean> {
-    const kind = await this.#interrupted()
-    if (kind !== null) this.#reportSetAside(kind, await this.#setAside(kind), null)
+    let isOpening = false
     try {
+      const kind = await this.#interrupted()
+      if (kind !== null) this.#reportSetAside(kind, await this.#setAside(kind), null)
+      isOpening = true
       await open()
       return true
     } catch (error) {
-      if (this.#cureFor(error) === null) throw error
+      const cure = this.#cureFor(error)
+      // Damage to autopilot's own files is no reason to set the store aside.
+      if (cure === null || (!isOpening && cure !== 'full')) throw this.#nameDamagedData(error as Error)
       this.#damage = error
       return false
     }
@@ -254,12 +258,14 @@ export class Autopilot implements Restarter {
     // An observer with a stale identity may share its database with a process that still runs.
     if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
     const state = this.#state
-    if (state === null || state.expulsions.some(({ id }) => id === state.id)) return null
-    return kindOf(error) ?? (isFullDisk(error) && this.#volume.kept?.('removed') != null ? 'full' : null)
+    if (state?.expulsions.some(({ id }) => id === state.id) === true) return null
+    return kindOf(error) ?? (this.#canMakeRoom(error) ? 'full' : null)
   }
 
+  #canMakeRoom (error: unknown): boolean { return isFullDisk(error) && this.#volume.kept?.('removed') != null }
+
   /** Damaged data are evidence, so only a person deletes them for their room. */
-  #nameDamagedData (error: ReplicatorError): ReplicatorError {
+  #nameDamagedData<Failure extends Error> (error: Failure): Failure {
     const path = isFullDisk(error) ? this.#volume.kept?.('damaged') : null
     if (path != null) error.message += `. The damaged data in ${path} take room: move them elsewhere, or delete them`
     return error
@@ -267,7 +273,11 @@ export class Autopilot implements Restarter {
 
   #load (): Promise<void> {
     this.#loading ??= (async () => {
-      await this.#volume.lock()
+      await this.#volume.lock().catch(async (error: unknown) => {
+        // The state tells which cluster has to agree before room is made.
+        if (isFullDisk(error)) this.#state = await this.#volume.readState()
+        throw error
+      })
       this.#state = await this.#volume.readState()
     })().catch((error: unknown) => {
       this.#loading = null
@@ -305,15 +315,37 @@ export class Autopilot implements Restarter {
     const verdict = await this.#awaitVerdict(run, kind, error)
     if (verdict === 'expelled') throw error
     if (verdict === null) return
-    if (kind === 'full') await this.#whileDetached(() => this.#deleteRemoved())
+    if (kind === 'full') await this.#makeRoom(run)
     else await this.#replaceData(kind, error)
-    if (await run.replaceNetwork()) run.replaceNode()
+    if (await run.replaceNetwork()) run.replaceNode(kind === 'full' ? this.prepare() : undefined)
+  }
+
+  /** Then opens the store as a start does: the full disk may have hidden damage, or an unfinished move. */
+  async #makeRoom (run: Run): Promise<void> {
+    await this.#detach()
+    await this.#outlastShortage(() => this.#deleteRemoved())
+    await this.#outlastShortage(() => this.openStore(async () => {
+      await run.lock()
+      await this.#host.interception().attach()
+    }))
+  }
+
+  /** Repeats a step that a full disk has refused, without the removed data. */
+  async #withRoom<Result> (step: () => Promise<Result>): Promise<Result> {
+    try {
+      return await step()
+    } catch (error) {
+      if (!this.#canMakeRoom(error)) throw error
+      await this.#deleteRemoved()
+      return await step()
+    }
   }
 
   async #replaceData (kind: AsideKind, error: ReplicatorError): Promise<void> {
     // Durable first: a node without data must not found a cluster, and a start that finishes the move needs its cause.
-    await this.#save({ ...this.#state as AutopilotState, pending: damageIn(error) ?? undefined }, true)
-    const path = await this.#whileDetached(() => this.#setAside(kind))
+    const state = { ...this.#knownState, pending: damageIn(error) ?? undefined }
+    await this.#withRoom(() => this.#save(state, true))
+    const path = await this.#whileDetached(() => this.#withRoom(() => this.#setAside(kind)))
     const needsRoom =
       kind === 'removed' && await this.#outlastShortage(async () => this.#volume.hasRoomForCopy?.()) === false
     if (needsRoom) await this.#outlastShortage(() => this.#deleteRemoved())
@@ -322,10 +354,19 @@ export class Autopilot implements Restarter {
 
   /** Only after a majority has been seen to work without this node. */
   async #deleteRemoved (): Promise<void> {
+    // LevelDB takes its lock before it writes, so a full disk shows that no other process has the lock.
+    await this.#load().catch((error: unknown) => { if (!isFullDisk(error)) throw error })
     await this.#volume.deleteRemoved?.()
     this.#host.warn('the data in autopilot/removed were deleted, since the disk has no room for two copies')
-    // The full disk may have refused the last state.
-    await this.#save(this.#state as AutopilotState, true)
+    // The full disk may have refused the lock, and the last state.
+    await this.#load()
+    await this.#save(this.#knownState, true)
+  }
+
+  /** Where the state is missing or unreadable, the option `cluster` tells whose data these are. */
+  get #knownState (): AutopilotState {
+    const state = this.#state ?? emptyState
+    return { ...state, cluster: state.cluster || this.settings.cluster }
   }
 
   /** Resolves with null if the run stops first. */
@@ -333,7 +374,7 @@ export class Autopilot implements Restarter {
     if (!await run.replaceNetwork()) return null
     const { settings, settings: { name } } = this
     const { env, internals: { resolver }, addedPeers } = this.#host
-    const state = this.#state as AutopilotState
+    const state = this.#knownState
     const peers = [...settings.peers, ...addedPeers]
     const probe = new Probe({ network: run.network, settings, env, resolver, cluster: state.cluster, peers })
     const { statuses, expulsions } = probe
@@ -365,13 +406,17 @@ export class Autopilot implements Restarter {
 
   /** Closes the storage, does `work`, and opens the storage again. */
   async #whileDetached<Result> (work: () => Promise<Result>): Promise<Result> {
+    await this.#detach()
+    const result = await this.#outlastShortage(work)
+    await this.#outlastShortage(() => this.#host.interception().attach())
+    return result
+  }
+
+  async #detach (): Promise<void> {
     const interception = this.#host.interception()
     if (!interception.isDetached) await this.#outlastShortage(async () => { await this.#volume.assertClosable?.() })
     await interception.detach(() => this.#guard.closeResources())
     await this.#host.directorySettled()
-    const result = await this.#outlastShortage(work)
-    await this.#outlastShortage(() => interception.attach())
-    return result
   }
 
   #setAside (kind: AsideKind): Promise<string | null> {
@@ -420,10 +465,13 @@ function describeWait (
 ): string {
   const stopped = `this node has stopped (${error.code}), and keeps its data`
   if (verdict === 'too-soon') return `${stopped} until an hour after the last damage: check its disk`
+  const unreached = missing.length === 0 ? '' : ` (not connected: ${missing.join(', ')})`
+  if (verdict === 'unknown-cluster') {
+    return `${stopped} until a cluster has a member with its name, or the option 'cluster' names one${unreached}`
+  }
   if (verdict !== 'no-majority') {
     return `${stopped}: another node has taken its name, and has not been away for deadAfterMs`
   }
-  const unreached = missing.length === 0 ? '' : ` (not connected: ${missing.join(', ')})`
   const until = isObserver ? 'a live member answers' : 'a majority of its cluster works without them'
   return `${stopped} until ${until}${unreached}`
 }

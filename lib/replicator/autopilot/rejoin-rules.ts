@@ -5,7 +5,7 @@ import type { Expulsion } from '../../core/model/autopilot.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { StatusMessage } from '../../core/model/messages.ts'
 import { isLive, nameOf } from '../../core/model/view.ts'
-import { namesakeOf, workingView } from '../../core/views/autopilot-rules.ts'
+import { isOtherMember, namesakeOf, workingView } from '../../core/views/autopilot-rules.ts'
 import { damageIn } from '../../store/damage.ts'
 import type { AsideKind, AutopilotState } from './volume.ts'
 
@@ -48,7 +48,8 @@ export interface RejoinFacts {
   readonly hadSuccessor?: boolean
 }
 
-export type RejoinVerdict = 'set-aside' | 'expelled' | 'no-majority' | 'too-soon' | 'successor' | 'successor-away'
+export type RejoinVerdict =
+  'set-aside' | 'expelled' | 'unknown-cluster' | 'no-majority' | 'too-soon' | 'successor' | 'successor-away'
 
 export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
   const { kind, name, state: { cluster, repairedAt }, statuses } = facts
@@ -60,13 +61,14 @@ export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
     return hasLiveMember(statuses, isOwn) ? isTooSoon ? 'too-soon' : 'set-aside' : 'no-majority'
   }
   const self = facts.state.id || idOfName(statuses, name, isOwn)
-  if (self === null) return 'no-majority'
-  const view = workingView(statuses, self, isOwn)
+  if (self === '' && cluster === '') return 'unknown-cluster'
+  const view = workingView(statuses, self, name, isOwn)
   const reported = view?.members.flatMap(id => facts.expulsions.get(id) ?? []) ?? []
   if ([...facts.state.expulsions, ...reported].some(({ id }) => id === self)) return 'expelled'
   if (view === null) return 'no-majority'
   if (kind === 'full') return 'set-aside'
-  if (isTooSoon) return 'too-soon'
+  // The last repair of another member says nothing about this disk.
+  if (isTooSoon && !isOtherMember(view, self, name)) return 'too-soon'
   const isSeen = (member: MemberId): boolean =>
     statuses.has(member) || view.members.some(id => statuses.get(id)?.connected.includes(member))
   // A clone with the name of its original would replace that at its next restart.
@@ -85,11 +87,11 @@ function hasLiveMember (statuses: RejoinFacts['statuses'], isOwn: (cluster: stri
     view !== null && fit && isOwn(view.cluster) && installed === view.epoch && isLive(view, id))
 }
 
-/** For a node that cannot read its id: the member with its name in the newest view; null if there is none. */
+/** For a node that cannot read its id: the member with its name in the newest view; empty if there is none. */
 function idOfName (
   statuses: RejoinFacts['statuses'], name: string, isOwn: (cluster: string) => boolean
-): MemberId | null {
+): MemberId {
   const views = [...statuses.values()].flatMap(({ view }) => view !== null && isOwn(view.cluster) ? [view] : [])
   const [view] = views.sort((a, b) => b.epoch - a.epoch)
-  return view === undefined ? null : namesakeOf(view, name, '')
+  return view === undefined ? '' : namesakeOf(view, name, '') ?? ''
 }

@@ -134,6 +134,14 @@ test('a store that LevelDB cannot open is replaced', { timeout }, async t => {
   t.equal((await readFile(join(directory, 'autopilot', 'damaged', manifest)))[0], 0x55)
 })
 
+test('a damaged store is replaced when autopilot is first switched on', { timeout }, async t => {
+  const { a, start } = await cluster(t, { store: 'disk', minConsensus: 1 })
+  await a.db.put('key', 'value')
+  await a.db.close()
+  await writeFile(join(a.directory as string, 'CURRENT'), 'damaged')
+  t.equal(await start('a', { ...pilot(), minConsensus: undefined }).db.get('key'), 'value')
+})
+
 test('a node that waits without a store can be closed', { timeout }, async t => {
   const { directory, start, b, c } = await withClosedNode(t)
   await Promise.all([b.db.close(), c.db.close()])
@@ -278,6 +286,35 @@ test('on a full disk, removed data go while a majority works, and damaged data a
   failAsFull(a)
   t.ok(a.replicator.stats().failure?.message.includes(`The damaged data in ${at('damaged')} take room`))
   t.ok(existsSync(at('damaged/CURRENT')))
+})
+
+test('a start on a disk that is too full for the lock deletes removed data, while a majority works', { timeout }, async t => {
+  const { a, b, start } = await cluster(t, { store: 'disk', ...pilot() })
+  const at = (path: string): string => join(a.directory as string, 'autopilot', path)
+  await a.db.put('key', 'value')
+  await setAsideAs(a, codes.removed)
+  await Promise.all([a.db.close(), b.db.close()])
+  const prototype = ClassicLevel.prototype as unknown as { _open (this: ClassicLevel, options: object): Promise<void> }
+  const { _open } = prototype
+  defer(t, () => { prototype._open = _open })
+  prototype._open = async function (options) {
+    const isFull = this.location === at('lock') && existsSync(at('removed/CURRENT'))
+    if (isFull) throw new Error(`IO error: ${at('lock/MANIFEST-000001')}: No space left on device`)
+    await _open.call(this, options)
+  }
+  const first = start('a')
+  await eventually(() => first.replicator.stats().waitingFor.includes('until a majority'))
+  await first.db.close()
+  t.ok(existsSync(at('removed/CURRENT')), 'not without a majority')
+
+  // The full disk also hides damage, which is repaired next.
+  await writeFile(join(a.directory as string, 'CURRENT'), 'damaged')
+  start('b')
+  const second = start('a')
+  await second.replicator.ready()
+  t.equal(await second.db.get('key'), 'value')
+  t.deepEqual((await readdir(at(''))).filter(name => !name.startsWith('state')).sort(), ['damaged', 'lock'])
+  t.equal(await errorCode(new ClassicLevel(at('lock')).open()), 'LEVEL_DATABASE_NOT_OPEN', 'it has the lock by now')
 })
 
 test('removed data go at once if a copy would not fit beside them; a failed fsync stays final', { timeout }, async t => {
