@@ -129,10 +129,11 @@ groups:
 
       - alert: QuorumLevelReplicaDamaged
         # The first scrub may repair a node before it is first scraped, which increase() would miss.
-        # The scrape of a day ago may have failed, so the last one before it counts.
+        # The scrape of a day ago may have failed, so the last one before it counts. The timestamp outlasts a restart.
         expr: |
           quorum_level_scrub_repaired_keys_total > 0
           unless quorum_level_scrub_repaired_keys_total == last_over_time(quorum_level_scrub_repaired_keys_total[7d] offset 1d)
+          or time() - quorum_level_scrub_repaired_timestamp_seconds < 86400
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} held wrong data in the last day, and was repaired"

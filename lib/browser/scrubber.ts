@@ -11,6 +11,7 @@ export class Scrubber implements Pick<Full, keyof Full> {
     repairing: false,
     overdue: false,
     repairedKeys: 0,
+    repairs: null,
     disputedKeys: 0,
     damage: []
   }
@@ -27,6 +28,7 @@ export class Scrubber implements Pick<Full, keyof Full> {
   start (): void {}
   observe (): void {}
   async end (): Promise<void> {}
+  async acknowledgeRepairs (): Promise<boolean> { return false }
   async confirm (): Promise<void> {}
   comparedReader (): ReturnType<Full['comparedReader']> { return { read: async () => null } }
 

@@ -353,14 +353,15 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Ends the warning that this node has set damaged data aside, on all nodes. The data stay where they are. Resolves
-   * with the number of set-asides that it ends.
+   * Ends the warnings that this node has set damaged data aside, or had keys repaired, on all nodes. The data stay
+   * where they are. Resolves with the number of warnings: one for each set-aside, and one for all repaired keys.
    */
   async acknowledgeDamage (): Promise<number> {
     await this.#lifecycle.until('node')
     const count = await this.#workingRunner.autopilot?.acknowledge() ?? 0
-    if (count > 0) this.#runner.node.scrubber.notices?.announce()
-    return count
+    const { scrubber } = this.#runner.node
+    if (count > 0) scrubber.notices?.announce()
+    return count + Number(await scrubber.acknowledgeRepairs())
   }
 
   /**

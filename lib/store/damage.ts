@@ -4,7 +4,7 @@ import { codes } from '../base/errors.ts'
 /** The longest `cause`, and the most records that a node keeps and announces. */
 export const CAUSE_CHARS = 300
 export const RECORDS_MAX = 8
-/** A set-aside that nobody acknowledges is reported for this long. */
+/** A set-aside or a repair that nobody acknowledges is reported for this long. */
 const REPORT_MS = 30 * 86_400_000
 
 const damageCodes: readonly unknown[] = [codes.logCorrupt, codes.logTorn, codes.staleIdentity, codes.corruption]
@@ -28,8 +28,8 @@ export function damageIn (error: unknown): DamageCause | null {
   return { code: String(code), cause: String(message).replace(/\. [A-Z].*/s, '').slice(0, CAUSE_CHARS) }
 }
 
-export function unexpired (setAsides: readonly DamageRecord[], wall: number): DamageRecord[] {
-  return setAsides.filter(({ at }) => wall - at < REPORT_MS)
+export function unexpired<Report extends { at: number }> (reports: readonly Report[], wall: number): Report[] {
+  return reports.filter(({ at }) => wall - at < REPORT_MS)
 }
 
 /** For parsed JSON. Null if it is no cause. */

@@ -84,7 +84,8 @@ export const goingStart = key(kinds.going)
 export const goingEnd = key(kinds.going + 1)
 export const reservedEnd = key(kinds.hidden + 1)
 
-export const localKinds = { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73 } as const
+export const localKinds =
+  { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73, repaired: 0x74 } as const
 
 /**
  * The key of a record that belongs to this node alone, and that releases before 0.5.0 never read: it lies behind the
@@ -95,6 +96,7 @@ export function localKey (kind: number): Uint8Array {
 }
 
 export const repairKey = localKey(localKinds.repair)
+export const repairedKey = localKey(localKinds.repaired)
 export const progressKey = localKey(localKinds.progress)
 export const unconfirmedKey = localKey(localKinds.unconfirmed)
 

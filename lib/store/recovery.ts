@@ -59,6 +59,7 @@ import {
   partKey,
   peerOf,
   progressKey,
+  repairedKey,
   repairKey,
   reservedEnd,
   sightingsEnd,
@@ -90,7 +91,7 @@ export interface RecoveredDisk {
   /** The log is in files. */
   readonly inFiles: boolean
   /** The records of the scrubber, which decodes them. */
-  readonly scrub: { readonly repair: Uint8Array | undefined, readonly progress: Uint8Array | undefined }
+  readonly scrub: Readonly<Record<'repair' | 'progress' | 'repaired', Uint8Array | undefined>>
 }
 
 interface State {
@@ -178,7 +179,8 @@ export async function recover (
     )
   }
 
-  const [repair, progress] = state.identity === null ? [] : await store.getMany([repairKey, progressKey])
+  const [repair, progress, repaired] =
+    state.identity === null ? [] : await store.getMany([repairKey, progressKey, repairedKey])
   const { vow, view, accepted, applied, copy, rows, keys } = state
   return {
     identity: state.identity,
@@ -189,7 +191,7 @@ export async function recover (
     applied,
     again,
     inFiles: state.logFile !== '',
-    scrub: { repair, progress },
+    scrub: { repair, progress, repaired },
     recovered: {
       vow,
       view,

@@ -26,6 +26,14 @@ export interface OverwrittenRecord {
   readonly entries: readonly DataEntry[]
 }
 
+/** The repairs of a node that nobody has acknowledged. */
+export interface RepairedRecord {
+  /** The time of the last one, in milliseconds since 1970. */
+  at: number
+  /** The entries of all of them. */
+  keys: number
+}
+
 export const overwrittenRange = { gte: localKey(localKinds.overwritten), lt: localKey(localKinds.overwritten + 1) }
 
 /** `number`: how many entries this node has overwritten before those of this record. */
@@ -46,6 +54,18 @@ export function encodeRepair (from: Uint8Array): Uint8Array {
 /** The key at which the repair goes on. A damaged record still says that there is one, which then begins anew. */
 export function decodeRepair (record: Uint8Array): Uint8Array {
   return ifSound(record, reader => new Uint8Array(reader.bytes())) ?? new Uint8Array(0)
+}
+
+export function encodeRepaired ({ at, keys }: RepairedRecord): Uint8Array {
+  return encodeState(writer => {
+    writeTime(writer, at)
+    writer.varint(keys)
+  })
+}
+
+/** Null if the record is damaged. */
+export function decodeRepaired (record: Uint8Array): RepairedRecord | null {
+  return ifSound(record, reader => ({ at: reader.varint(), keys: reader.varint() }))
 }
 
 export function encodeProgress ({ since, tablesAt, comparedAt, pass }: ProgressRecord): Uint8Array {

@@ -97,7 +97,7 @@ test('a repair shows on the page, in status and in an alert, however often all n
   }
   await assertAlerts(['b'])
 
-  t.match((await run(`scrub ${b} --acknowledge`)).stdout, /^Acknowledged 1 set-aside/)
+  t.match((await run(`scrub ${b} --acknowledge`)).stdout, /^Acknowledged 1 warning/)
   await eventually(async () => (await statusOf(a))?.remarks.every(({ text }) => !remark.test(text)))
   await assertAlerts([])
 })

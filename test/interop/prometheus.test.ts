@@ -131,6 +131,7 @@ const cases: Case[] = [
   { alert: 'QuorumLevelDiskStalls', series: { 'quorum_level_disk_busy_seconds{instance="a"}': '9x60' }, minutes: 2 },
   { alert: 'QuorumLevelDiskNearlyFull', series: { 'quorum_level_disk_free_bytes{instance="a"}': '9x60' }, minutes: 6 },
   { alert: 'QuorumLevelReplicaDamaged', series: both('scrub_repaired_keys_total', '', '3x60'), minutes: 2 },
+  { alert: 'QuorumLevelReplicaDamaged', series: both('scrub_repaired_timestamp_seconds', '', '0x60'), minutes: 2 },
   { alert: 'QuorumLevelDataSetAside', series: both('damage_timestamp_seconds', ',node="a",state="set-aside",code="C"', '1x9 stale'), minutes: 12 },
   { alert: 'QuorumLevelReplicasDiffer', series: both('scrub_disputed_keys', '', '1x60'), minutes: 2 },
   { alert: 'QuorumLevelScrubOverdue', series: both('scrub_overdue', '', '1x60'), minutes: 16 },

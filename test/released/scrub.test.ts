@@ -1,11 +1,17 @@
-/** The records of the scrubber after a downgrade. */
+/** The records and notices of the scrubber, as 0.4.0 meets them. */
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
+import { codes, ReplicatorError } from '../../lib/base/errors.ts'
 import { isReserved } from '../../lib/store/keys.ts'
-import { progressKey, repairKey } from '../../lib/store/layout.ts'
-import { encodeOverwritten, encodeProgress, encodeRepair, overwrittenKey } from '../../lib/store/scrub-records.ts'
-import { releasedPackage } from '../support/packages.ts'
-import { eventually, tempDirectory } from '../support/toolkit.ts'
+import { progressKey, repairedKey, repairKey } from '../../lib/store/layout.ts'
+import {
+  encodeOverwritten, encodeProgress, encodeRepair, encodeRepaired, overwrittenKey
+} from '../../lib/store/scrub-records.ts'
+import { nodeOf } from '../support/hidden.ts'
+import { currentPackage, releasedPackage } from '../support/packages.ts'
+import type { SceneReplicator } from '../support/scene.ts'
+import { casts, Scene } from '../support/scene.ts'
+import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 
 test('0.4.0 starts beside the records of the scrubber, expires keys, and purges them', { timeout: 120_000 }, async t => {
   const { Replicator } = await releasedPackage('0.4.0')
@@ -26,6 +32,7 @@ test('0.4.0 starts beside the records of the scrubber, expires keys, and purges 
 
   const raw = openRaw()
   await raw.put(repairKey, encodeRepair(Uint8Array.of(1)))
+  await raw.put(repairedKey, encodeRepaired({ at: 1, keys: 1 }))
   await raw.put(progressKey, encodeProgress({ since: 1, tablesAt: 2, comparedAt: 3, pass: null }))
   await raw.put(overwrittenKey(0), encodeOverwritten({ at: 1, entries: [[Uint8Array.of(1), Uint8Array.of(2)]] }))
   await raw.close()
@@ -39,4 +46,27 @@ test('0.4.0 starts beside the records of the scrubber, expires keys, and purges 
   const purged = openRaw()
   t.same((await purged.keys().all()).filter(isReserved), [])
   await purged.close()
+})
+
+test('a member of 0.4.0 ignores the notices of damage', { timeout: 120_000 }, async t => {
+  const { Replicator } = await releasedPackage('0.4.0')
+  const scene = new Scene(currentPackage.Replicator as SceneReplicator, casts.autopilot, await tempDirectory(t))
+  defer(t, () => scene.closeAll())
+  const [a, b, old] = [scene.start('a'), scene.start('b'), scene.start('c', {}, Replicator as SceneReplicator)]
+  const errors: unknown[] = []
+  old.on('error', error => { errors.push(error) })
+  await Promise.all([a, b, old].map(node => node.ready()))
+  const damage = (): string => b.stats().scrub.damage.map(({ name, state }) => `${name} ${state}`).join()
+
+  nodeOf(a).fail(new ReplicatorError(codes.corruption, 'Damaged by a test'))
+  await eventually(() => damage() === 'a set-aside' && [a, b, old].every(node => node.stats().live.length === 3))
+  await a.ready()
+  const sessions = (): number => old.trace().filter(({ event }) => event === 'up').length
+  const before = sessions()
+  t.equal(await a.acknowledgeDamage(), 1)
+  await eventually(() => damage() === '')
+  await a.db.put('after', 'the notices')
+  t.equal(await old.db.get('after'), 'the notices')
+  await eventually(async () => (await old.scrub()).complete)
+  t.same([errors, sessions()], [[], before], 'it has no error, and keeps its sessions')
 })

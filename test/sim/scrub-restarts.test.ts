@@ -49,7 +49,8 @@ tape('a repair goes on after a crash, and the node answers nothing before', { ti
   t.equal(await until(c.db.get('k199')), value)
   t.same(replicaOf(c), replicaOf(a))
   t.ok(await cluster.run(() => cluster.ready))
-  t.equal(localRecordsOf(c), 0, 'the record of the repair is deleted, and lost keys leave none')
+  t.equal(localRecordsOf(c), 1, 'the record of the repair is deleted, and lost keys leave only their count')
+  t.equal(c.replicator.stats().scrub.repairs?.keys, 195, 'each key is counted once')
 })
 
 tape('a repair waits for the member that can decide its keys', { timeout }, async t => {
@@ -83,9 +84,34 @@ tape('a repair keeps what it overwrites: across a restart, out of copies, and un
   const d = cluster.addMachine('d', ['c'], { role: 'observer' })
   d.start()
   await cluster.run(() => d.replicator.status === 'ready')
-  t.same([replicaOf(d), localRecordsOf(d), localRecordsOf(c)], [replicaOf(a), 0, 2])
+  t.same([replicaOf(d), localRecordsOf(d), localRecordsOf(c)], [replicaOf(a), 0, 3])
   await until(c.replicator.release({ purge: true, force: true }))
   t.equal(localRecordsOf(c), 0)
+})
+
+tape('repairs are reported across restarts, until they are acknowledged or 30 days old', { timeout }, async t => {
+  const { cluster, a, c, until } = await scene(manual)
+  const repair = async (key: string): Promise<void> => {
+    damage(c, 'flip', key)
+    await until(a.replicator.scrub())
+  }
+  const keysAfterPowerCut = async (): Promise<number | undefined> => {
+    c.cutPower()
+    c.start()
+    await cluster.run(() => cluster.ready)
+    return c.replicator.stats().scrub.repairs?.keys
+  }
+  await repair('k001')
+  t.equal(await keysAfterPowerCut(), 1)
+  await repair('k002')
+  t.equal(await until(a.replicator.acknowledgeDamage()), 0, 'another node cannot end it')
+  t.equal(await keysAfterPowerCut(), 2)
+  t.equal(await until(c.replicator.acknowledgeDamage()), 1)
+  t.same([c.replicator.stats().scrub.repairs, await keysAfterPowerCut()], [null, undefined])
+  await repair('k003')
+  t.equal(c.replicator.stats().scrub.repairs?.keys, 1)
+  c.jumpClock(30 * 86_400_000)
+  t.equal(c.replicator.stats().scrub.repairs, null)
 })
 
 tape('a scrub that takes longer than the time between restarts ends, and is remembered', { timeout }, async t => {

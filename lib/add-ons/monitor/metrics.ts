@@ -223,6 +223,11 @@ gauge(
   'When the last complete scrub of the node ended; missing if there was none since its start.',
   ({ scrub }) => scrub.last === null ? [] : scrub.last.endedAt / 1000
 )
+gauge(
+  'scrub_checked_timestamp_seconds',
+  'When the last complete scrub of the node began, also before a restart; missing if there was none.',
+  ({ scrub }) => scrub.checkedAt === null ? [] : scrub.checkedAt / 1000
+)
 gauge('scrub_overdue', 'Whether some data are unchecked for twice the interval.', ({ scrub }) => Number(scrub.overdue))
 gauge('scrub_repairing', 'Whether the node is outvoted, and being repaired.', ({ scrub }) => Number(scrub.repairing))
 gauge(
@@ -232,6 +237,11 @@ gauge(
 )
 gauge('scrub_disputed_keys', 'Entries on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
 counter('scrub_repaired_keys_total', 'Entries that were repaired on the node.', ({ scrub }) => scrub.repairedKeys)
+gauge(
+  'scrub_repaired_timestamp_seconds',
+  'When an entry was last repaired on the node, also before a restart; missing once that is acknowledged.',
+  ({ scrub }) => scrub.repairs == null ? [] : scrub.repairs.at / 1000
+)
 gauge(
   'damage_timestamp_seconds',
   'When a node last set damaged data aside, or was stopped by damage; missing once that is acknowledged.',

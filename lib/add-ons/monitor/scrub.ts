@@ -6,11 +6,16 @@ import type { Remark } from './health.ts'
 /** From this protocol level on, a scrub compares the members. */
 export const COMPARING_LEVEL = 4
 
+/** A scrub follows each start. Within this time of a repair, it does not end the warning. */
+const RECENT_MS = 86_400_000
+
 /** The scrubs of one node, as monitors exchange them. */
 export interface OwnScrub {
   /** How long ago the last complete scrub ended; -1 if there was none since the start. */
   agoMs: number
-  /** What that scrub has found, on any member. */
+  /** How long ago the last complete scrub began, also before a restart; -1 if there was none, or the node is older. */
+  checkedAgoMs: number
+  /** What the last scrub since the start has found, on any member. */
   damagedKeys: number
   /** The cluster's level is too low for members to compare their data, so a scrub checks only files. */
   onlyFiles: boolean
@@ -18,6 +23,10 @@ export interface OwnScrub {
   overdue: boolean
   repairedKeys: number
   disputedKeys: number
+  /** The repaired keys that nobody has acknowledged, also of earlier starts; -1 if the node does not store them. */
+  unacknowledgedKeys: number
+  /** They were repaired before the start, and within a day or after the last scrub. */
+  isRepairRecent: boolean
 }
 
 interface ScrubbedNode {
@@ -25,7 +34,8 @@ interface ScrubbedNode {
   readonly self: { readonly scrub?: OwnScrub } | null
 }
 
-export const noScrub: ScrubStats = {
+/** `repairs` is missing in the stats of earlier releases. */
+export const noScrub: Omit<ScrubStats, 'repairs'> & Partial<ScrubStats> = {
   last: null,
   checkedAt: null,
   running: false,
@@ -37,10 +47,21 @@ export const noScrub: ScrubStats = {
 }
 
 export function describeScrub (
-  { last, overdue, repairedKeys, disputedKeys }: ScrubStats, onlyFiles = false
+  { last, checkedAt, overdue, repairedKeys, repairs, disputedKeys }: typeof noScrub, onlyFiles = false
 ): OwnScrub {
-  const agoMs = last === null ? -1 : Math.max(0, Date.now() - last.endedAt)
-  return { agoMs, damagedKeys: last?.damagedKeys ?? 0, onlyFiles, overdue, repairedKeys, disputedKeys }
+  const ago = (time: number | null | undefined): number => time == null ? -1 : Math.max(0, Date.now() - time)
+  return {
+    agoMs: ago(last?.endedAt),
+    checkedAgoMs: ago(checkedAt),
+    damagedKeys: last?.damagedKeys ?? 0,
+    onlyFiles,
+    overdue,
+    repairedKeys,
+    disputedKeys,
+    unacknowledgedKeys: repairs === undefined ? -1 : repairs?.keys ?? 0,
+    isRepairRecent:
+      repairs != null && repairedKeys === 0 && (ago(repairs.at) < RECENT_MS || (checkedAt ?? 0) <= repairs.at)
+  }
 }
 
 /** Only what needs a person. */
@@ -52,21 +73,37 @@ export function remarksOnScrubs (nodes: readonly ScrubbedNode[]): Remark[] {
     const text = `The members differ on ${counted(disputedKeys, 'key')}, without a majority: run quorum-level scrub`
     remarks.push({ health: 'bad', text })
   }
-  for (const { name, repairedKeys, overdue, agoMs, damagedKeys } of scrubs) {
-    if (repairedKeys > 0) {
-      // A scrub that finds nothing ends the warning.
-      const text = `${name} had ${counted(repairedKeys, 'damaged key')} since its start, now repaired: check its disk`
-      remarks.push({ health: damagedKeys > 0 || agoMs < 0 ? 'fair' : 'good', text })
-    }
-    const last = agoMs < 0 ? 'none has ended since its start' : `the last one ended ${duration(agoMs)} ago`
-    if (overdue) remarks.push({ health: 'fair', text: `A scrub of ${name} is overdue: ${last}` })
+  for (const scrub of scrubs) {
+    remarks.push(...remarksOnRepairs(scrub))
+    if (scrub.overdue) remarks.push({ health: 'fair', text: `A scrub of ${scrub.name} is overdue: ${lastOf(scrub)}` })
   }
   return remarks
 }
 
+function remarksOnRepairs (scrub: OwnScrub & { name: string }): Remark[] {
+  const { name, repairedKeys, unacknowledgedKeys, isRepairRecent, damagedKeys, agoMs } = scrub
+  const isStored = unacknowledgedKeys >= 0
+  const keys = isStored ? unacknowledgedKeys : repairedKeys
+  if (keys === 0) return []
+  const when = repairedKeys >= keys ? ' since its start' : ''
+  const then = isStored ? ', then run quorum-level scrub --acknowledge on it' : ''
+  // After a scrub that finds nothing, the remark stays, but no longer counts against the health.
+  const isWarning = isRepairRecent || (repairedKeys > 0 && (damagedKeys > 0 || agoMs < 0))
+  const text = `${name} had ${counted(keys, 'damaged key')}${when}, now repaired: check its disk${then}`
+  return [{ health: isWarning ? 'fair' : 'good', text }]
+}
+
+function lastOf ({ agoMs, checkedAgoMs }: OwnScrub): string {
+  if (agoMs >= 0) return `the last one ended ${duration(agoMs)} ago`
+  return checkedAgoMs < 0 ? 'none has ended since its start' : `the last one began ${duration(checkedAgoMs)} ago`
+}
+
 /** When the last complete scrub of a node was, and what it found. Monitors of earlier versions tell of none. */
 export function describeLastScrub (scrub: OwnScrub | undefined): string {
-  if (scrub === undefined || scrub.agoMs < 0) return 'none yet'
+  if (scrub === undefined) return 'none yet'
+  if (scrub.agoMs < 0) {
+    return scrub.checkedAgoMs < 0 ? 'none yet' : `${duration(scrub.checkedAgoMs)} ago, before its start`
+  }
   const found = scrub.damagedKeys + scrub.disputedKeys
   const clean = scrub.onlyFiles ? 'files clean, not compared' : 'clean'
   return `${duration(scrub.agoMs)} ago, ${found === 0 ? clean : counted(found, 'bad key')}`

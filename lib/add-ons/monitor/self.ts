@@ -27,7 +27,7 @@ export function statsOf (replicator: Watched): ReplicatorStats {
   const stats = replicator.stats()
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
   const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [] }
-  const scrub = { ...noScrub, ...stats.scrub }
+  const scrub = { ...noScrub, ...stats.scrub } as ReplicatorStats['scrub']
   return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub }
 }
 

@@ -20,6 +20,7 @@ import { align, areSameEntries, checksumOf, inRange, readEntries, replicatedPart
 import type { ScrubHost } from './host.ts'
 import type { Journal } from './journal.ts'
 import { RangeHistory } from './range-history.ts'
+import type { RepairCount } from './repair-count.ts'
 
 /** The cost of the entries of one step. A peer reads up to twice as much, in case it has entries that we lack. */
 export const STEP_BYTES = 256 * 1024
@@ -70,6 +71,7 @@ export class Comparer {
   readonly #host: ScrubHost
   readonly #calls: Calls
   readonly #journal: Journal
+  readonly #repairs: RepairCount
   readonly #ended: AbortSignal
   readonly #histories = new Set<RangeHistory>()
   readonly #recorded: Conditions
@@ -77,10 +79,11 @@ export class Comparer {
   #last: Promise<unknown> = Promise.resolve()
 
   /** `ended` aborts when the node stops. */
-  constructor (host: ScrubHost, calls: Calls, journal: Journal, ended: AbortSignal) {
+  constructor (host: ScrubHost, calls: Calls, journal: Journal, repairs: RepairCount, ended: AbortSignal) {
     this.#host = host
     this.#calls = calls
     this.#journal = journal
+    this.#repairs = repairs
     this.#ended = ended
     this.#recorded = new Conditions(host.env)
   }
@@ -122,6 +125,9 @@ export class Comparer {
       this.#host.setDamaged(false)
     })
   }
+
+  /** Ends the report of the repairs so far. A step that is repairing entries ends first. */
+  acknowledgeRepairs (): Promise<void> { return this.#inTurn(() => this.#repairs.clear()) }
 
   #inTurn<Result> (job: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(job)
@@ -223,7 +229,7 @@ export class Comparer {
       align([corrections, written], (key, [correction, write]) => {
         if (correction !== undefined && write === undefined) operations.push(...operationsFor(key, correction[1]))
       })
-      return operations
+      return [...operations, this.#repairs.add(wrong.length)]
     })
     return isWritten
   }

@@ -1,8 +1,9 @@
 import type { Timer } from '../../base/env.ts'
+import { isShortage } from '../../base/shortage.ts'
 import { progressKey } from '../../store/layout.ts'
 import type { ProgressRecord } from '../../store/scrub-records.ts'
 import { decodeProgress, encodeProgress } from '../../store/scrub-records.ts'
-import { storeError } from '../../store/store-error.ts'
+import { neglectError, storeError } from '../../store/store-error.ts'
 import type { ScrubHost } from './host.ts'
 import type { Jobs } from './jobs.ts'
 
@@ -111,7 +112,15 @@ export class Progress {
     const value = encodeProgress(record)
     this.#saving = this.#saving
       .then(() => this.#host.store.batch([{ type: 'put', key: progressKey, value }], { sync: false }))
-      .catch((cause: unknown) => { this.#host.fail(storeError('The progress of a scrub could not be stored', cause)) })
+      .catch((cause: unknown) => { this.#onSaveFailed(cause) })
+  }
+
+  /** A shortage has written nothing. Any other failure may have torn the store's log, which later writes rely on. */
+  #onSaveFailed (cause: unknown): void {
+    const what = 'The progress of a scrub could not be stored'
+    if (!isShortage(cause)) return this.#host.fail(storeError(what, cause))
+    this.#host.report(neglectError(what, cause))
+    if (!this.#jobs.signal.aborted) this.#saveSoon()
   }
 }
 

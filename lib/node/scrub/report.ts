@@ -71,6 +71,11 @@ export interface ScrubStats {
   overdue: boolean
   /** The entries that were repaired on this node since its start. */
   repairedKeys: number
+  /**
+   * How many entries were repaired on this node since `acknowledgeDamage()` was last called on it, and when the last
+   * was. It outlasts restarts. Null if none were, or none for 30 days.
+   */
+  repairs: { at: number, keys: number } | null
   /** The entries without a majority, as far as they were found by the last complete scrub or since. */
   disputedKeys: number
   /**

@@ -24,6 +24,7 @@ import type { PassOptions, PassResult } from './passes.ts'
 import { ALL_DATA, noMajorityError, Passes } from './passes.ts'
 import type { Instant } from './progress.ts'
 import { Progress } from './progress.ts'
+import { RepairCount } from './repair-count.ts'
 import type { DamageReport, ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
 import { Responder } from './responder.ts'
 
@@ -65,6 +66,7 @@ export class Scrubber {
   readonly #responder: Responder
   readonly #journal: Journal
   readonly #progress: Progress
+  readonly #repairs: RepairCount
   readonly #confirmer: Confirmer
   #startedAt = Infinity
   #tables: Completed<TableCount> | null = null
@@ -83,7 +85,8 @@ export class Scrubber {
     const calls = this.#calls = new Calls(host, jobs.signal)
     const journal = this.#journal = new Journal(host)
     this.#progress = new Progress(host, jobs)
-    const comparer = this.#comparer = new Comparer(host, calls, journal, jobs.signal)
+    this.#repairs = new RepairCount(host)
+    const comparer = this.#comparer = new Comparer(host, calls, journal, this.#repairs, jobs.signal)
     this.#passes = new Passes(host, { comparer, calls, jobs, journal })
     this.#responder = new Responder(host, jobs, {
       digest: async request => {
@@ -103,9 +106,10 @@ export class Scrubber {
   }
 
   /** Call it in the turn in which the node has read its disk: one that was under repair must not serve a read. */
-  start ({ repair, progress }: RecoveredDisk['scrub']): void {
+  start ({ repair, progress, repaired }: RecoveredDisk['scrub']): void {
     this.#startedAt = this.#host.env.now()
     this.#progress.start(progress)
+    this.#repairs.start(repaired)
     if (repair !== undefined) {
       this.#host.setDamaged(true)
       void this.#jobs.background(() => this.#resumeRepair(decodeRepair(repair)))
@@ -122,6 +126,13 @@ export class Scrubber {
 
   /** The entries that repairs have overwritten on this node, oldest first. */
   overwritten (): ReturnType<Journal['entries']> { return this.#journal.entries() }
+
+  /** Ends the report of the entries that were repaired on this node. Resolves with false if there is none. */
+  async acknowledgeRepairs (): Promise<boolean> {
+    if (this.#repairs.current === null) return false
+    await this.#forCaller(undefined, () => this.#comparer.acknowledgeRepairs())
+    return true
+  }
 
   /** Call it after each step of the core. */
   observe (): void {
@@ -148,6 +159,7 @@ export class Scrubber {
       repairing: this.#host.isDamaged(),
       overdue: Math.max(tablesAgeMs, comparisonAgeMs) > 2 * this.#host.settings.scrubIntervalMs,
       repairedKeys: this.#passes.repairedKeys,
+      repairs: this.#repairs.current,
       disputedKeys: this.#passes.disputedKeys,
       damage: this.notices?.reports ?? []
     }

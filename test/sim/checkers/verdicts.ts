@@ -6,7 +6,7 @@ import { fixedLimits } from '../../../lib/config/limits.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, decodeLineage, decodeRow, identityKey, intactKey, keyedEnd, keyedStart, lineageKey, logEnd, logFileKey, logStart, originsEnd, originsStart, partKey,
-  progressKey, sightingsEnd, sightingsStart, unconfirmedKey, viewKey, vowKey
+  progressKey, repairedKey, sightingsEnd, sightingsStart, unconfirmedKey, viewKey, vowKey
 } from '../../../lib/store/layout.ts'
 import { decodeGroup } from '../../../lib/wire/group.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
@@ -137,7 +137,7 @@ function strangeRecords (machine: SimMachine): string[] {
   const { name, disk } = machine
   const problems: string[] = []
   const { inFiles } = logOf(disk)
-  const single = [identityKey, vowKey, viewKey, appliedKey, acceptedKey, inFiles ? logFileKey : baseKey, intactKey, addressesKey, lineageKey, progressKey, unconfirmedKey, ...partOf(machine) === '' ? [] : [partKey]].map(toText)
+  const single = [identityKey, vowKey, viewKey, appliedKey, acceptedKey, inFiles ? logFileKey : baseKey, intactKey, addressesKey, lineageKey, progressKey, repairedKey, unconfirmedKey, ...partOf(machine) === '' ? [] : [partKey]].map(toText)
   const origins = { members: 0, observers: 0 }
   let keys = 0
   let sightings = 0

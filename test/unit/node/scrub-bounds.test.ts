@@ -2,7 +2,9 @@ import tape from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import type { ScrubHost } from '../../../lib/node/scrub/host.ts'
+import type { Jobs } from '../../../lib/node/scrub/jobs.ts'
 import { Journal } from '../../../lib/node/scrub/journal.ts'
+import { Progress } from '../../../lib/node/scrub/progress.ts'
 import { HISTORY_BYTES_MAX, RangeHistory } from '../../../lib/node/scrub/range-history.ts'
 import { overwrittenKey } from '../../../lib/store/scrub-records.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
@@ -59,4 +61,28 @@ tape('the history of a step gives up when it has too many changes, and only thos
   core.committed = 70
   for (const history of [touched, other]) history.update()
   t.same([touched.isValid, touched.changesUpTo(70).length, other.isValid, other.position], [false, 0, true, 70])
+})
+
+tape('a write of the progress is repeated after a shortage, and stops the node otherwise', { timeout }, async t => {
+  for (const [reason, expected] of [
+    ['Too many open files', ['write', 'report', 'write']],
+    ['No space left on device', ['write', 'fail']]
+  ] as const) {
+    const calls: string[] = []
+    const timers: Array<() => void> = []
+    const host = {
+      env: { now: () => 0, wall: () => 0 },
+      settings: { scrubIntervalMs: 1000 },
+      store: { async batch () { if (calls.push('write') === 1) throw new Error(`IO error: 000003.log: ${reason}`) } },
+      report: () => calls.push('report'),
+      fail: () => calls.push('fail')
+    }
+    const jobs = { signal: new AbortController().signal, timers: { setTimer: (fn: () => void) => timers.push(fn) } }
+    new Progress(host as unknown as ScrubHost, jobs as unknown as Jobs).onDue()
+    for (const fire of timers) {
+      fire()
+      await new Promise(resolve => setImmediate(resolve))
+    }
+    t.same(calls, expected, reason)
+  }
 })

@@ -73,7 +73,7 @@ test('before the database is open', { timeout }, async (t) => {
     secrets: [],
     exchanges: [],
     autopilot: null,
-    scrub: { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, disputedKeys: 0, damage: [] },
+    scrub: { last: null, checkedAt: null, running: false, repairing: false, overdue: false, repairedKeys: 0, repairs: null, disputedKeys: 0, damage: [] },
     failure: null,
     lastError: null
   })

@@ -17,7 +17,7 @@ export const scrub = command({
   words: 'NODE',
   options: {
     overwritten: { what: 'run no scrub, but show the entries that repairs have overwritten on this node' },
-    acknowledge: { what: 'run no scrub, but end the warning that this node has set damaged data aside' },
+    acknowledge: { what: 'run no scrub, but end the warnings about the set-asides and repairs of this node' },
     ...tokenOption
   },
   examples: [
@@ -43,9 +43,9 @@ export const scrub = command({
 
 async function acknowledge (client: Client, output: Output): Promise<boolean> {
   const result = await client.call('acknowledge', {})
-  const none = 'This node reports no set-aside of its own: name the node that the warning is about'
+  const none = 'This node reports no set-aside or repair of its own: name the node that the warning is about'
   const { acknowledged } = result
-  await output.tell(result, acknowledged === 0 ? none : `Acknowledged ${counted(acknowledged, 'set-aside')}`)
+  await output.tell(result, acknowledged === 0 ? none : `Acknowledged ${counted(acknowledged, 'warning')}`)
   return true
 }
 

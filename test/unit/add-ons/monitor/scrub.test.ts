@@ -1,6 +1,6 @@
 import tape from 'tape'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
-import { remarksOnScrubs } from '../../../../lib/add-ons/monitor/scrub.ts'
+import { describeLastScrub, describeScrub, noScrub, remarksOnScrubs } from '../../../../lib/add-ons/monitor/scrub.ts'
 import { deskOf, fill, serve, TOKEN, valuesOf } from '../../../support/admin.ts'
 import { plant } from '../../../support/hidden.ts'
 import { runCommand } from '../../../support/run-command.ts'
@@ -34,6 +34,7 @@ tape('the command, the monitor and the metrics show a repair and a dispute', { t
   const kept = await desk.run(`scrub ${node} --overwritten --json`)
   t.same([kept.code, valuesOf(kept).map(({ kind, key, value }) => [kind, key, value])], [0, [['value', 'k00003', 'wrong']]])
   t.match(await get('metrics'), /^quorum_level_scrub_damaged_keys 1$[^]*^quorum_level_scrub_repaired_keys_total 1$/m)
+  t.match(await get('metrics'), /^quorum_level_scrub_checked_timestamp_seconds \d[^]*^quorum_level_scrub_repaired_timestamp_seconds \d/m)
   const status = await runCommand(['status', node])
   t.equal(status.code, 1)
   t.match(status.stdout, /b had 1 damaged key since its start, now repaired[^]*ago, 1 bad key/)
@@ -51,6 +52,9 @@ tape('the command, the monitor and the metrics show a repair and a dispute', { t
   await manual('docs/scrub.md').run('scrub', { ...b, console: { log: (line: string) => lines.push(line) } })
   t.same(lines, ['10 keys compared, 0 repaired, 0 disputed'])
   t.ok(await eventually(async () => JSON.parse(await get('status.json')).health === 'good'), 'a clean scrub ends it')
+  t.match(await get('status.json'), /b had 1 damaged key/, 'but the remark stays')
+  t.match((await desk.run(`scrub ${node} --acknowledge`)).stdout, /Acknowledged 1 warning/)
+  t.ok(await eventually(async () => !(await get('status.json')).includes('b had')), 'until it is acknowledged')
 
   await c.db.close()
   const partial = await desk.run(`scrub ${node}`)
@@ -59,10 +63,25 @@ tape('the command, the monitor and the metrics show a repair and a dispute', { t
 })
 
 tape('the monitor warns of a scrub that is overdue, and bears with nodes that know none', { timeout }, async t => {
-  const scrub = { agoMs: 3 * 86_400_000, damagedKeys: 0, onlyFiles: false, overdue: true, repairedKeys: 0, disputedKeys: 0 }
+  const scrub = { ...describeScrub(noScrub), agoMs: 3 * 86_400_000, overdue: true }
   t.same(remarksOnScrubs([{ name: 'a', self: { scrub } }, { name: 'b', self: {} }, { name: 'c', self: null }]), [
     { health: 'fair', text: 'A scrub of a is overdue: the last one ended 72 h ago' }
   ])
+})
+
+tape('the monitor tells of scrubs and repairs from before a restart', { timeout }, async t => {
+  const hoursAgo = (hours: number): number => Date.now() - hours * 3_600_000
+  const remarksOf = (stats: Partial<typeof noScrub>): string[] =>
+    remarksOnScrubs([{ name: 'a', self: { scrub: describeScrub({ ...noScrub, ...stats }) } }])
+      .map(({ health, text }) => `${health}: ${text.replace(/: check.*/, '')}`)
+  const repaired = (hours: number, checkedHours: number): string[] =>
+    remarksOf({ repairs: { keys: 2, at: hoursAgo(hours) }, checkedAt: hoursAgo(checkedHours) })
+  t.same(repaired(2, 1), ['fair: a had 2 damaged keys, now repaired'], 'the scrub after a start does not end the warning')
+  t.same(repaired(30, 31), ['fair: a had 2 damaged keys, now repaired'])
+  t.same(repaired(30, 1), ['good: a had 2 damaged keys, now repaired'])
+  t.same(remarksOf({ repairedKeys: 1 }), ['fair: a had 1 damaged key since its start, now repaired'], 'an older node')
+  t.same(remarksOf({ overdue: true, checkedAt: hoursAgo(72) }), ['fair: A scrub of a is overdue: the last one began 72 h ago'])
+  t.equal(describeLastScrub(describeScrub({ ...noScrub, checkedAt: hoursAgo(72) })), '72 h ago, before its start')
 })
 
 tape('below level 4, the monitor does not call data clean that were not compared', { timeout }, async t => {
