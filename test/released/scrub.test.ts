@@ -54,7 +54,8 @@ test('a member of 0.4.0 ignores the notices of damage', { timeout: 120_000 }, as
   defer(t, () => scene.closeAll())
   const [a, b, old] = [scene.start('a'), scene.start('b'), scene.start('c', {}, Replicator as SceneReplicator)]
   const errors: unknown[] = []
-  old.on('error', error => { errors.push(error) })
+  // It dials nodes that are starting.
+  old.on('error', error => { if ((error as ReplicatorError).code !== codes.connectionLost) errors.push(error) })
   await Promise.all([a, b, old].map(node => node.ready()))
   const damage = (): string => b.stats().scrub.damage.map(({ name, state }) => `${name} ${state}`).join()
 

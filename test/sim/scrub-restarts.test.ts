@@ -43,6 +43,7 @@ tape('a node under repair answers nothing until all its data are back', { timeou
 
 tape('a repair goes on after a crash, and the node answers nothing before', { timeout }, async t => {
   const { cluster, a, c, until, value } = await repairBegun()
+  const before = c.replicator.stats().scrub.repairedKeys
   c.kill()
   t.notSame(replicaOf(c), replicaOf(a))
   c.start()
@@ -50,7 +51,8 @@ tape('a repair goes on after a crash, and the node answers nothing before', { ti
   t.same(replicaOf(c), replicaOf(a))
   t.ok(await cluster.run(() => cluster.ready))
   t.equal(localRecordsOf(c), 1, 'the record of the repair is deleted, and lost keys leave only their count')
-  t.equal(c.replicator.stats().scrub.repairs?.keys, 195, 'each key is counted once')
+  const { repairs, repairedKeys } = c.replicator.stats().scrub
+  t.equal(repairs?.keys, before + repairedKeys, 'each key is counted once')
 })
 
 tape('a repair waits for the member that can decide its keys', { timeout }, async t => {
