@@ -67,7 +67,7 @@ const identities: Record<string, Identity> = {
 }
 
 const states = {
-  intact: (image: Image) => image.autopilot,
+  intact: (image: Image) => image.autopilot ?? {},
   missing: () => ({}),
   unreadable: () => ({ state: { cluster: '', id: '', repairedAt: null, expulsions: [] } })
 } satisfies Record<string, (image: Image) => Image['autopilot']>
