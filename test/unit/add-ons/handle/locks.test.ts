@@ -71,11 +71,13 @@ for (const fault of ['kill', 'pause', 'suspend'] as const) {
 }
 
 test('a lock whose release has failed is not renewed', { timeout }, async (t) => {
-  const { connect, until, sockets, a } = await simulatedClients()
+  const { connect, until, pass, sockets, a } = await simulatedClients()
   const { db } = connect('holder', { timeoutMs: 1000 })
   const lock = await until(acquire(db, 'job'))
   sockets.faults.reset = 1
   t.ok(await until(errorCode(lock.release())))
+  // The second attempt fails, too.
+  await pass(2500)
   sockets.heal()
   t.ok((await until(acquire(a.replicator, 'job'), 17_000)).held)
 })

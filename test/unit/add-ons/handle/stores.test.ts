@@ -63,7 +63,7 @@ test('a store on a client fails fast in an outage, and notices its end', { timeo
 
   sockets.faults.reset = 1
   t.equal(await until(hit()), 'LEVEL_TIMEOUT')
-  for (let i = 0; i < 3; i++) {
+  for (let i = 0; i < 8; i++) {
     t.equal(await until(hit(), 1), 'LEVEL_CONSENSUS_UNREACHABLE')
     await pass(500)
   }
