@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import { devNull } from 'node:os'
+import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
@@ -55,7 +56,9 @@ export class ShortageRestarter implements Restarter {
     const { db, autopilot } = host
     this.#host = host
     this.#held = new HeldCalls(host.env, host.settings)
-    const isLevelDb = privateApi(db).parent == null && db.supports.additionalMethods['compactRange'] === true
+    // The interception refuses any other object, and says why.
+    const isRoot = db instanceof AbstractLevel && privateApi(db).parent == null
+    const isLevelDb = isRoot && db.supports.additionalMethods['compactRange'] === true
     this.#guard = autopilot === null && isLevelDb ? new StoreGuard(db, () => host.interception().isDetached) : null
   }
 
