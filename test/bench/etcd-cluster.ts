@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { DelayProxy } from './delay-proxy.ts'
+import type { Starting } from './server.ts'
 import { Server } from './server.ts'
 
 const members = ['m0', 'm1', 'm2']
@@ -63,13 +64,13 @@ export async function withEtcd<T> (
 }
 
 /** Kills and removes a member, and adds a new one. Resolves with a function that starts it. */
-export async function prepareReplacement (folder: string, leader: EtcdMember, lost: EtcdMember): Promise<() => Promise<Server>> {
+export async function prepareReplacement (folder: string, leader: EtcdMember, lost: EtcdMember): Promise<() => Promise<Starting>> {
   const [clientUrl, peerUrl] = (await freePorts(2)).map((port) => `${host}:${port}`) as [string, string]
   const listed = await changeMembers(leader, 'list', {})
   await lost.server.kill()
   await changeMembers(leader, 'remove', { ID: listed.find(({ clientURLs }) => clientURLs.includes(lost.url))!.ID })
   const all = await changeMembers(leader, 'add', { peerURLs: [peerUrl] })
-  return async () => new Server('etcd', [
+  const args = [
     '--name', 'new',
     '--data-dir', join(folder, 'new'),
     '--listen-client-urls', clientUrl,
@@ -79,7 +80,19 @@ export async function prepareReplacement (folder: string, leader: EtcdMember, lo
     '--initial-cluster', all.map(({ name = 'new', peerURLs }) => `${name}=${peerURLs[0]}`).join(','),
     '--initial-cluster-state', 'existing',
     '--logger', 'zap'
-  ])
+  ]
+  return async () => ({ server: new Server('etcd', args), ready: untilReadable(clientUrl) })
+}
+
+/** A linearizable read succeeds only once the member has caught up. */
+async function untilReadable (url: string): Promise<void> {
+  const signal = AbortSignal.timeout(600_000)
+  for (; ; await delay(20, null, { signal })) {
+    // Refused until it listens.
+    const response = await fetch(`${url}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}', signal }).catch(() => null)
+    await response?.text()
+    if (response?.ok === true) return
+  }
 }
 
 /** etcd refuses a change until its members have been connected for 5 s. */

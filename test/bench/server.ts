@@ -8,6 +8,11 @@ process.on('exit', () => { for (const child of living) child.kill('SIGKILL') })
 
 const linesKept = 200
 
+export interface Starting {
+  readonly server: Server
+  readonly ready: Promise<void>
+}
+
 /** A program of others that the bench runs, and whose log says how far it is. It ends with the bench at the latest. */
 export class Server {
   readonly #program: string

@@ -11,7 +11,7 @@ import { bytesOf } from '../processes/entries.ts'
 import type { Fill, LoadMethods } from '../processes/load.ts'
 import { startRedis, withRedis } from '../redis-cluster.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
-import type { Server } from '../server.ts'
+import type { Server, Starting } from '../server.ts'
 
 const pulse = { concurrency: 1, valueBytes: 100, restMs: 20 }
 /** Acknowledged before the new node starts, and after it is ready. */
@@ -81,7 +81,7 @@ function ours (options: ReplicatorOptions): Trial {
 }
 
 async function peer (
-  program: 'etcd-client' | 'redis-client', config: object, contents: Fill, others: readonly Server[], prepare: () => Promise<() => Promise<Server>>, ready: RegExp
+  program: 'etcd-client' | 'redis-client', config: object, contents: Fill, others: readonly Server[], prepare: () => Promise<() => Promise<Starting>>
 ): Promise<Row['values']> {
   const client = await Child.start<LoadMethods>(program, config)
   const started: Server[] = []
@@ -89,9 +89,9 @@ async function peer (
     await client.call('fill', contents)
     const start = await prepare()
     const { values } = await measureStart(client, others.map(({ pid }) => pid), async () => {
-      const server = await start()
+      const { server, ready } = await start()
       started.push(server)
-      return { pid: server.pid, ready: server.logged(ready) }
+      return { pid: server.pid, ready }
     })
     return values
   } finally {
@@ -102,14 +102,16 @@ async function peer (
 const etcd: Trial = ({ folder }, contents) => withEtcd(folder, async (members) => {
   const others = members.slice(0, 2).map(({ server }) => server)
   const prepare = (): ReturnType<typeof prepareReplacement> => prepareReplacement(folder, members[0]!, members[2]!)
-  // It serves clients once it has applied its own announcement, and so all that came before.
-  return await peer('etcd-client', { url: members[0]!.url }, contents, others, prepare, /serving.*client/)
+  return await peer('etcd-client', { url: members[0]!.url }, contents, others, prepare)
 }, { proxies: false, args: ['--snapshot-count', '1000'] })
 
 const redis: Trial = ({ folder }, contents) => withRedis(folder, async (nodes) => {
   const { port } = nodes[0]!
-  const start = async (): Promise<Server> => (await startRedis(join(folder, 'new'), port)).server
-  return await peer('redis-client', { port }, contents, nodes.map(({ server }) => server), async () => start, /sync: Finished with success/)
+  const start = async (): Promise<Starting> => {
+    const { server } = await startRedis(join(folder, 'new'), port)
+    return { server, ready: server.logged(/sync: Finished with success/) }
+  }
+  return await peer('redis-client', { port }, contents, nodes.map(({ server }) => server), async () => start)
 })
 
 export const replacement: Scenario = {
