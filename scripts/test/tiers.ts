@@ -29,6 +29,7 @@ export const fullTierOnly: readonly string[] = [
   'property/founding-chaos',
   'property/hub',
   'sim/autopilot',
+  'sim/clients',
   'sim/clones',
   'sim/cluster',
   'sim/crowd',

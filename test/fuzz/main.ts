@@ -1,5 +1,7 @@
 import { parseArgs } from 'node:util'
 import { Random } from '../../lib/tools/sim/random.ts'
+import type { ClientCounts } from './client.ts'
+import { fuzzClient } from './client.ts'
 import { fuzzConnections } from './connection.ts'
 import { readCorpus } from './corpus.ts'
 import type { Finding } from './decoders.ts'
@@ -9,9 +11,10 @@ import { targets } from './targets.ts'
 
 const help = `Looks for bytes, and for peers, that break a node.
 
-  npm run fuzz -- --seconds 60            decoders, lying members, and whole connections, a third of the time each
+  npm run fuzz -- --seconds 60            decoders, lying members, clients, and whole connections
   npm run fuzz -- --seed 42               the same from this seed; connections depend on time as well
   npm run fuzz -- --liar 7                one run with a lying member
+  npm run fuzz -- --client 7              one run with a client that sends what it likes
   npm run fuzz -- --target group --input 01ff   one input for one decoder
 
 Inputs that are worth keeping are in test/fuzz/corpus, and come first.
@@ -22,6 +25,7 @@ const { values } = parseArgs({
     seconds: { type: 'string' },
     seed: { type: 'string' },
     liar: { type: 'string' },
+    client: { type: 'string' },
     target: { type: 'string' },
     input: { type: 'string' },
     help: { type: 'boolean', default: false }
@@ -32,6 +36,7 @@ const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 31))
 /** So many of one kind are enough. */
 const FINDINGS_MAX = 10
 let findings = 0
+const clients: ClientCounts = { answered: new Set(), denied: 0, closed: 0, written: 0 }
 
 process.on('uncaughtException', error => {
   report({ target: 'process', problem: `nobody catches ${describeError(error)}`, how: `--seed ${seed}` })
@@ -40,7 +45,8 @@ process.on('uncaughtException', error => {
 
 if (values.help) process.stdout.write(help)
 else if (values.target !== undefined) replayInput(values.target, values.input ?? '')
-else if (values.liar !== undefined) replayLiar(Number(values.liar))
+else if (values.liar !== undefined) replay(coreLiar(Number(values.liar)))
+else if (values.client !== undefined) replay(await fuzzClient(Number(values.client), clients))
 else await search(Number(values.seconds ?? 60))
 if (findings > 0) process.exitCode = 1
 
@@ -62,18 +68,25 @@ async function search (seconds: number): Promise<void> {
 
   const decoders = { inputs: 0, decoded: 0, refused: 0 }
   const random = new Random(seed)
-  for (const goesOn = until(1 / 3); goesOn();) {
+  for (const goesOn = until(1 / 4); goesOn();) {
     const finding = fuzzDecoder(random, decoders)
     if (finding !== null) report(finding)
   }
   console.log(`decoders: ${decoders.inputs} inputs, ${decoders.decoded} decoded, ${decoders.refused} refused`)
 
   let runs = 0
-  for (const goesOn = until(2 / 3); goesOn(); runs++) {
+  for (const goesOn = until(1 / 2); goesOn(); runs++) {
     const finding = coreLiar(seed + runs)
     if (finding !== null) report(finding)
   }
   console.log(`lying members: ${runs} runs`)
+
+  runs = 0
+  for (const goesOn = until(2 / 3); goesOn(); runs++) {
+    const finding = await fuzzClient(seed + runs, clients)
+    if (finding !== null) report(finding)
+  }
+  console.log(`clients: ${runs} runs, ${clients.denied} calls denied, ${clients.written} changes written`)
 
   const before = process.memoryUsage.rss()
   const connections = { connections: 0, sessions: 0, frames: 0, closed: 0 }
@@ -95,8 +108,7 @@ function replayInput (name: string, hex: string): void {
   else report({ target: name, problem: verdict, how: hex })
 }
 
-function replayLiar (seed: number): void {
-  const finding = coreLiar(seed)
+function replay (finding: Finding | null): void {
   if (finding === null) console.log('nothing is wrong')
   else report(finding)
 }

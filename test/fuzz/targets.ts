@@ -14,6 +14,7 @@ import { MESSAGES_MAX, readMessages, writeMessage } from '../../lib/wire/message
 import { decodeOperations, encodeOperations } from '../../lib/wire/operations.ts'
 import { decodeRpcFrame } from '../../lib/wire/rpc-frame.ts'
 import { concat, encodeCall, framed } from '../support/bytes.ts'
+import { clientTargets } from './client-targets.ts'
 import { exchangeTargets } from './exchange-targets.ts'
 import type { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
@@ -147,7 +148,8 @@ export const targets: readonly Target[] = [
     return true
   }),
   ...exchangeTargets,
-  ...streamTargets
+  ...streamTargets,
+  ...clientTargets
 ]
 
 export function encodeMessages (messages: readonly WireMessage[]): Uint8Array {

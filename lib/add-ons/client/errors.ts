@@ -7,7 +7,8 @@ import type { Failure } from '../../wire/client-messages.ts'
 /** The codes that tell of one node or connection, and not of the call. */
 const ofNode = new Set<unknown>([
   codes.connectionLost, codes.closed, codes.timeout, codes.inDoubt, codes.unreachable, codes.incomplete, codes.damaged,
-  codes.storeFailed, codes.corruption, codes.diverged, codes.internal, codes.removed, 'LEVEL_DATABASE_NOT_OPEN'
+  codes.storeFailed, codes.corruption, codes.diverged, codes.internal, codes.removed, 'LEVEL_DATABASE_NOT_OPEN',
+  'LEVEL_IO_ERROR'
 ])
 
 /** Whether another node may do better. */

@@ -16,9 +16,14 @@ const RECOVERY_MS = 20_000
 
 type Process = SimMachine['process']
 
+/** A node, or a process with a client. */
+export interface Contender extends Pick<SimMachine, 'name' | 'process'> {
+  readonly replicator: Parameters<typeof acquire>[0]
+}
+
 interface Holder {
   readonly name: string
-  readonly machine: SimMachine
+  readonly machine: Contender
   readonly process: Process
   readonly lock: Lock
 }
@@ -32,10 +37,10 @@ export class Locks {
   readonly #random: Random
   #holders: Holder[] = []
   /** Those that have called, and have not released the lock yet. */
-  readonly #callers = new Set<{ readonly name: string, readonly machine: SimMachine, readonly process: Process }>()
+  readonly #callers = new Set<{ readonly name: string, readonly machine: Contender, readonly process: Process }>()
   readonly #tokens = new Map<string, number>()
   /** When a process went on that had stood still. */
-  readonly #resumed = new Map<SimMachine, number>()
+  readonly #resumed = new Map<Contender, number>()
   /** When there was no majority, for the last time. */
   #stuckAt = 0
   #active = true
@@ -47,7 +52,7 @@ export class Locks {
   }
 
   /** A process has begun. */
-  add (machine: SimMachine): void {
+  add (machine: Contender): void {
     for (let i = 0; i < this.#settings.locks; i++) void this.#compete(machine, machine.process)
   }
 
@@ -56,7 +61,7 @@ export class Locks {
   }
 
   /** Its process acts before it has looked at its clocks, or has heard from anybody. */
-  onResume (machine: SimMachine): void {
+  onResume (machine: Contender): void {
     this.#resumed.set(machine, this.#cluster.world.now)
     this.check()
   }
@@ -85,7 +90,7 @@ export class Locks {
   }
 
   /** It has not stood still a moment ago. */
-  runsOnTime (machine: SimMachine): boolean {
+  runsOnTime (machine: Contender): boolean {
     return this.#cluster.world.now - (this.#resumed.get(machine) ?? -Infinity) > this.#settings.failureTimeoutMs
   }
 
@@ -94,7 +99,7 @@ export class Locks {
     return this.#cluster.world.now - this.#stuckAt > RECOVERY_MS && faultKinds.every(kind => faults[kind] === 0 || harmless.includes(kind))
   }
 
-  async #compete (machine: SimMachine, process: Process): Promise<void> {
+  async #compete (machine: Contender, process: Process): Promise<void> {
     const { replicator } = machine
     const random = this.#random
     const wait = (ms: number): Promise<void> => new Promise(resolve => { process.setTimer(resolve, ms) })

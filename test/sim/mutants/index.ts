@@ -1,5 +1,6 @@
 import { afterRestarts, changingWith, flushing, leftBehind, withinALease } from './focuses.ts'
 import { autopilotMutants } from './autopilot.ts'
+import { clientMutants } from './client.ts'
 import { deferralMutants } from './deferral.ts'
 import { doubtMutants } from './doubt.ts'
 import { exchangeMutants } from './exchange.ts'
@@ -60,6 +61,7 @@ const untoldByOthers: Edit = {
 
 /** Each was a hole in a draft of the protocol, or is known from comparable systems. */
 export const mutants: readonly Mutant[] = [
+  ...clientMutants,
   ...deferralMutants,
   ...doubtMutants,
   ...feedMutants,

@@ -50,6 +50,8 @@ export interface NodeMethods {
   balances (): number[]
   /** All transfers that have happened, by their ids. */
   journal (): Array<[id: string, order: string]>
+  /** Admits clients that have this secret, with all rights. */
+  serve (secret: string): void
   /** Begins what `jobs.ts` does. */
   work (): void
   /** What that counts. */

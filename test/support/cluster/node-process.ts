@@ -83,6 +83,10 @@ const methods: Record<NodeMethod, (...args: never[]) => unknown> = {
   transfer: (order: Transfer) => transfer(replicator as Parameters<typeof transfer>[0], order),
   balances: () => readBalances(replicator as Parameters<typeof readBalances>[0]),
   journal: () => db.sublevel('journal').iterator().all(),
+  serve: async (secret: string) => {
+    const { serve } = await import('../../../lib/add-ons/serve/index.ts')
+    serve(replicator, { clients: [{ secret }] })
+  },
   work: async () => {
     const { work } = await import('./jobs.ts')
     void work(replicator as Parameters<typeof work>[0], config)

@@ -1,0 +1,97 @@
+/** Clients without a copy. `CLIENT_SEEDS=1-500` runs other seeds; with one seed, `TRANSCRIPT=1` shows what happens. */
+import tape from 'tape'
+import type { SimClusterOptions } from '../../lib/tools/sim/index.ts'
+import { SimCluster } from '../../lib/tools/sim/index.ts'
+import { scaled } from '../support/tier.ts'
+import type { SimConnection } from './harness/client-sockets.ts'
+import { ClientSockets } from './harness/client-sockets.ts'
+import { runClients } from './harness/run-clients.ts'
+
+const timeout = { timeout: 3_600_000 }
+const MINUTE = 60_000
+
+async function readyCluster (options: SimClusterOptions): Promise<{ cluster: SimCluster, sockets: ClientSockets }> {
+  const cluster = new SimCluster(options)
+  const sockets = new ClientSockets(cluster)
+  await cluster.start().run(() => cluster.ready)
+  return { cluster, sockets }
+}
+
+tape('clients: a write that arrives at any moment of its settlement takes effect once', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { failureTimeoutMs: 10_000 } })
+  const { world } = cluster
+  const { db, connections } = sockets.connect('client')
+  let count = await cluster.until(db.increment('count'))
+  for (let afterMs = 0; afterMs < 40; afterMs++) {
+    // The first attempt arrives while the next connection stalls: before, between or after the settlement and the retry.
+    const first = connections.at(-1) as SimConnection
+    first.calls.stalledUntil = world.now + 1600
+    const sum = db.increment('count')
+    await cluster.run(() => connections.at(-1) !== first)
+    await cluster.run(() => false, afterMs)
+    ;(connections.at(-1) as SimConnection).calls.stalledUntil = first.calls.stalledUntil + 100
+    if (await cluster.until(sum) !== ++count) return t.fail(`${await sum} in place of ${count}, with a stall after ${afterMs} ms`)
+    await cluster.run(() => false, 1000)
+  }
+  t.equal(await cluster.until(db.get('count')), String(count))
+})
+
+tape('clients: reads are linearizable also on a node whose own reads are local', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { reads: 'local' } })
+  for (const from of ['a', 'c']) cluster.slow(from, 'b', 30)
+  const [writer, reader] = [sockets.connect('writer', { peers: ['a:1'] }), sockets.connect('reader', { peers: ['b:1'] })]
+  const [written, read] = [Array.from({ length: 20 }, (_, i) => String(i)), [] as unknown[]]
+  for (const value of written) read.push(await cluster.until(writer.db.put('key', value).then(() => reader.db.get('key'))))
+  t.deepEqual(read, written)
+})
+
+tape('clients: a client leaves a node whose disk fails its reads', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { minConsensus: 1 } })
+  const { db, connections } = sockets.connect('client')
+  await cluster.until(db.put('count', '1'))
+  const calls = [() => db.get('count').then(Number), () => db.increment('count'), () => db.transaction(async tx => Number(await tx.get('count')) + 1)]
+  for (const [i, call] of calls.entries()) {
+    await cluster.run(() => false, 5000)
+    const { machine } = connections.at(-1) as SimConnection
+    machine.behaviour.failedReads = 1
+    t.equal(await cluster.until(call()), i + 1)
+    t.notEqual(connections.at(-1)?.machine, machine, 'the client has moved')
+    machine.behaviour.failedReads = 0
+  }
+})
+
+tape('clients: under faults, reads are linearizable, and writes take effect once and in order', timeout, async (t) => {
+  const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, scaled(30, 0.5)]
+  const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }
+  for (let seed = first; seed <= last; seed++) {
+    const { theme, problems, claims, connections, held } = await runClients(seed, onLine)
+    const outcomes = [...claims.history, ...claims.puts, ...claims.increments].map(({ outcome }) => outcome)
+    const [ok, unknown] = ['ok', 'unknown'].map(wanted => outcomes.filter(outcome => outcome === wanted).length) as [number, number]
+    const summary = `seed ${seed}, ${theme}: ${ok} of ${outcomes.length} calls succeed, ${unknown} unknown, ${connections} connections, ${held} locks`
+    t.deepEqual(problems.slice(0, 3), [], problems.length === 0 ? summary : `${summary}: ${problems[0]?.split('\n')[0]}`)
+    if (ok === 0 || (theme === 'locks' && held === 0)) t.fail(`seed ${seed} shows nothing`)
+  }
+})
+
+// After 10 minutes, the receipts have expired.
+for (const [fault, minutes] of [['stall', 1], ['stall', 11], ['pause', 1], ['pause', 11], ['suspend', 11]] as const) {
+  tape(`clients: calls that reach their node after a ${fault} of ${minutes} min have no effect`, timeout, async (t) => {
+    const { cluster, sockets } = await readyCluster({ seed: minutes, replicator: { minConsensus: 1, failureTimeoutMs: 10_000 } })
+    const { db, connections } = sockets.connect('client', { timeoutMs: MINUTE })
+    await cluster.until(db.put('key', 'first'))
+
+    const { machine, calls } = connections.at(-1) as SimConnection
+    const wakesAt = cluster.world.now + minutes * MINUTE
+    if (fault === 'stall') calls.stalledUntil = wakesAt
+    else machine[fault]()
+    const [sum] = await cluster.until(Promise.all([db.increment('count'), db.put('key', 'old')]))
+    await cluster.until(db.put('key', 'new'))
+    t.notEqual(connections.at(-1)?.machine, machine, 'the client has moved')
+
+    await cluster.run(() => false, wakesAt - cluster.world.now)
+    machine.resume()
+    await cluster.run(() => false, 30_000)
+    t.ok(await cluster.run(() => cluster.ready), 'all nodes are ready')
+    t.deepEqual([sum, ...await cluster.until(machine.db.getMany(['count', 'key']))], [1, '1', 'new'])
+  })
+}
