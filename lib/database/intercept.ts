@@ -270,7 +270,7 @@ function register (root: PrivateLevel, prefix: string): () => void {
       throw new ReplicatorError(
         codes.alreadyWrapped,
         'This database, a part of it, or what it is a part of has a replicator already: use that one, ' +
-          'or release() it first'
+          'or release() it first. Under hot reloading, keep it on globalThis'
       )
     }
   }

@@ -103,7 +103,9 @@ export class NodeDirectory implements Directory {
 }
 
 function takenError (location: string): ReplicatorError {
-  const message = `Another replicator of this process has the database in ${location}: use that one, or close it first`
+  const message = `Another replicator of this process has the database in ${location}: ` +
+    'use that one, or close it first. If hot reloading has run your module again, ' +
+    'keep the replicator on globalThis, or use quorum-level/client'
   return new ReplicatorError(codes.alreadyWrapped, message)
 }
 

@@ -15,6 +15,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/kills': 60,
   'cluster/leaks': 100,
   'cluster/membership': 100,
+  'cluster/nextjs': 45,
   'cluster/prompt': 100,
   'cluster/service': 60,
   'cluster/tour': 30,

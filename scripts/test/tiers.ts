@@ -113,7 +113,7 @@ export function isInQuickTier (file: string): boolean {
 
 /** Whether the file may install packages with npm. */
 export function downloads (file: string): boolean {
-  return ['cluster/reload', 'unit/add-ons/adapters'].some(name => isNamedBy(file, name))
+  return ['cluster/nextjs', 'cluster/reload', 'cluster/workers', 'unit/add-ons/adapters'].some(name => isNamedBy(file, name))
 }
 
 /** Whether the quick tier runs only a part of the file. */

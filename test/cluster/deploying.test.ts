@@ -1,13 +1,16 @@
 /** The recipes of docs/deploying.md, as they are printed, on machines in this process. */
 import { EventEmitter } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { ReplicatorOptions } from '../../index.ts'
+import { Replicator } from '../../index.ts'
 import type { Machine } from '../support/cluster/machines.ts'
 import { Machines } from '../support/cluster/machines.ts'
-import { eventually, manual } from '../support/toolkit.ts'
+import { servedCluster } from '../support/served.ts'
+import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 240_000
 const path = 'docs/deploying.md'
@@ -20,13 +23,12 @@ interface Setup {
   scope?: object
   /** In place of those that the recipe gives. */
   options?: ReplicatorOptions
-  env?: object
 }
 
 /** Resolves with the recipe's `process`, which takes signals. */
-async function run (name: string, machine: Machine, { scope, options, env }: Setup = {}): Promise<EventEmitter> {
+async function run (name: string, machine: Machine, { scope, options }: Setup = {}): Promise<EventEmitter> {
   unused.delete(name)
-  const process = Object.assign(new EventEmitter(), { env, send () {} })
+  const process = new EventEmitter()
   await (name === 'dns' ? manual('docs/kubernetes.md') : page).run(name, {
     host: machine.host,
     name: machine.host.split('.')[0],
@@ -77,9 +79,10 @@ test('fixed machines: start, replace a disk, grow, shrink, and run a script', { 
   for (const process of processes) process.emit('SIGTERM')
   await assertCluster(t, [db1, db2, db3], 'two have left')
 
-  await db1.db.sublevel('users').put('17', ' Ann ')
-  await run('script', machines.add('laptop'))
-  t.equal(await db2.db.sublevel('users').get('17'), 'Ann', 'the script has run')
+  await db1.db.sublevel('users').put('17', 'Ann')
+  const printed: unknown[] = []
+  await run('observer', machines.add('laptop'), { scope: { console: { log: (text: unknown) => printed.push(text) } } })
+  t.deepEqual(printed, ['Ann'], 'the script has run')
 })
 
 test('blue/green', { timeout }, async (t) => {
@@ -109,16 +112,36 @@ test('one node has restored data, and the others are empty', { timeout }, async 
   await assertCluster(t, all, 'the cluster begins with them')
 })
 
-test('workers', { timeout }, async (t) => {
-  const { machines, all } = await startAll(t, 'workers', trio, { env: { NODE_APP_INSTANCE: '0' } })
-  const worker = machines.add('second-worker')
-  await run('workers', worker, { env: { NODE_APP_INSTANCE: '1' } })
-  await worker.db.put('second', 'write')
-  t.equal(await all[1].db.get('second'), 'write')
-  await assertCluster(t, all, 'the other workers are no members')
+test('hot reload of an embedded node', { timeout }, async (t) => {
+  unused.delete('reloaded')
+  const directory = await tempDirectory(t)
+  const load = async (globalThis: object): Promise<Replicator<ClassicLevel>> => {
+    const scope = { globalThis, Replicator, ClassicLevel, directory, options: {} }
+    const replicator = await page.run<Replicator<ClassicLevel>>('reloaded', scope, 'r')
+    defer(t, () => replicator.db.close())
+    await replicator.ready()
+    return replicator
+  }
+  const kept = {}
+  const first = await load(kept)
+  t.equal(await load(kept), first, 'the module gets the same node again')
+
+  const advice = /hot reloading.* on globalThis/
+  const refusal = await load({}).catch(error => error)
+  t.equal(refusal.code, 'LEVEL_ALREADY_WRAPPED', 'a second node in the directory is refused')
+  t.match(refusal.message, advice)
+  t.throws(() => Replicator(first.db), advice, 'and so is a second one on the database')
+})
+
+test('a script that is a client', { timeout }, async (t) => {
+  unused.delete('migration')
+  const { a, client } = await servedCluster(t)
+  await a.db.sublevel('users').put('17', ' Ann ')
+  await page.run('migration', { connect: () => client(), secret: '' })
+  t.equal(await a.db.sublevel('users').get('17'), 'Ann')
 })
 
 test('all code of the page was run', { timeout }, async (t) => {
-  t.deepEqual([...unused], [])
+  t.deepEqual([...unused], ['worker', 'ecosystem'], 'but for what workers.test.ts runs')
   t.doesNotMatch(readFileSync(path, 'utf8'), /(?<!-->)\n```js\n/, 'all of it is marked')
 })

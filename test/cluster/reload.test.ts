@@ -1,11 +1,10 @@
 /** A new process starts while the old one has the directory and the port. Installs PM2 at its first run. */
-import { execFile, fork } from 'node:child_process'
+import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, statSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { statSync } from 'node:fs'
+import { readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
+import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -15,29 +14,14 @@ import { Replicator } from '../../index.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import { crc32c } from '../../lib/wire/crc32c.ts'
 import type { ServiceConfig } from '../support/cluster/reloaded-process.ts'
+import { pm2In } from '../support/recipes.ts'
 import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 300_000
 const host = '127.0.0.1'
-const PM2_VERSION = '7.0.4'
 
-const run = promisify(execFile)
 let compiled: string | null = null
 const script = (): string => (compiled ??= join(bundle({ service: 'test/support/cluster/reloaded-process.ts' }), 'service.js'))
-
-/** PM2 is no dependency: it brings some 80 packages, and another licence. */
-async function installPm2 (): Promise<string> {
-  const folder = resolve('.tmp', `pm2-${PM2_VERSION}`)
-  const done = join(folder, 'installed')
-  if (!existsSync(done)) {
-    await mkdir(folder, { recursive: true })
-    await writeFile(join(folder, 'package.json'), '{ "private": true }\n')
-    const flags = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
-    await run('npm', ['install', '--prefix', folder, ...flags, `pm2@${PM2_VERSION}`], { cwd: folder })
-    await writeFile(done, '')
-  }
-  return join(folder, 'node_modules', 'pm2', 'bin', 'pm2')
-}
 
 interface Answer { count: number, pid: number, id: string }
 
@@ -49,14 +33,8 @@ function ask ({ httpPort }: ServiceConfig): Promise<Answer> {
 }
 
 test('pm2 reload, with and without autopilot', { timeout }, async t => {
-  const [bin, directory, ports] = [await installPm2(), await tempDirectory(t), await freePorts(8)]
-  const home = join(directory, 'pm2')
-  await mkdir(home)
-  await writeFile(join(home, 'module_conf.json'), JSON.stringify({ pm2: { sysmonit: 'false' } }))
-  // These keep PM2 from contacting its makers.
-  const offline = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' }
-  const env = { PATH: process.env['PATH'], HOME: directory, PM2_HOME: home, ...offline }
-  const pm2 = async (...args: string[]): Promise<string> => (await run(process.execPath, [bin, ...args], { env })).stdout
+  const [directory, ports] = [await tempDirectory(t), await freePorts(8)]
+  const pm2 = await pm2In(t, directory)
 
   const peers = ports.slice(0, 3).map(port => ({ host, port }))
   const services = ['a', 'b', 'c', 'alone'].map((name, i): ServiceConfig => ({
@@ -77,7 +55,6 @@ test('pm2 reload, with and without autopilot', { timeout }, async t => {
     env: { SERVICE: JSON.stringify(service) }
   }))
   await writeFile(join(directory, 'apps.json'), JSON.stringify({ apps }))
-  defer(t, () => pm2('kill'))
   await pm2('start', join(directory, 'apps.json'))
 
   for (const service of [services[0], services[3]] as ServiceConfig[]) {
