@@ -25,3 +25,8 @@ export { createTcpServer as listenOn, createTcpServer as closeServer }
 // Only the transport knows what a host is.
 export const readHost: typeof tcp.readHost = host => host
 export const isSameHost: typeof tcp.isSameHost = (a, b) => a === b
+
+const noDns = (): Promise<never> => Promise.reject(
+  new ReplicatorError(codes.notSupported, "There is no DNS in a browser: 'peers' can have no entries with dns or srv")
+)
+export const systemResolver: typeof tcp.systemResolver = { addresses: noDns, services: noDns }

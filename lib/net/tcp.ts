@@ -6,6 +6,7 @@ import { readHost } from './host.ts'
 import type { Transport } from './transport.ts'
 
 export { isSameHost } from './host.ts'
+export { systemResolver } from './resolver.ts'
 export { readHost }
 
 // In a browser, `lib/browser/tcp.ts` takes the place of this file.

@@ -5,7 +5,7 @@ import { callback, hintFor, number, optional, optionsOf, unchecked } from '../..
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
-import { systemResolver } from '../../net/resolver.ts'
+import { systemResolver } from '../../net/tcp.ts'
 import { Client } from './client.ts'
 import type { ClientInternals } from './settings.ts'
 
