@@ -33,8 +33,14 @@ function matches (printed: string, expected: string): boolean {
 export async function checkTutorial (folder: string, tarball: string): Promise<void> {
   mkdirSync(join(folder, 'quorum-level'), { recursive: true })
   copyFileSync(tarball, join(folder, 'quorum-level', basename(tarball)))
-  const steps = stepsOf(readFileSync('docs/tutorial.md', 'utf8'))
-  if (steps.length < 10) throw new Error('docs/tutorial.md has too few steps')
+  const page = readFileSync('docs/tutorial.md', 'utf8')
+  const steps = stepsOf(page)
+  if (steps.length !== page.match(/^```(?!output)\w+$/gm)?.length) {
+    throw new Error('docs/tutorial.md has a block that is not run')
+  }
+  if (!steps.some(({ script }) => script.includes("from 'quorum-level/client'"))) {
+    throw new Error('docs/tutorial.md connects no client')
+  }
 
   const script = steps.map(step => `${step.script}echo '${SEPARATOR}'\n`).join('')
   // In a process group of its own, so that no node outlives a failure.
