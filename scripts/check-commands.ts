@@ -38,7 +38,7 @@ export async function checkCommands (project: string): Promise<void> {
     (text, [there, here]) => text.replaceAll(there, here),
     readFileSync('docs/command.md', 'utf8')
   )
-  const sessions = [...manual.matchAll(/```\n\$ npx (?:--package \S+ )*quorum-level (.*)\n([^]*?)```/g)]
+  const sessions = [...manual.matchAll(/```\n\$ npx quorum-level (.*)\n([^]*?)```/g)]
     // The smallest example has no admin token: `test/cluster/on-call.test.ts` runs these commands.
     .filter(([, command = '']) => !command.includes(' db1:9000'))
   if (sessions.length < 6) throw new Error('docs/command.md shows no commands')

@@ -18,10 +18,7 @@ export const demo = command({
   ],
   async run (words, options, output) {
     await import('classic-level').catch(() => {
-      throw new Error(
-        'The demo stores its data with classic-level: npx --package quorum-level --package classic-level ' +
-          'quorum-level demo'
-      )
+      throw new Error('The demo stores its data with classic-level: npm install classic-level')
     })
     if (process.stdin.isTTY) output.note(commandsHelp)
     // No tour without input: scripts use `demo </dev/null` to create or open a cluster, and expect no writes.

@@ -19,7 +19,7 @@ export async function prepareDatabase (
     throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
   }
   const { ClassicLevel } = await import('classic-level').catch(() => {
-    throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
+    throw new Error('This needs classic-level: npm install classic-level')
   })
   assertNotOutdated(ClassicLevel.prototype)
   return () => new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })

@@ -18,7 +18,7 @@ const MANIFEST = /^MANIFEST-\d+$/
 /** Runs `fn` on what the database in `directory` has now. Rejects if a process has changed its files too much. */
 export async function withShadow<Result> (directory: string, fn: (db: Database) => Promise<Result>): Promise<Result> {
   const { ClassicLevel } = await import('classic-level').catch(() => {
-    throw new Error('This needs classic-level: npx --package quorum-level --package classic-level quorum-level …')
+    throw new Error('This needs classic-level: npm install classic-level')
   })
   const shadow = await mkdtemp(join(tmpdir(), 'quorum-level-shadow-'))
   return await withTemporary(shadow, async () => {
