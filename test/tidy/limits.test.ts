@@ -49,7 +49,7 @@ test('each limit says what it bounds, and what happens beyond', { timeout }, asy
 })
 
 test('docs/limits.md has the default, range and codes of each option', { timeout }, async (t) => {
-  const found = rowsOf('docs/limits.md').filter(([, , option]) => option?.startsWith('`'))
+  const found = rowsOf('docs/limits.md').filter((row) => row.length === 4 && row[2]?.startsWith('`'))
     .map(([, value, option, beyond]) => [option, [value, codesIn(beyond)]])
   const wanted = Object.entries<OptionLimit>(optionLimits).map(([name, limit]) => {
     const [min, max] = [limit.min, limit.max].map((edge) => amount(edge, unitOf(name)))
@@ -61,6 +61,14 @@ test('docs/limits.md has the default, range and codes of each option', { timeout
 test('docs/limits.md has the fixed limits that applications meet', { timeout }, async (t) => {
   const found = rowsOf('docs/limits.md').filter(([, , option]) => option === '').map(([, value, , beyond]) => [value, codesIn(beyond)])
   t.deepEqual(found, (['operations', 'observerWriteBytes', 'members'] as const).map((name) => factsOf(name, fixedLimits[name])))
+})
+
+test('docs/limits.md has the fixed limits that clients meet', { timeout }, async (t) => {
+  const rows = rowsOf('docs/limits.md')
+  for (const [name, limit] of [['clients', 'Clients of one node'], ['clientHandles', 'Its open iterators']] as const) {
+    const [, value = '', beyond] = rows.find(([what]) => what?.startsWith(limit)) ?? []
+    t.deepEqual([value.split(', ')[0], codesIn(beyond)], factsOf(name, fixedLimits[name]), name)
+  }
 })
 
 test('spec/limits.md has the value and codes of each fixed limit', { timeout }, async (t) => {
