@@ -1,5 +1,7 @@
 /** Clients without a copy. `CLIENT_SEEDS=1-500` runs other seeds; with one seed, `TRANSCRIPT=1` shows what happens. */
 import tape from 'tape'
+import type { Lock } from '../../lib/add-ons/lock/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { SimClusterOptions } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { scaled } from '../support/tier.ts'
@@ -36,13 +38,31 @@ tape('clients: a write that arrives at any moment of its settlement takes effect
   t.equal(await cluster.until(db.get('count')), String(count))
 })
 
-tape('clients: reads are linearizable also on a node whose own reads are local', timeout, async (t) => {
-  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { reads: 'local' } })
-  for (const from of ['a', 'c']) cluster.slow(from, 'b', 30)
-  const [writer, reader] = [sockets.connect('writer', { peers: ['a:1'] }), sockets.connect('reader', { peers: ['b:1'] })]
-  const [written, read] = [Array.from({ length: 20 }, (_, i) => String(i)), [] as unknown[]]
-  for (const value of written) read.push(await cluster.until(writer.db.put('key', value).then(() => reader.db.get('key'))))
-  t.deepEqual(read, written)
+tape('clients: a node with local reads that wakes after its exclusion gives no stale answer', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { reads: 'local', minConsensus: 1 } })
+  const writer = sockets.connect('writer', { peers: ['a:1'], timeoutMs: MINUTE })
+  const reader = sockets.connect('reader', { peers: ['b:1'], timeoutMs: MINUTE, failureTimeoutMs: MINUTE })
+  await cluster.until(writer.db.put('key', 'old').then(() => reader.db.get('key')))
+  for (const from of ['a', 'c']) cluster.cut(from, 'b')
+  cluster.machine('b').suspend()
+  await cluster.until(writer.db.put('key', 'new'))
+  const read = reader.db.get('key')
+  await cluster.run(() => false, 100)
+  cluster.machine('b').resume()
+  t.equal(await cluster.until(read), 'new')
+})
+
+tape('clients: a client that is cut off has lost its lock before another gets it', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, driftMax: 0.02 })
+  const [holder, waiter] = [sockets.connect('holder'), sockets.connect('waiter')]
+  const lock = await cluster.until(acquire(holder.db, 'job'))
+  let next: Lock | undefined
+  void acquire(waiter.db, 'job').then(taken => { next = taken })
+  const isTaken = await cluster.run(() => {
+    for (const { calls } of holder.connections) calls.stalledUntil = 10 * MINUTE
+    return next !== undefined
+  })
+  t.deepEqual([isTaken, lock.held, lock.signal.aborted], [true, false, true])
 })
 
 tape('clients: a client leaves a node whose disk fails its reads', timeout, async (t) => {
