@@ -7,6 +7,7 @@ import type { View } from '../core/model/view.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Latency } from '../base/latency.ts'
 import { LatencyCounter } from '../base/latency.ts'
+import { ObserverWrites } from './observer-writes.ts'
 import type { Trace, TraceShapes } from './trace.ts'
 import type { SlowMember } from './slow-members.ts'
 import { slowMembersOf } from './slow-members.ts'
@@ -78,6 +79,7 @@ export class Tracer {
   #now = 0
   readonly #append: Stopwatch
   readonly #apply: Stopwatch
+  readonly #observerWrites = new ObserverWrites()
   /** The last step that was given to the log. */
   #lastStep = 0
   /** Proposals go out to each member: the epochs of the last ones. */
@@ -141,6 +143,7 @@ export class Tracer {
     if (lateMs >= PAUSE_MS) this.#trace.record('pause', { ms: Math.round(lateMs) })
     this.#append.look(now)
     this.#apply.look(now)
+    this.#observerWrites.onTick(now)
     this.#setLease(lease)
   }
 
@@ -158,8 +161,9 @@ export class Tracer {
     this.#slow = slow
   }
 
-  get latency (): { append: Latency, apply: Latency } {
-    return { append: this.#append.latency, apply: this.#apply.latency }
+  get latency (): { append: Latency, apply: Latency, observerWrite: Latency } {
+    const observerWrite = this.#observerWrites.counter.latency
+    return { append: this.#append.latency, apply: this.#apply.latency, observerWrite }
   }
 
   /** Before the core takes it. */
@@ -198,6 +202,7 @@ export class Tracer {
         this.#lastStep = effect.id
         this.#append.begin(this.#now)
         this.#onPersist(effect.persist)
+        this.#observerWrites.onAppend(effect.persist.groups)
         break
       case 'send':
         this.#onSend(effect.to, effect.message)
@@ -218,6 +223,7 @@ export class Tracer {
   /** What follows from the core's state: called after each turn of inputs. */
   observe (core: Core, ready: boolean): void {
     const { knownView, installedView: view, progress } = core
+    this.#observerWrites.observe(core, this.#now)
     if (knownView !== this.#knownView) {
       this.watchSlowMembers(core)
       this.#onKnown(knownView)
@@ -266,7 +272,10 @@ export class Tracer {
 
   #onMessage (from: MemberId, message: Message): void {
     // Do not record what strangers say: they may say it so often that it drives out the rest.
-    if (this.#knownView?.members.includes(from) === false) return
+    if (this.#knownView?.members.includes(from) === false) {
+      if (message.type === 'submit') this.#observerWrites.onSubmit(message, this.#now)
+      return
+    }
     switch (message.type) {
       case 'propose':
       case 'refuse':
@@ -276,6 +285,9 @@ export class Tracer {
       case 'lead':
       case 'deny':
         this.#onAgreement(from, message)
+        break
+      case 'relay':
+        if (message.message.type === 'submit') this.#observerWrites.onSubmit(message.message, this.#now)
     }
   }
 

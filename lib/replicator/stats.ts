@@ -143,9 +143,10 @@ export interface ReplicatorStats {
   disk: DiskPace
   /**
    * How long committed writes took that were called here, and steps of the store: to append to the log, durably, and to
-   * apply committed writes to the data.
+   * apply committed writes to the data. `observerWrite`: the writes of observers that this node has coordinated, from
+   * their arrival to their commit.
    */
-  latency: { write: Latency, append: Latency, apply: Latency }
+  latency: { write: Latency, append: Latency, apply: Latency, observerWrite: Latency }
   /** Writes called here that are submitted and undecided. */
   pendingWrites: number
   /** Writes called here that are not submitted yet. */

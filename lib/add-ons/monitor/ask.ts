@@ -5,6 +5,13 @@ import { unescape } from 'node:querystring'
 import { text } from 'node:stream/consumers'
 import { duration } from './format.ts'
 
+/** Nothing has answered at an address, or only a proxy that reaches nothing behind it. */
+export class NoAnswerError extends Error {}
+
+const silenceCodes = new Set([
+  'ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'
+])
+
 /**
  * Asks a monitor for one of its files, and rejects with why that did not work, in a few words. The URL may have a user
  * and a password.
@@ -21,7 +28,9 @@ export async function askFor (url: URL, file: string, patienceMs: number): Promi
     // A proxy answers with a page, which says no more than its status does.
     const isPage = headers['content-type']?.startsWith('text/html') === true
     const why = isPage ? '' : answer.trim().replace(/\s+/g, ' ').slice(0, 1000)
-    throw new Error(why || statusMessage || `HTTP ${statusCode}`)
+    // A monitor's own 503 is plain text.
+    const isGateway = statusCode === 502 || statusCode === 504 || (statusCode === 503 && isPage)
+    throw new (isGateway ? NoAnswerError : Error)(why || statusMessage || `HTTP ${statusCode}`)
   }
   try {
     return JSON.parse(answer)
@@ -39,8 +48,11 @@ async function request (url: URL, headers: http.OutgoingHttpHeaders, patienceMs:
       .on('socket', socket => { socket.setKeepAlive(true, 10_000) })
       .on('error', reject)
   }).catch(({ message, code, cause }: NodeJS.ErrnoException) => {
-    if ((cause as Error | undefined)?.name === 'TimeoutError') throw new Error(`timeout after ${duration(patienceMs)}`)
-    throw new Error(explainRequestError({ message: (cause as Error | undefined)?.message || message, code }))
+    if ((cause as Error | undefined)?.name === 'TimeoutError') {
+      throw new NoAnswerError(`timeout after ${duration(patienceMs)}`)
+    }
+    const why = explainRequestError({ message: (cause as Error | undefined)?.message || message, code })
+    throw new (silenceCodes.has(code ?? '') ? NoAnswerError : Error)(why)
   })
 }
 

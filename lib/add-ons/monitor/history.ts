@@ -1,5 +1,7 @@
 import type { Latency, ReplicatorStats } from '../../../index.ts'
 import { missingMembers } from './absence.ts'
+import type { MergedWrites } from './merged-writes.ts'
+import { mergedBetween } from './merged-writes.ts'
 
 const SAMPLE_MS = 5000
 const SAMPLES_MAX = 121
@@ -10,7 +12,10 @@ export interface Moment {
   at: number
   /** Writes of the whole cluster. */
   writesPerSecond: number | null
-  /** How long those took that were called on this node: half of them, and 99 of 100, took no longer. */
+  /**
+   * How long the writes took that were called on this node or its clients, or that it coordinated for observers: half
+   * of them, and 99 of 100, took no longer.
+   */
   medianMs: number | null
   p99Ms: number | null
 }
@@ -21,16 +26,20 @@ interface Sample {
   /** It got the writes of the cluster as they were made. */
   readonly isCurrent: boolean
   readonly write: Latency
+  readonly merged: number
 }
 
 /** The last ten minutes of a node. */
 export class History {
   readonly #stats: () => ReplicatorStats
+  readonly #merged: () => number
   readonly #samples: Sample[] = []
   #missing = new Map<string, number>()
   #timer: NodeJS.Timeout | null = null
 
-  constructor (stats: () => ReplicatorStats) {
+  /** `merged` counts the merged writes of this node's clients. */
+  constructor (stats: () => ReplicatorStats, merged = (): number => 0) {
+    this.#merged = merged
     this.#stats = stats
   }
 
@@ -46,8 +55,22 @@ export class History {
     this.#timer = null
   }
 
-  get moments (): Moment[] {
-    return this.#samples.slice(1).map((sample, i) => between(this.#samples[i] as Sample, sample))
+  /** `others`: the merged writes of the other members, as they have just reported them. */
+  moments (others: readonly MergedWrites[] = []): Moment[] {
+    const now = Date.now()
+    return this.#samples.slice(1).map((to, i) => {
+      const from = this.#samples[i] as Sample
+      const elsewhere = others.reduce((sum, points) => sum + mergedBetween(points, now - from.at, now - to.at), 0)
+      return between(from, to, elsewhere)
+    })
+  }
+
+  /** For other monitors. Empty if there were none. */
+  get mergedWrites (): MergedWrites {
+    const now = { at: Date.now(), merged: this.#merged() }
+    const points = [...this.#samples, now]
+    if (points.every(({ merged }) => merged === now.merged)) return []
+    return points.map(({ at, merged }) => [now.at - at, merged])
   }
 
   /** The last minute as one. */
@@ -64,23 +87,30 @@ export class History {
 
   #sample (): void {
     const stats = this.#stats()
-    const { committed, status, sync, latency: { write } } = stats
+    const { committed, status, sync, latency } = stats
     const at = Date.now()
     this.#missing = new Map(missingMembers(stats).map(id => [id, this.#missing.get(id) ?? at]))
-    this.#samples.push({ at, committed, isCurrent: status === 'ready' && sync === null, write })
+    const write = sumOf(latency.write, latency.observerWrite)
+    this.#samples.push({ at, committed, isCurrent: status === 'ready' && sync === null, write, merged: this.#merged() })
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
   }
 }
 
-function between (from: Sample, to: Sample): Moment {
+function sumOf (one: Latency, other: Latency): Latency {
+  const atMost = one.atMost.map(([ms, count], i): [number, number] => [ms, count + (other.atMost[i]?.[1] ?? 0)])
+  return { count: one.count + other.count, sumMs: one.sumMs + other.sumMs, atMost }
+}
+
+function between (from: Sample, to: Sample, mergedElsewhere = 0): Moment {
   const seconds = (to.at - from.at) / 1000
   const writes = to.committed - from.committed
+  const all = writes + Math.max(0, to.merged - from.merged) + mergedElsewhere
   // What a node fetches after an absence was written earlier.
   const isLate = !from.isCurrent && writes > 0
   return {
     at: to.at,
     // After a restart, a node learns again what is committed, and counts anew.
-    writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 || isLate ? null : writes / seconds,
+    writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 || isLate ? null : all / seconds,
     medianMs: quantile(from.write, to.write, 0.5),
     p99Ms: quantile(from.write, to.write, 0.99)
   }

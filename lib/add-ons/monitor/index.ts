@@ -1,17 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
 import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
+import { mergedWritesOf } from '../serve/stats.ts'
 import { adminOf } from './admin/index.ts'
-import { askFor, describeWrong, readUrl, withoutLogin } from './ask.ts'
 import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
+import { OtherMonitors, readOthers } from './others.ts'
 import { page, policy } from './page.ts'
 import type { Registry } from './registry.ts'
 import { register } from './registry.ts'
-import type { Answer, Status } from './report.ts'
+import type { Status } from './report.ts'
 import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
-import { describeSelf, readSelf, statsOf } from './self.ts'
+import { describeSelf, statsOf } from './self.ts'
 
 export type { Absence } from './absence.ts'
 export type { ExchangeReport } from './exchange-report.ts'
@@ -32,7 +33,7 @@ export interface MonitorOptions {
   path?: string | undefined
   /**
    * The URLs of the monitors of the other nodes, which tell what this one cannot know. This node's own may be among
-   * them.
+   * them. The host `{host}` stands for the host of each present member: `'http://{host}:9000'`.
    */
   others?: readonly string[] | undefined
   /** An archive of `quorum-level/archive`: then the page tells how far it is. */
@@ -69,9 +70,6 @@ interface Reply {
   readonly body: string
 }
 
-/** How long another monitor may take to answer. */
-const PATIENCE_MS = 1000
-
 /** Failures after which a restart helps, as soon as the cause is gone. After any other, a person has to decide. */
 const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
 
@@ -90,14 +88,15 @@ export function monitor (
   const admin = adminOf(replicator, adminToken)
   const source = { replicator, archive, database }
   if (registry !== null) register(registry, source)
-  const history = new History(() => statsOf(replicator))
+  const history = new History(() => statsOf(replicator), () => mergedWritesOf(replicator))
   history.watch()
   replicator.on('ready', () => { history.watch() })
   replicator.on('closed', () => { history.stop() })
 
+  const others = new OtherMonitors(urls)
   const status = async (): Promise<Status> => {
-    const asked = [...urls, ...found?.others?.() ?? []].map(ask)
-    const [own, ...answers] = await Promise.all([describeSelf(replicator, history, archive), ...asked])
+    const asked = others.ask(statsOf(replicator), found?.others?.() ?? [])
+    const [own, answers] = await Promise.all([describeSelf(replicator, history, archive), asked])
     return report(replicator, own, history, answers)
   }
   let digest: Promise<ReplicaDigest> | null = null
@@ -105,7 +104,9 @@ export function monitor (
     '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status()) }),
     '/status.json': async () => json(await status()),
     // What other monitors ask for.
-    '/node.json': async () => json(await describeSelf(replicator, history, archive)),
+    '/node.json': async () => {
+      return json({ ...await describeSelf(replicator, history, archive), mergedWrites: history.mergedWrites })
+    },
     '/metrics': async () => registry === null
       ? { type: contentType, body: await exposition(source) }
       : { type: registry.contentType, body: await registry.metrics() },
@@ -149,25 +150,6 @@ export function monitor (
 /** The path as requests have it, where it has spaces, or letters that no URL has. */
 function prefixOf (path: string): string {
   return new URL(`http://any${path.replace(/[?#]/g, encodeURIComponent)}`).pathname.replace(/\/$/, '')
-}
-
-function readOthers (others: unknown): URL[] {
-  if (!Array.isArray(others)) throw new TypeError("The option 'others' must be an array of URLs")
-  return others.map(text => {
-    const url = readUrl(text)
-    if (url !== null) return url
-    throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
-  })
-}
-
-async function ask (address: URL): Promise<Answer> {
-  const url = withoutLogin(address).href
-  try {
-    const self = readSelf(await askFor(address, 'node.json', PATIENCE_MS))
-    return self === null ? { url, error: 'what answers there is no monitor' } : { url, self }
-  } catch (error) {
-    return { url, error: (error as Error).message }
-  }
 }
 
 function live ({ status, failure }: ReplicatorStats): Reply {

@@ -11,12 +11,17 @@ import type { Health, Remark } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { ObserverLag } from './observers.ts'
 import { lagsOf } from './observers.ts'
+import type { Answer } from './others.ts'
+import { remarksOnAnswers } from './others.ts'
 import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
 import { remarkOnSlowMember } from './slow-members.ts'
+import { foldVacant } from './vacant-addresses.ts'
 import type { Told } from './words.ts'
 import { tell } from './words.ts'
+
+export type { Answer }
 
 /** One member of the cluster. */
 export interface NodeReport {
@@ -39,9 +44,6 @@ export interface NodeReport {
   /** Of its monitor; empty if that is not known. */
   url: string
 }
-
-/** What another monitor has answered, or why there is no answer. */
-export type Answer = { url: string, self: Self } | { url: string, error: string }
 
 /** What `/status.json` tells. */
 export interface Status {
@@ -92,10 +94,12 @@ export function report (replicator: Watched, own: Self, history: History, answer
   const at = Date.now()
   const missing = missingMembers(stats)
 
+  const reports = answers.filter(answer => 'self' in answer)
+  const answerOf = (id: string): typeof reports[number] | undefined => reports.find(({ self }) => self.id === id)
+
   const nodes = stats.members.map((member): NodeReport => {
     const peer = peers.find(({ id }) => id === member)
-    const answer = answers.find(answer => 'self' in answer && answer.self.id === member) as
-      (Answer & { self: Self }) | undefined
+    const answer = answerOf(member)
     const self = member === id ? own : answer?.self ?? null
     const node = {
       role: stats.witnesses.includes(member) ? 'witness' as const : 'member' as const,
@@ -120,11 +124,13 @@ export function report (replicator: Watched, own: Self, history: History, answer
   }).sort((a, b) => a.name.localeCompare(b.name))
 
   const summary = summarize(nameOf(id), stats, own, nodes)
-  const selves = [own, ...answers.flatMap(answer => 'self' in answer ? answer.self : [])]
+  const selves = [own, ...reports.map(({ self }) => self)]
   const asked = new Set(selves.map(({ id }) => id))
   // Of others that could write an archive, too, this one knows only those that are connected with it.
   const holders = [...stats.members.filter(id => !stats.witnesses.includes(id)), ...observers.map(({ id }) => id)]
   const exchanges = reportExchanges(nodes)
+  const merged = stats.members.filter(member => member !== id).map(member => answerOf(member)?.mergedWrites ?? [])
+  const vacant = foldVacant(events, stats)
   const remarks = [
     ...remarksOnTolerance(stats),
     ...remarksOnTime(stats),
@@ -137,8 +143,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
     ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),
-    // If this one could not open its database, what has no id is itself.
-    ...answers.filter(answer => id !== '' || !('self' in answer)).flatMap(remarksOnSilence)
+    ...remarksOnAnswers(answers, stats)
   ]
   return {
     at,
@@ -155,8 +160,8 @@ export function report (replicator: Watched, own: Self, history: History, answer
     exchanges,
     observers: observers.map(({ id }) => nameOf(id)),
     observerLags: lagsOf(observers, stats.committed, nameOf),
-    history: history.moments,
-    events: tell(events, nameOf),
+    history: history.moments(merged),
+    events: [...vacant.told, ...tell(vacant.rest, nameOf)].sort((a, b) => a.at - b.at),
     stats: { ...stats, failure: plain(stats.failure), lastError: plain(stats.lastError) }
   }
 }
@@ -301,15 +306,6 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
 function remarksOnSharedArchive (selves: readonly Self[]): Remark[] {
   const conflicts = selves.flatMap(({ archive: { folder, conflict } }) => conflict ? [[folder, conflict] as const] : [])
   return [...new Map(conflicts).values()].map(text => ({ health: 'fair', text }))
-}
-
-function remarksOnSilence (answer: Answer): Remark[] {
-  if ('error' in answer) {
-    return [{ health: 'fair', text: `No answer from the monitor at ${answer.url}: ${answer.error}` }]
-  }
-  const { id, status, why } = answer.self
-  if (id !== '' || status !== 'failed') return []
-  return [{ health: 'fair', text: `The node at ${answer.url} has stopped: ${why}` }]
 }
 
 function plain (error: Error | null): { code: string, message: string } | null {

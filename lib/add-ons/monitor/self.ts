@@ -11,7 +11,10 @@ import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
   readonly db: object
-  stats (): Lacking<Omit<ReplicatorStats, 'peers'>, Newer> & { peers: Array<Lacking<PeerStats, 'secret'>> }
+  stats (): Lacking<Omit<ReplicatorStats, 'peers' | 'latency'>, Newer> & {
+    peers: Array<Lacking<PeerStats, 'secret'>>
+    latency: Lacking<ReplicatorStats['latency'], 'observerWrite'>
+  }
   trace (): TraceEvent[]
   digest (): Promise<ReplicaDigest>
   on (event: 'ready' | 'closed', listener: () => void): unknown
@@ -28,7 +31,8 @@ export function statsOf (replicator: Watched): ReplicatorStats {
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
   const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [] }
   const scrub = { ...noScrub, ...stats.scrub } as ReplicatorStats['scrub']
-  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub }
+  const latency = { observerWrite: { count: 0, sumMs: 0, atMost: [] }, ...stats.latency }
+  return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub, latency }
 }
 
 /** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */
@@ -52,6 +56,10 @@ export interface Archive {
 /** The report of a node on itself. Monitors of all versions exchange it, so newer fields may be missing. */
 export interface Self {
   id: string
+  /** The id of its cluster; empty if it has none, or does not tell. */
+  cluster?: string
+  /** Empty if it does not tell. */
+  role?: string
   status: string
   /** Why it is not ready, or has stopped; empty if it is ready. */
   why: string
@@ -89,6 +97,8 @@ export interface Self {
 
 const nobody: Self = {
   id: '',
+  cluster: '',
+  role: '',
   status: '',
   why: '',
   pause: '',
@@ -119,6 +129,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
   const clients = clientStatsOf(replicator)?.clients
   return {
     id: stats.id,
+    cluster: stats.cluster,
+    role: stats.role,
     status: stats.status,
     why: failure === null ? stats.waitingFor : `${failure.message} (${failure.code})`,
     pause: stats.pause?.waitingFor ?? '',

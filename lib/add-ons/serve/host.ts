@@ -8,6 +8,8 @@ export interface Host {
   readonly replicator: DatabaseReplicator<AnyLevel>
   readonly kernel: Kernel
   readonly serving: Serving
+  /** How many committed writes of clients have shared the position of another one in the log. */
+  mergedWrites: number
 }
 
 /** Only bytes travel: a client has its own encodings. */

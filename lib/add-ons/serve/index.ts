@@ -90,7 +90,9 @@ export function serve (replicator: Replicator<any>, options: ServeOptions): Clie
   if (settings.secrets.length === 0) {
     throw new TypeError("serve() needs a replicator with the option 'secret': without one, any client could join")
   }
-  const host: Host = { replicator: replicator as Host['replicator'], kernel, serving: new Serving(db) }
+  const host: Host = {
+    replicator: replicator as Host['replicator'], kernel, serving: new Serving(db), mergedWrites: 0
+  }
   if (host.serving.acceptor !== null) {
     throw new ReplicatorError(codes.notSupported, 'This replicator serves clients already: use update() or close()')
   }

@@ -17,9 +17,14 @@ export interface ClientStats {
 }
 
 /** By the database that is served. */
-export const clientServers = new WeakMap<object, { stats (): ClientStats }>()
+export const clientServers = new WeakMap<object, { stats (): ClientStats, host: { mergedWrites: number } }>()
 
 /** The statistics of the `serve()` of this replicator; null if it serves no clients. */
 export function clientStatsOf (replicator: { readonly db: unknown }): ClientStats | null {
   return clientServers.get(replicator.db as object)?.stats() ?? null
+}
+
+/** How many writes of its clients have shared the position of another one in the log. */
+export function mergedWritesOf (replicator: { readonly db: unknown }): number {
+  return clientServers.get(replicator.db as object)?.host.mergedWrites ?? 0
 }

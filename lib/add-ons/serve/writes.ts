@@ -65,6 +65,7 @@ export class Writes {
       try {
         await serving.writeUnlessChanged(body, deadlines, this.#receipts.keyOf(ticket), mark, deadline)
         this.#mark = serving.mark()
+        this.#host.mergedWrites += Math.max(0, bodies.length - 1)
         return yielded
       } catch (error) {
         if ((error as ReplicatorError).code !== codes.conflict) throw error
@@ -72,19 +73,21 @@ export class Writes {
     }
   }
 
-  increment ({ ticket, timeoutMs, key, isJson, ttlMs, amounts }: ArgsOf<'increment'>): Promise<Yielded> {
+  async increment ({ ticket, timeoutMs, key, isJson, ttlMs, amounts }: ArgsOf<'increment'>): Promise<Yielded> {
     const options = { keyEncoding: 'view', valueEncoding: isJson ? 'json' : 'utf8', ttlMs }
     const stored = this.#rights.writableKey(key)
     // Refuses the place of a lock.
     this.#rights.key(key)
     const steps = amounts.map(by => incrementing(stored, by, options, this.#host.kernel.db))
-    return this.#transact(timeoutMs, async (view, tx) => {
+    const result = await this.#transact(timeoutMs, async (view, tx) => {
       const sums: number[] = []
       for (const step of steps) sums.push(await step(tx))
       const yielded = { ...nothingYielded, sums }
       await this.#receipts.sign(view, ticket, yielded)
       return yielded
     })
+    this.#host.mergedWrites += Math.max(0, amounts.length - 1)
+    return result
   }
 
   /** Extends, or deletes, the ephemeral keys that still have the deadline and value that this client gave them. */

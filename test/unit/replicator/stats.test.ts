@@ -25,7 +25,7 @@ test('before the database is open', { timeout }, async (t) => {
   const { statusSince, waitingFor, latency, ...stats } = statsOf(createMember(t, new Switchboard(), 1, [2, 3], { name: 'one' }))
   t.ok(statusSince >= before && statusSince <= Date.now(), 'statusSince')
   t.match(waitingFor, /opening/)
-  t.deepEqual(Object.entries(latency).map(([what, { count, sumMs }]) => [what, count, sumMs]), [['write', 0, 0], ['append', 0, 0], ['apply', 0, 0]])
+  t.deepEqual(Object.entries(latency).map(([what, { count, sumMs }]) => [what, count, sumMs]), [['write', 0, 0], ['append', 0, 0], ['apply', 0, 0], ['observerWrite', 0, 0]])
   t.deepEqual(stats, {
     id: '',
     name: 'one',

@@ -4,7 +4,7 @@ import type { RequestListener, Server } from 'node:http'
 import { createServer } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ReplicatorStats } from '../../../../index.ts'
-import { readUrl } from '../../../add-ons/monitor/ask.ts'
+import { EACH_HOST, withHost } from '../../../add-ons/monitor/others.ts'
 import type { Endpoint } from './options.ts'
 
 /** The process that had the directory before this one closes its monitor last. */
@@ -30,7 +30,7 @@ export function monitorsOfPeers ({ members, peers }: ReplicatorStats, own: Endpo
   // The others' monitors are then on their loopback interfaces.
   if (monitor.host !== own.host && /^(localhost$|127\.|::1$)/.test(monitor.host ?? '')) return []
   return peers.flatMap(({ id, address }) => members.includes(id) && address?.port === own.port
-    ? readUrl(`http://${hostAndPort(address.host, monitor.port)}`) ?? []
+    ? withHost(new URL(`http://${EACH_HOST}:${monitor.port}`), address.host) ?? []
     : [])
 }
 

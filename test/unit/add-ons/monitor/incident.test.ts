@@ -129,14 +129,14 @@ test('charts show neither a catch-up as a burst of writes, nor a bucket as a lat
   t.teardown(() => { mock.timers.reset() })
   const counter = new LatencyCounter()
   const stats = { status: 'ready', sync: null, committed: 1, members: [] }
-  const history = new History(() => ({ ...stats, latency: { write: counter.latency } }) as never)
+  const history = new History(() => ({ ...stats, latency: { write: counter.latency, observerWrite: new LatencyCounter().latency } }) as never)
   history.watch()
   for (const [status, writes, ms] of [['ready', 50, 5100], ['notready', 0, 0], ['ready', 9000, 30_000]] as const) {
     Object.assign(stats, { status, committed: stats.committed + writes })
     if (ms > 0) counter.add(ms)
     mock.timers.tick(5000)
   }
-  t.deepEqual(history.moments.map(({ writesPerSecond, p99Ms }) => [writesPerSecond, p99Ms]), [[10, 5100], [0, null], [null, 30_000]])
+  t.deepEqual(history.moments().map(({ writesPerSecond, p99Ms }) => [writesPerSecond, p99Ms]), [[10, 5100], [0, null], [null, 30_000]])
 })
 
 test('the axes of charts are labelled', { timeout }, async (t) => {

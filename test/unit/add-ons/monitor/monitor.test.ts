@@ -61,7 +61,10 @@ test('one monitor asks the others', { timeout }, async (t) => {
   const { url } = await start(t, 'berlin', { others: [other.url, nobody.url] })
   const status = JSON.parse((await get(`${url}/status.json`))[1]) as Status
   t.equal(status.summary.text, 'The only member is live')
-  t.deepEqual(status.remarks, [{ health: 'fair', text: `No answer from the monitor at ${nobody.url}/: what answers there is no monitor` }])
+  t.deepEqual(status.remarks, [
+    { health: 'fair', text: `The node at ${other.url}/ belongs to another cluster, ${other.replicator.stats().cluster.slice(0, 8)}` },
+    { health: 'fair', text: `No answer from the monitor at ${nobody.url}/: what answers there is no monitor` }
+  ])
   t.equal(status.health, 'fair')
   const wrong: Array<[options: object, message: RegExp]> = [
     [{ others: ['db2:9000'] }, /URLs like http:/],
@@ -86,7 +89,9 @@ test('a login of other monitors is used, and shown nowhere', { timeout }, async 
   const login = (password: string): string => guarded.url.replace('//', `//ann:${password}@`)
   const { url } = await start(t, 'berlin', { others: [login('s3cret%3A'), login('wr0ng')] })
   const [, text] = await get(`${url}/status.json`)
-  t.deepEqual((JSON.parse(text) as Status).remarks.map(({ text }) => text), [`No answer from the monitor at ${guarded.url}/: Unauthorized`])
+  t.deepEqual((JSON.parse(text) as Status).remarks.map(({ text }) => text.replace(/, \w+$/, '')), [
+    `The node at ${guarded.url}/ belongs to another cluster`, `No answer from the monitor at ${guarded.url}/: Unauthorized`
+  ])
   t.notOk(/s3cret|wr0ng/.test(text + (await get(url))[1]))
   for (const others of [['https://ann:s3#cret@db1:9000'], ['ftp://ann:s3#cret@db1:9000'], ['ann:s3#cret@db1:9000']]) {
     const reason = /^TypeError: [^#]*not '([a-z]+:\/\/)?…@db1:9000'\. In a login, write # as %23/

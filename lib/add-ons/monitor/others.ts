@@ -1,0 +1,134 @@
+/** The other monitors: which addresses are asked, and what it means if one does not answer. */
+import type { PeerStats, ReplicatorStats } from '../../../index.ts'
+import { askFor, describeWrong, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
+import type { Remark } from './health.ts'
+import type { MergedWrites } from './merged-writes.ts'
+import { readMergedWrites } from './merged-writes.ts'
+import type { Self } from './self.ts'
+import { readSelf } from './self.ts'
+
+/** How long another monitor may take to answer. */
+const PATIENCE_MS = 1000
+
+/** In a URL of the option `others`, the host that stands for the host of each member. */
+export const EACH_HOST = '{host}'
+
+/** The node whose monitor has answered at an address. */
+type Occupant = Pick<PeerStats, 'id' | 'name' | 'address' | 'observer'>
+
+/** Why there is no report from an address. */
+interface Failure {
+  url: string
+  error: string
+  /** Nothing has answered, as opposed to a wrong answer. */
+  isSilent?: boolean
+  /** The node that answered there last, since this monitor started. */
+  last?: Occupant | undefined
+}
+
+/** What another monitor has answered, or why there is no answer. */
+export type Answer = { url: string, self: Self, mergedWrites?: MergedWrites } | Failure
+
+export function readOthers (others: unknown): URL[] {
+  if (!Array.isArray(others)) throw new TypeError("The option 'others' must be an array of URLs")
+  return others.map(text => {
+    const url = readUrl(text)
+    if (url !== null) return url
+    throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
+  })
+}
+
+/** `pattern` with another host. Null if that is no plain name or IP address: it must not change the port or path. */
+export function withHost (pattern: URL, host: string): URL | null {
+  const hostname = host.includes(':') ? `[${host}]` : host
+  if (!/^[\p{L}\p{N}_.:-]+$/u.test(host) || !URL.canParse(`http://${hostname}`)) return null
+  return Object.assign(new URL(pattern), { hostname })
+}
+
+export class OtherMonitors {
+  readonly #listed: readonly URL[]
+  /** By URL; only of those that are still asked. */
+  #occupants = new Map<string, Occupant>()
+
+  constructor (listed: readonly URL[]) {
+    this.#listed = listed
+  }
+
+  /** Asks the listed addresses, and those in `found`. */
+  async ask ({ members, peers }: ReplicatorStats, found: readonly URL[]): Promise<Answer[]> {
+    const hosts = peers.flatMap(({ id, address }) => members.includes(id) ? address?.host ?? [] : [])
+    const urls = [...this.#listed, ...found]
+      .flatMap(url => url.hostname === EACH_HOST ? hosts.flatMap(host => withHost(url, host) ?? []) : url)
+    const answers = await Promise.all([...new Map(urls.map(url => [url.href, url])).values()].map(askOne))
+    const occupants = new Map<string, Occupant>()
+    for (const answer of answers) {
+      const before = this.#occupants.get(answer.url)
+      if ('error' in answer) answer.last = before
+      const now = 'self' in answer ? occupantOf(answer.self, peers, before) : before
+      if (now !== undefined) occupants.set(answer.url, now)
+    }
+    this.#occupants = occupants
+    return answers
+  }
+}
+
+function occupantOf ({ id, role }: Self, peers: readonly PeerStats[], before?: Occupant): Occupant | undefined {
+  const peer = peers.find(peer => peer.id === id && peer.connected)
+  if (peer !== undefined) return peer
+  if (before?.id === id) return before
+  return role === 'observer' ? { id, name: '', address: null, observer: true } : undefined
+}
+
+async function askOne (address: URL): Promise<Answer> {
+  const url = withoutLogin(address).href
+  try {
+    const json = await askFor(address, 'node.json', PATIENCE_MS)
+    const self = readSelf(json)
+    if (self === null) return { url, error: 'what answers there is no monitor' }
+    return { url, self, mergedWrites: readMergedWrites(json) }
+  } catch (error) {
+    return { url, error: (error as Error).message, isSilent: error instanceof NoAnswerError }
+  }
+}
+
+/** A node that is not ready may have an outdated list of members, and autopilot may still wait for some. */
+export function knowsAllMembers ({ status, members, autopilot }: ReplicatorStats): boolean {
+  return status === 'ready' && members.length >= (autopilot?.members ?? 1)
+}
+
+/** Silence is a warning, unless there is evidence that the address is not a member's. */
+export function remarksOnAnswers (answers: readonly Answer[], stats: ReplicatorStats): Remark[] {
+  const answered = new Set(answers.flatMap(answer => 'self' in answer ? answer.self.id : []))
+  const unchecked = stats.peers.filter(({ id }) => stats.members.includes(id) && !answered.has(id))
+  const isVacant = (answer: Answer): boolean => {
+    if ('self' in answer || answer.isSilent !== true || !knowsAllMembers(stats)) return false
+    const { last } = answer
+    // An observer never leaves, so one that is gone cannot be told from one that is down.
+    if (last?.observer === true) return false
+    return unchecked.every(member => last !== undefined && !maySucceed(member, last))
+  }
+  const vacant = answers.filter(isVacant).map(({ url }) => url)
+  const warnings = answers.filter(answer => !isVacant(answer)).flatMap(answer => warningOn(answer, stats) ?? [])
+  const names = unchecked.map(({ id, name }) => name || id.slice(0, 8)).join(', ')
+  const note = `No member is at ${vacant.join(', ')}${names === '' ? '' : `. No monitor has reported on ${names}`}`
+  return [
+    ...warnings.map((text): Remark => ({ health: 'fair', text })),
+    ...vacant.length === 0 ? [] : [{ health: 'good', text: note } as const]
+  ]
+}
+
+/** Whether `member` may be the node `last`, or have taken its place. */
+function maySucceed ({ id, name, address }: PeerStats, last: Occupant): boolean {
+  if (id === last.id || name === last.name || address === null || last.address === null) return true
+  return address.host === last.address.host && address.port === last.address.port
+}
+
+function warningOn (answer: Answer, own: ReplicatorStats): string | null {
+  if ('error' in answer) return `No answer from the monitor at ${answer.url}: ${answer.error}`
+  const { id, status, why, cluster = '' } = answer.self
+  // If this node could not open its database, what has no id is itself.
+  if (id === '' && status === 'failed' && own.id !== '') return `The node at ${answer.url} has stopped: ${why}`
+  // Each eventual node is a cluster of its own.
+  if (cluster === '' || own.cluster === '' || cluster === own.cluster || own.consistency === 'eventual') return null
+  return `The node at ${answer.url} belongs to another cluster, ${cluster.slice(0, 8)}`
+}

@@ -1,0 +1,32 @@
+/** A node dials each address in `peers` for ever, also one whose member has left. Such failures are listed once. */
+import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
+import { codes } from '../../base/errors.ts'
+import { missingMembers } from './absence.ts'
+import { knowsAllMembers } from './others.ts'
+import type { Told } from './words.ts'
+
+/** As `net/outbound.ts` and `net/links/discovery.ts` word it. */
+const failedAttempt = /^Cannot (?:connect to|find the peers behind) (\S+): /
+
+/**
+ * Replaces the failed attempts to reach other addresses than those of the peers by one event, at the time of the first.
+ * While a member is missing, any address may be its own, so all stay. So do refusals, as by another cluster.
+ */
+export function foldVacant (
+  events: readonly TraceEvent[], stats: ReplicatorStats
+): { told: Told[], rest: readonly TraceEvent[] } {
+  if (!knowsAllMembers(stats) || missingMembers(stats).length > 0) return { told: [], rest: events }
+  const occupied = new Set(stats.peers.map(({ address }) => address && `${address.host}:${address.port}`))
+  const vacant = new Set<string>()
+  let at = Infinity
+  const rest = events.filter(event => {
+    if (event.event !== 'error' || (event.code !== codes.connectionLost && event.code !== codes.timeout)) return true
+    const [, address] = failedAttempt.exec(event.message) ?? []
+    if (address === undefined || occupied.has(address)) return true
+    vacant.add(address)
+    at = Math.min(at, event.at)
+    return false
+  })
+  const text = `Attempts to reach ${[...vacant].sort().join(', ')} have failed, but no member is missing now`
+  return { told: vacant.size === 0 ? [] : [{ at, text }], rest }
+}
