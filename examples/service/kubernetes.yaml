@@ -41,7 +41,7 @@ spec:
   # Otherwise, the first one would have to be ready before the second one starts.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may stop one pod while another is down, and it ignores the disruption budget.
-  # Roll out by evicting the pods: see docs/deploying.md.
+  # Roll out with the script in docs/kubernetes.md.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: shop }
@@ -56,7 +56,10 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: shop }
-      securityContext: { runAsNonRoot: true, fsGroup: 1000 }
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
       # For preStop, the graceful shutdown, and the last writes of the backup.
       terminationGracePeriodSeconds: 60
       containers:
@@ -83,6 +86,9 @@ spec:
             # Without this key, there are no admin commands.
             - name: ADMIN_TOKEN
               valueFrom: { secretKeyRef: { name: shop, key: admin, optional: true } }
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           # A starting point: measure your own load. No CPU limit, since a throttled node slows all writes.
           resources:
             requests: { cpu: 500m, memory: 1Gi }

@@ -1,0 +1,37 @@
+/**
+ * Preloaded into the process of a pod, in place of a network namespace and the cluster's DNS. "All interfaces" become
+ * the pod's loopback address, and names come only from the stand-in kubelet's file.
+ */
+import dns from 'node:dns'
+import { readFileSync } from 'node:fs'
+import { isIP, Server } from 'node:net'
+import type { ListenOptions } from 'node:net'
+
+const { STAND_IN_IP = '', STAND_IN_NAMES = '' } = process.env
+
+async function lookup (name: string, options?: dns.LookupOptions): Promise<dns.LookupAddress | dns.LookupAddress[]> {
+  const names: Record<string, string[]> = JSON.parse(readFileSync(STAND_IN_NAMES, 'utf8'))
+  const all = (isIP(name) === 4 ? [name] : names[name] ?? []).map(address => ({ address, family: 4 }))
+  if (all[0] === undefined) throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), { code: 'ENOTFOUND' })
+  return options?.all === true ? all : all[0]
+}
+
+type Callback = (error: Error | null, address?: string | dns.LookupAddress[], family?: number) => void
+
+Object.assign(dns.promises, { lookup })
+Object.assign(dns, {
+  lookup (name: string, ...rest: [Callback] | [dns.LookupOptions, Callback]) {
+    const [options, callback] = rest.length === 1 ? [undefined, rest[0]] : rest
+    lookup(name, options).then(found => {
+      if (Array.isArray(found)) callback(null, found)
+      else callback(null, found.address, found.family)
+    }, callback)
+  }
+})
+
+const listen: (options: ListenOptions, callback?: () => void) => Server = Server.prototype.listen
+Object.assign(Server.prototype, {
+  listen (this: Server, where: ListenOptions | number, callback?: () => void) {
+    return listen.call(this, { ...typeof where === 'object' ? where : { port: where }, host: STAND_IN_IP }, callback)
+  }
+})
