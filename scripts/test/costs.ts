@@ -13,6 +13,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'cluster/disks': 120,
   'cluster/faults': 60,
   'cluster/kills': 60,
+  'cluster/kubernetes': 170,
   'cluster/leaks': 100,
   'cluster/membership': 100,
   'cluster/nextjs': 45,
