@@ -55,7 +55,10 @@ test('the pool runs each file once, and no more jobs at a time than fit', { time
   const running = new Set<Job>()
   const started: string[] = []
   const most = { all: 0, computing: 0, waiting: 0, waitingLast: 0 }
-  await runPool(planJobs(all), 2, async (job) => {
+  // Two jobs that compute come first. Whether two ever run together would otherwise depend on the estimates of the costs.
+  const jobs = planJobs(all)
+  const first = jobs.filter(({ computes }) => computes).slice(0, 2)
+  await runPool([...new Set([...first, ...jobs])], 2, async (job) => {
     running.add(job)
     started.push(...job.files)
     const computing = [...running].filter(({ computes }) => computes).length
