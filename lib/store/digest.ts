@@ -1,6 +1,9 @@
 import { crc32c } from '../wire/crc32c.ts'
 import { hashKey } from '../core/model/operations.ts'
 
+const lengths = new Uint8Array(8)
+const lengthsView = new DataView(lengths.buffer)
+
 /** A running digest of entries, 64 bits in 16 hex digits: against accidents, not against attackers. */
 export class Digest {
   #crc = 0
@@ -12,10 +15,8 @@ export class Digest {
   }
 
   add (key: Uint8Array, value: Uint8Array): void {
-    const lengths = new Uint8Array(8)
-    const view = new DataView(lengths.buffer)
-    view.setUint32(0, key.length)
-    view.setUint32(4, value.length)
+    lengthsView.setUint32(0, key.length)
+    lengthsView.setUint32(4, value.length)
     this.#crc = crc32c(value, crc32c(key, crc32c(lengths, this.#crc)))
     // An order-dependent mix of hashes that are independent of the checksum.
     this.#mix = Math.imul(this.#mix ^ hashKey(key), 0x85ebca6b)

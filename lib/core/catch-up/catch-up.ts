@@ -7,7 +7,6 @@ import type { MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
-import { SCRUB_LEVEL } from '../model/level.ts'
 import type { Log } from '../log/log.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
 import { LEARNER_VERSION } from '../model/messages.ts'
@@ -449,16 +448,11 @@ export class CatchUp {
       this.#copying.takeImage(source)
     } else if (copy.after !== null) {
       this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
-    } else if (this.#part !== null || !this.#compares || this.#isConfirmedLater) {
+    } else if (this.#part !== null || !this.#compares) {
       // No member has the digest of a part; and it would read all of its data for nothing.
       this.#waiting = 'disk'
       this.#finish()
     } else this.#conclude()
-  }
-
-  /** A member's image is marked as unconfirmed, and compared in the background. Observers have no scrubs. */
-  get #isConfirmedLater (): boolean {
-    return this.#isImage && !this.#follows && (this.#ownViews.knownView?.level ?? 1) >= SCRUB_LEVEL
   }
 
   /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */

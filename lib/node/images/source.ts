@@ -7,7 +7,7 @@ import { corruptionError, storeError } from '../../store/store-error.ts'
 import type { ImageContext } from './context.ts'
 import type { Answer, Request } from './messages.ts'
 
-/** Less is sent by entries, which takes a second or so, and is compared with another member before it is used. */
+/** Less is sent by entries, which takes a second or so. */
 const IMAGE_BYTES_MIN = 4 * 1024 * 1024
 /** One answer has a usual table whole. */
 const PIECE_BYTES = 4 * 1024 * 1024

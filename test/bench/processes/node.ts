@@ -49,6 +49,8 @@ export interface NodeConfig {
 export interface CatchUp {
   /** In the order in which they came. */
   phases: Array<SyncProgress['phase']>
+  /** From the start of the replicator until each of them began. */
+  phaseMs: Record<string, number>
   /** From the start of the replicator until it was ready. */
   totalMs: number
   /** Of that, from the first thing that it got from another. */
@@ -98,10 +100,12 @@ const replicator = Replicator(db, config.replicator)
 const load = new Load(levelWriter(db), transactionWriters(replicator))
 const scans = new Scans(db)
 const phases: CatchUp['phases'] = []
+const phaseMs: CatchUp['phaseMs'] = {}
 let syncBegun = Infinity
 replicator.on('sync', ({ phase }) => {
   syncBegun = Math.min(syncBegun, performance.now())
   if (!phases.includes(phase)) phases.push(phase)
+  phaseMs[phase] ??= performance.now() - begun
 })
 
 let pending: Array<Promise<void>> = []
@@ -175,7 +179,7 @@ const methods: NodeMethods = {
   async caughtUp () {
     await replicator.ready()
     const now = performance.now()
-    return { phases, totalMs: now - begun, syncMs: now - syncBegun }
+    return { phases, phaseMs, totalMs: now - begun, syncMs: now - syncBegun }
   },
   startScans () { scans.start() },
   stopScans: () => scans.stop(),

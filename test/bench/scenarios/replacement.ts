@@ -9,6 +9,7 @@ import { versionOf } from '../installed.ts'
 import { latencies, sum } from '../measure-load.ts'
 import { bytesOf } from '../processes/entries.ts'
 import type { Fill, LoadMethods } from '../processes/load.ts'
+import type { CatchUp } from '../processes/node.ts'
 import { startRedis, withRedis } from '../redis-cluster.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 import type { Server, Starting } from '../server.ts'
@@ -61,6 +62,11 @@ async function measureStart (
   return { values: { readyMs: await readyMs, pauseMs, ...resources }, written: await writer.call('stopLoad') }
 }
 
+function describeCatchUp ({ phaseMs, totalMs }: CatchUp): string {
+  const moments = Object.entries({ ...phaseMs, ready: totalMs }).map(([name, ms]) => `${name} at ${Math.round(ms)} ms`)
+  return `from the call of Replicator(): ${moments.join(', ')}`
+}
+
 function ours (options: ReplicatorOptions): Trial {
   // A short log, so that a new node needs a snapshot transfer at every size.
   return (bench, contents) => Cluster.use(bench, { replicator: { logBytesMax: 1024 * 1024, ...options } }, async (cluster) => {
@@ -69,11 +75,8 @@ function ours (options: ReplicatorOptions): Trial {
     await cluster.drop(cluster.node(2))
     const { values, written } = await measureStart(cluster.coordinator.child as Child<LoadMethods>, cluster.nodes.map(({ child }) => child.pid), async () => {
       const node = await cluster.join()
-      return { pid: node.child.pid, ready: node.call('ready') }
+      return { pid: node.child.pid, ready: node.call('caughtUp').then((catchUp) => { bench.note(describeCatchUp(catchUp)) }) }
     })
-    const { phases } = await cluster.node(2).call('caughtUp')
-    const isImage = phases.includes('copy') && !phases.includes('verify')
-    if (options.snapshotTransfer !== 'entries' && !isImage) bench.note('no image was sent: the data may be too small for one')
     cluster.wrote(written)
     await cluster.verify()
     return values

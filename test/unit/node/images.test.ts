@@ -10,9 +10,13 @@ import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import type { ReplicatorOptions, SyncProgress } from '../../../index.ts'
 import { decode, encode } from '../../../lib/node/images/messages.ts'
+import { monitor } from '../../../lib/add-ons/monitor/index.ts'
 import { unconfirmedKey } from '../../../lib/store/layout.ts'
 import { Manifest } from '../../../lib/store/leveldb/manifest.ts'
 import { manifestOf } from '../../../lib/store/leveldb/manifest-writer.ts'
+import { serve } from '../../support/admin.ts'
+import { plant } from '../../support/hidden.ts'
+import { runCommand } from '../../support/run-command.ts'
 import type { TestCluster, TestNode } from '../../support/toolkit.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../support/toolkit.ts'
 import type { Database } from '../replicator/trio.ts'
@@ -72,7 +76,7 @@ function hasLeftovers (nodes: readonly TestNode[]): boolean {
   return nodes.some(({ directory }) => existsSync(join(directory!, 'quorum-level-images')))
 }
 
-test('a new member gets an image, shows its progress, and is confirmed later', { timeout }, async t => {
+test('a new member gets an image, shows its progress, and is verified before it is ready', { timeout }, async t => {
   const { a, nodes, start } = await filled(t)
   const d = start('d')
   const [events, reasons]: [SyncProgress[], string[]] = [[], []]
@@ -98,13 +102,82 @@ test('a new member gets an image, shows its progress, and is confirmed later', {
   t.ok(copying.length > 2 && new Set(copying.map(({ total }) => total)).size === 1, 'the total is known throughout')
   t.equal(copying.at(-1)?.done, copying[0]?.total)
   t.ok(reasons.some(reason => /\(copied \d\.\d of \d+\.\d MB from [abc] /.test(reason)), 'waitingFor has the bytes')
-  t.notOk(events.some(({ phase }) => phase === 'verify'), 'nothing is compared before it is ready')
-  t.ok(await wasMarked, 'so it is no evidence at first')
+  t.ok(events.some(({ phase }) => phase === 'verify'), 'it is compared before it is ready')
+  t.notOk(await wasMarked, 'which confirms it')
   t.ok((await d.replicator.timeLeft('expiring') ?? 0) > 0, 'a TTL has come along')
-  await eventually(async () => !await isMarked())
   await a.db.put('expiring', 'never')
   t.equal(await d.replicator.timeLeft('expiring'), await a.replicator.timeLeft('expiring'), 'and a put ends it')
   await eventually(() => !hasLeftovers([...nodes, d]))
+})
+
+test('the command and the monitor show the bytes of an image', { timeout }, async t => {
+  const { a, b, c, board, start } = await filled(t)
+  /** Holds the transfer at its first table. `pattern` finds the bytes that are done, and the total. */
+  async function check (name: string, begin: () => TestNode, pattern: RegExp): Promise<void> {
+    let resume: (() => void) | undefined
+    const restore = before(t, 'open', async path => {
+      if (path.endsWith('.ldb')) await new Promise<void>(resolve => { resume = resolve })
+    })
+    const { replicator } = begin()
+    const address = await serve(t, monitor(replicator))
+    try {
+      await eventually(() => resume)
+      const { done, total } = replicator.stats().sync!
+      t.ok(done > 0 && done < total, `${name}: a part has arrived`)
+      const status = (await runCommand(['status', address])).stdout
+      for (const [where, text] of Object.entries({ status, page: await (await fetch(`http://${address}/`)).text() })) {
+        const { part, unit, all } = pattern.exec(text.replace(/\s+/g, ' '))?.groups ?? {}
+        const errors = [Number(part) * (unit === 'kB' ? 1e3 : 1e6) - done, Number(all) * 1e6 - total]
+        t.ok(Math.abs(errors[0]!) < 51_000 && Math.abs(errors[1]!) <= 0.05 * total, `${name}: ${where} has both counts`)
+      }
+    } finally {
+      restore()
+      resume?.()
+    }
+    await replicator.ready()
+    t.doesNotMatch((await runCommand(['status', address])).stdout, pattern, `${name}: not once it is ready`)
+  }
+
+  board.unplug(c.port)
+  await eventually(() => a.replicator.stats().live.length === 2)
+  await fill(a, 16)
+  await eventually(() => [a, b].every(({ replicator }) => replicator.stats().logBytes < 4_000_000))
+  const plug = (): TestNode => {
+    board.plug(c.port)
+    return c
+  }
+  await check('a member that is behind', plug, /catching up, \d+ % \((?<part>[\d.]+) (?<unit>[kM]B) of (?<all>[\d.]+) MB\)/)
+  await check('a new node', () => start('d'), /\(copied (?<part>[\d.]+) of (?<all>[\d.]+) MB from [abc] /)
+})
+
+test('a wrong value with a right checksum does not come with an image into a ready member', { timeout }, async t => {
+  for (const isReplacement of [false, true]) {
+    const { nodes, start } = await filled(t)
+    const lost = nodes.find(({ replicator }) => !replicator.stats().isCoordinator)!
+    const staying = nodes.filter(node => !isReplacement || node !== lost)
+    if (isReplacement) await lost.replicator.close()
+    await staying[0]!.db.put('key', 'right')
+    // The source is not known before it links its tables, so all have the wrong value until then.
+    for (const { replicator } of staying) await plant(replicator, 'key', 'wrong')
+    let isFirst = true
+    const restore = before(t, 'link', async path => {
+      if (!isFirst) return
+      isFirst = false
+      const others = staying.filter(({ directory }) => !path.startsWith(`${directory}/`))
+      for (const { replicator } of others) await plant(replicator, 'key', 'right')
+    })
+    const d = start('d', isReplacement ? { replaces: lost.name } : {})
+    d.replicator.on('error', () => {})
+    const outcome = await errorCode(d.replicator.ready())
+    t.notOk(isFirst, 'an image was taken')
+    if (isReplacement) {
+      t.equal(outcome, 'LEVEL_DIVERGED', 'one against one: the replacement of a lost member stops')
+      t.notOk(staying[0]!.replicator.stats().members.includes(d.replicator.stats().id), 'and was never admitted')
+    } else {
+      t.deepEqual([outcome, await d.db.get('key')], ['resolved', 'right'], 'two against one: it copies again')
+    }
+    restore()
+  }
 })
 
 test('where an image is not safe, the copy goes by entries', { timeout }, async t => {
