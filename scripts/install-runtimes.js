@@ -1,4 +1,4 @@
-// Installs the other runtimes on which the README's program is tested, from conda-forge, if micromamba is there. Prints
+// Installs the other runtimes on which the manual's first program is tested, from conda-forge, if micromamba is there. Prints
 // the program of each as JSON; null for one that cannot be had.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'

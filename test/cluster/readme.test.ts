@@ -1,6 +1,6 @@
 /**
- * What the manual shows: the example and the session of the README, and the code of docs/operations.md, which is marked
- * there with what it does.
+ * What the manual shows: the README's example, the first program, the demo's session, and the code of
+ * docs/operations.md, which is marked there with what it does.
  */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -17,10 +17,10 @@ import { freePorts } from '../../examples/cluster/free-ports.ts'
 import type { ReplicatorOptions, ReplicatorStats } from '../../index.ts'
 import type { Machine } from '../support/cluster/machines.ts'
 import { Machines } from '../support/cluster/machines.ts'
+import { manual } from '../support/toolkit.ts'
 import { npmStart, runPrompt } from './run-prompt.ts'
 
 const timeout = 120_000
-const readme = readFileSync('README.md', 'utf8')
 const operations = readFileSync('docs/operations.md', 'utf8')
 const blocks = new Map([...operations.matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 const unused = new Set(blocks.keys())
@@ -55,8 +55,21 @@ async function assertAllWrite (t: Test, machines: readonly Machine[], key: strin
   }
 }
 
-test('the README: the first example prints what stands there', { timeout }, async (t) => {
-  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readme) ?? []
+test('the README: the example makes three machines one store', { timeout }, async (t) => {
+  const hosts = ['db1', 'db2', 'db3']
+  const machines = await Machines.create(t, hosts)
+  const all = hosts.map(host => machines.machine(host))
+  await Promise.all(all.map(({ host, db, Replicator }) => manual('README.md').run('member', {
+    host, secret: 'what only the nodes know of', ClassicLevel: function () { return db }, Replicator
+  })))
+  t.deepEqual(await Promise.all(all.map(({ db }) => db.get('greeting'))), ['hello', 'hello', 'hello'])
+  machines.machine('db1').cut()
+  await machines.machine('db2').db.put('greeting', 'goodbye')
+  t.equal(await machines.machine('db3').db.get('greeting'), 'goodbye', 'two go on without the third')
+})
+
+test('docs/install.md: the first program prints what stands there', { timeout }, async (t) => {
+  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('docs/install.md', 'utf8')) ?? []
   t.ok(code.includes('MemoryLevel'), 'there is an example')
   const folder = await mkdtemp(join(tmpdir(), 'quorum-level-readme-'))
   t.teardown(async () => { await rm(folder, { recursive: true, force: true }) })
@@ -72,8 +85,8 @@ test('the README: the first example prints what stands there', { timeout }, asyn
   t.equal(stdout, output)
 })
 
-test('the README: the commands of "Try it" print what stands there', { timeout }, async (t) => {
-  const [, session = ''] = /## Try it.*?```\n(> .*?)```/s.exec(readme) ?? []
+test('docs/command.md: the session of the demo prints what stands there', { timeout }, async (t) => {
+  const [, session = ''] = /## `demo`.*?```\n(> .*?)```/s.exec(readFileSync('docs/command.md', 'utf8')) ?? []
   const lines = session.trimEnd().split('\n')
   const script = lines.filter((line) => line.startsWith('> ')).map((line) => line.slice(2))
   t.ok(script.includes('kill c'), 'there is a session')

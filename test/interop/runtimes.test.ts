@@ -1,4 +1,4 @@
-/** The program of the README, with the compiled package, on the other runtimes that docs/install.md names. */
+/** The first program of docs/install.md, with the compiled package, on the other runtimes that the page names. */
 import { execFile, execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -24,8 +24,8 @@ function makeProject (): string {
   return project
 }
 
-test('the program of the README prints what stands there on each runtime', { timeout }, async (t) => {
-  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('README.md', 'utf8')) ?? []
+test('the first program prints what stands there on each runtime', { timeout }, async (t) => {
+  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('docs/install.md', 'utf8')) ?? []
   t.ok(code.includes('3001, 3002, 3003') && output !== '', 'there is a program')
   const programs = JSON.parse(execFileSync(process.execPath, ['scripts/install-runtimes.js'], { encoding: 'utf8' })) as Record<string, string | null>
   const project = makeProject()
