@@ -28,7 +28,7 @@ async function install (t: Test, node: DataNode): Promise<{ script: string, port
 
 function visit (port: number, agent: Agent): Promise<number> {
   return new Promise((resolve, reject) => {
-    request({ host: '127.0.0.1', port, agent }, response => {
+    request({ host: '127.0.0.1', port, agent, signal: AbortSignal.timeout(60_000) }, response => {
       if (response.statusCode === 200) resolve(text(response).then(Number))
       else reject(new Error(`Status ${response.resume().statusCode}`))
     }).on('error', reject).end()
