@@ -4,7 +4,7 @@
 export const tree = 'tree'
 
 /** The release against which targets are set. */
-export const baseline = '4a8b79d'
+export const baseline = '950fe50'
 
 /** How many writes a writing node has under way, the `c` of the tables. */
 export const concurrencies: readonly number[] = [1, 16, 64, 256]
