@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
+import { isShortage } from '../base/shortage.ts'
 import type { Interception } from '../database/intercept.ts'
 import { privateApi } from '../database/private-api.ts'
 import type { RawStore } from '../database/raw-store.ts'
@@ -75,9 +76,12 @@ export class LevelDbImageStore implements ImageStore {
       await interception.detach(async () => {})
       try {
         await change()
-      } finally {
-        await interception.attach()
+      } catch (error) {
+        // LevelDB skips a write-ahead log that it cannot open. The node's restart waits for spare descriptors.
+        if (!isShortage(error)) await interception.attach()
+        throw error
       }
+      await interception.attach()
     })
   }
 }

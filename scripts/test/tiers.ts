@@ -67,6 +67,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/tools/command/directories',
   'unit/tools/command/log',
   'unit/tools/command/restore',
+  'unit/node/image-interruptions',
   'unit/node/images',
   'unit/store/damage/leaving',
   'unit/store/damage/matrix',

@@ -22,7 +22,7 @@ export interface ImageStore {
   hold (released: Promise<void>): boolean
   /** Reads while it is held. */
   read (range: ByteRange): AsyncIterable<Array<[key: Uint8Array, value: Uint8Array]>>
-  /** While it is held: closes it, runs `change`, and opens it, even if that has failed. */
+  /** While it is held: closes it, runs `change`, and opens it, unless that has failed for a shortage. */
   reopen (change: () => Promise<void>): Promise<void>
 }
 

@@ -24,8 +24,8 @@ interface Transfer {
   /** The start of the receiver that has sent it. A later start knows nothing of this transfer. */
   start: number
   image: LinkedImage | null
-  /** That of the request which has opened the image. */
-  id: number
+  /** Null unless there is an image. */
+  offer: (Answer & { type: 'offer' }) | null
   bytes: number
   /** The log after this position is kept. */
   applied: number
@@ -46,7 +46,7 @@ export class ImageSource {
       known.request = request
       known.start = start
     } else if (request.type === 'open' && this.#transfers.size < RECEIVERS_MAX) {
-      const transfer = { request, start, image: null, id: 0, bytes: 0, applied: Infinity }
+      const transfer = { request, start, image: null, offer: null, bytes: 0, applied: Infinity }
       this.#transfers.set(peer, transfer)
       this.#context.track(this.#serve(peer, transfer))
     } else if ('id' in request) {
@@ -101,6 +101,8 @@ export class ImageSource {
   async #open (transfer: Transfer, { id, applied }: Request & { type: 'open' }): Promise<Answer | null> {
     const { database, changed, settings } = this.#context
     const core = this.#context.core()
+    // A request that is repeated in a new session may cross its answer, and one id must name one image.
+    if (transfer.offer?.id === id) return transfer.offer
     await this.#unlink(transfer)
     if (!this.#isTrusted || database.store.isShared === true || core.base.position > applied) return null
     this.#pin(transfer, applied)
@@ -112,13 +114,13 @@ export class ImageSource {
     if (image === null) return null
     const keyBytes = image.tables.reduce((bytes, { bounds }) => bytes + bounds[0].length + bounds[1].length, 0)
     if (keyBytes > OFFER_BYTES_MAX) return null
-    transfer.id = id
     transfer.bytes = bytesOf(image.tables)
-    return { type: 'offer', id, isUnconfirmed, layout: image }
+    transfer.offer = { type: 'offer', id, isUnconfirmed, layout: image }
+    return transfer.offer
   }
 
   async #read (transfer: Transfer, { id, image, table, offset }: Request & { type: 'read' }): Promise<Answer | null> {
-    const bytes = image === transfer.id ? await transfer.image?.read(table, offset, PIECE_BYTES) : null
+    const bytes = image === transfer.offer?.id ? await transfer.image?.read(table, offset, PIECE_BYTES) : null
     return bytes == null ? null : { type: 'bytes', id, bytes }
   }
 
@@ -141,7 +143,7 @@ export class ImageSource {
 
   async #unlink (transfer: Transfer): Promise<void> {
     const { image } = transfer
-    transfer.image = null
+    transfer.image = transfer.offer = null
     await image?.remove()
   }
 }
