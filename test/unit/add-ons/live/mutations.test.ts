@@ -101,18 +101,19 @@ test('the server confines mutators to the range, and keeps their errors to itsel
       if (server) throw new Error('a secret')
     },
     invalid (tx, _, server) { tx.put('m-invalid', server ? undefined : 1) },
+    async misuse (_, __, server) { await server?.tx.get('m', { valueEncoding: 'no such encoding' }) },
     wordy (tx, _, server) { if (server) tx.reject('x'.repeat(1000)) }
   }
   const { db, stock, errors, synced } = createShop(t, mutators, {}, { gt: 'm', lte: 'n' })
   const copy = await synced({ mutators: { ...mutators, newer () {}, toString () {} } as Mutators })
   for (const [name, key] of [['put', 'm'], ['del', 'n0'], ['get', 'a'], ['put', 'n'], ['audit', 'hi']]) await copy.mutate(name as string, key)
-  for (const name of ['fail', 'invalid', 'wordy', 'newer', 'toString']) await copy.mutate(name)
+  for (const name of ['fail', 'invalid', 'misuse', 'wordy', 'newer', 'toString']) await copy.mutate(name)
   await copy.mutate('add', 'm1')
   t.deepEqual(await settled(copy), [
-    'out of range', 'out of range', 'out of range', 'failed', 'failed', 'x'.repeat(200), 'no such mutator', 'no such mutator'
+    'out of range', 'out of range', 'out of range', 'failed', 'failed', 'failed', 'x'.repeat(200), 'no such mutator', 'no such mutator'
   ])
   t.deepEqual([await stock.keys().all(), await copy.db.keys().all(), await db.get('audit')], [['m1', 'n'], ['m1', 'n'], 'ann: hi'])
-  t.deepEqual(errors.map(error => (error as { code?: string }).code ?? error.message), ['a secret', 'LEVEL_INVALID_VALUE'])
+  t.deepEqual(errors.map(error => (error as { code?: string }).code ?? error.message), ['a secret', 'LEVEL_INVALID_VALUE', 'LEVEL_ENCODING_NOT_FOUND'])
 })
 
 test('a mutator that hangs is rejected and reported, also if the page gives up first', { timeout }, async (t) => {
