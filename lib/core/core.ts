@@ -438,7 +438,7 @@ export class Core implements Host {
   get visible (): number { return this.#parts.application.visible }
   get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
   get table (): OriginTable { return this.#parts.application.table }
-  hasKey (key: string): boolean { return this.#parts.application.hasKey(key) }
+  digestOf (key: string): number | undefined { return this.#parts.application.digestOf(key) }
   get applying (): number { return this.#parts.application.at }
   get lineage (): Lineage { return this.#parts.application.lineageAtEnd(this.#parts.log.tail) }
   get lineageApplied (): Lineage { return this.#parts.application.lineage }

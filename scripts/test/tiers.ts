@@ -91,6 +91,8 @@ export const fullTierOnly: readonly string[] = [
   'unit/net/strangers',
   'unit/replicator/close',
   'unit/add-ons/serve/serve',
+  'unit/add-ons/serve/memory',
+  'unit/add-ons/client/deployments',
   'unit/replicator/exit',
   'unit/replicator/limits',
   'unit/replicator/logger',

@@ -1,13 +1,10 @@
 import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
-import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
 import type { Session } from './session.ts'
 import type { HeldState } from './state.ts'
 import { readState } from './state.ts'
-
-/** So many `get()` calls share one call to the node. */
-const GATHERED_MAX = 256
 
 type Value = Uint8Array | undefined
 
@@ -32,7 +29,7 @@ export class Reads {
 
   /** Reads a key of the current state, in one call with the other keys that are asked for in this turn. */
   get (key: Uint8Array): Promise<Value> {
-    if (this.#gathering === null || this.#gathering.keys.length === GATHERED_MAX) {
+    if (this.#gathering === null || this.#gathering.keys.length === STEP_KEYS) {
       const keys: Uint8Array[] = []
       const values = Promise.resolve().then(() => {
         if (this.#gathering?.keys === keys) this.#gathering = null

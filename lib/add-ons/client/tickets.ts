@@ -50,17 +50,18 @@ export class Tickets {
     slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<Yielded>, isKeyed = false
   ): Promise<Yielded> {
     const connector = this.#connector
-    for (let isRepeat = false; ; isRepeat = true) {
+    for (let wasVoid = false; ;) {
       try {
         const connection = connector.connection?.isOpen === true
           ? connector.connection
           : await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
         const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))
         if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
+        wasVoid = true
         if (connector.env.now() < deadline) continue
-        throw new ReplicatorError(codes.timeout, 'The write was not applied: it took too long', { outcome: 'aborted' })
+        throw new ReplicatorError(codes.timeout, 'The write has taken too long', { outcome: 'aborted' })
       } catch (error) {
-        throw isKeyed && isRepeat ? withOutcome(error, 'unknown') : error
+        throw isKeyed && wasVoid ? withOutcome(error, 'unknown') : error
       }
     }
   }

@@ -1,9 +1,12 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { tooLarge } from '../../database/too-large.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { ArgsOf, CallName, ResultOf, Verdict } from '../../wire/client-messages.ts'
+import { STEP_KEYS } from '../../wire/client-messages.ts'
 import { Conversation } from './conversation.ts'
 import { Cursor, PIECE_BYTES } from './cursor.ts'
 import { Feed } from './feed.ts'
@@ -62,7 +65,15 @@ export class Calls implements Methods {
 
   get ({ state, keys }: ArgsOf<'get'>): Promise<ResultOf<'get'>> {
     const stored = keys.map(key => this.#rights.key(key))
-    return this.#read(state, (reader, options) => reader.getMany<Uint8Array, Uint8Array>(stored, options))
+    return this.#read(state, async (reader, options) => {
+      if (keys.length <= STEP_KEYS || !this.#db.supports.explicitSnapshots) {
+        return await readValues(reader, stored, options, keys.length)
+      }
+      if (state !== 0) return await readValues(reader, stored, options, STEP_KEYS)
+      await this.sync()
+      const snapshot = this.#db.snapshot()
+      return await readValues(reader, stored, { ...options, snapshot }, STEP_KEYS).finally(() => snapshot.close())
+    })
   }
 
   has ({ state, keys }: ArgsOf<'has'>): Promise<ResultOf<'has'>> {
@@ -173,4 +184,19 @@ export class Calls implements Methods {
       throw error
     }
   }
+}
+
+/** Reads `step` keys at a time, and stops as soon as the values are too large for one answer. */
+async function readValues (
+  reader: Reader, keys: Uint8Array[], options: object, step: number
+): Promise<Array<Uint8Array | undefined>> {
+  const values: Array<Uint8Array | undefined> = []
+  for (let [i, bytes] = [0, 0]; i < keys.length; i += step) {
+    for (const value of await reader.getMany<Uint8Array, Uint8Array>(keys.slice(i, i + step), options)) {
+      bytes += value?.length ?? 0
+      values.push(value)
+    }
+    if (bytes > fixedLimits.clientBytes.value) throw tooLarge(`Values of ${bytes} bytes are too large for one answer`)
+  }
+  return values
 }

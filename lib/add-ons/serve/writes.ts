@@ -55,15 +55,17 @@ export class Writes {
     if (preparing !== null) await preparing
     if (operations.length >= OPERATIONS_MAX) throw tooManyOperations(operations.length + 1)
     const yielded = this.#lease(operations)
-    if (idempotencyKey !== '') return await this.#writeKeyed(ticket, operations, idempotencyKey, yielded, deadline)
+    const key = this.#rights.idempotencyKey(idempotencyKey)
+    if (key !== '' && yielded.deadline > 0) return await this.#leaseKeyed(ticket, operations, key, yielded, deadline)
 
     const deadlines = operations.flatMap((operation, index): Deadline[] =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
-    const body = encodeOperations([...operations, this.#receipts.put(ticket, yielded)])
+    // A keyed write adds no receipt, so that its operations equal those of a repetition from any node or client.
+    const body = encodeOperations(key === '' ? [...operations, this.#receipts.put(ticket, yielded)] : operations)
     if (bodies.length > 1 && body.length > settings.writeBytesMax) throw tooLarge('These writes are too large together')
     for (let mark = this.#mark; ; mark = await this.#check(ticket, deadline)) {
       try {
-        await serving.writeUnlessChanged(body, deadlines, this.#receipts.keyOf(ticket), mark, deadline)
+        await serving.writeUnlessChanged(body, key, deadlines, this.#receipts.keyOf(ticket), mark, deadline)
         this.#mark = serving.mark()
         this.#host.mergedWrites += Math.max(0, bodies.length - 1)
         return yielded
@@ -131,26 +133,16 @@ export class Writes {
     return yielded
   }
 
-  /**
-   * The operations stay the client's own, so that a repetition is recognised from any node or client. So the write has
-   * no receipt: if its answer is lost, the client voids the ticket, and the key keeps the next attempt from counting.
-   */
-  async #writeKeyed (
-    ticket: Ticket, operations: Operation[], key: string, yielded: Yielded, deadline: number
+  /** A keyed write with ephemeral keys. Its operations have a deadline, so no repetition could equal them. */
+  async #leaseKeyed (
+    ticket: Ticket, operations: Operation[], idempotencyKey: string, yielded: Yielded, deadline: number
   ): Promise<Yielded> {
-    const idempotencyKey = this.#rights.idempotencyKey(key)
-    if (yielded.deadline > 0) {
-      // Only a transaction can set the deadline of a lease.
-      const result = await this.#host.replicator.transaction(async tx => {
-        Transaction.viewOf(tx).write(operations, 0, false)
-        await this.#receipts.sign(Transaction.viewOf(tx), ticket, yielded)
-        return yielded
-      }, { idempotencyKey, timeoutMs: Math.max(1, deadline - this.#host.kernel.env.now()), signal: this.#signal })
-      return result ?? nothingYielded
-    }
-    await this.#check(ticket, deadline)
-    await this.#host.serving.writeKeyed(encodeOperations(operations), idempotencyKey, deadline)
-    return yielded
+    const result = await this.#host.replicator.transaction(async tx => {
+      Transaction.viewOf(tx).write(operations, 0, false)
+      await this.#receipts.sign(Transaction.viewOf(tx), ticket, yielded)
+      return yielded
+    }, { idempotencyKey, timeoutMs: Math.max(1, deadline - this.#host.kernel.env.now()), signal: this.#signal })
+    return result ?? nothingYielded
   }
 
   /** Reads the receipt, and resolves with a mark at which the ticket is valid. */

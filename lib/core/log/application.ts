@@ -65,8 +65,8 @@ export class Application {
   /** Whether the entry that ends a founder's data is applied. */
   get seeded (): boolean { return this.#seededApplied }
 
-  /** Whether a write with this idempotency key is applied, or being applied. */
-  hasKey (key: string): boolean { return this.#keys.get(key) !== undefined }
+  /** The digest of the write with this idempotency key, if that is applied, or being applied. */
+  digestOf (key: string): number | undefined { return this.#keys.get(key)?.digest }
 
   reveal (position: number): void { this.#visible = position }
 

@@ -1,4 +1,5 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { digestOf } from '../../core/model/idempotency.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
 import { NO_LINE, readHash } from '../../core/model/read-set.ts'
@@ -41,16 +42,23 @@ export class Serving {
     return { line: (core && lineAt(core.lineage, core.visible)) ?? NO_LINE, position: core?.visible ?? 0 }
   }
 
-  /** Submits a write that rejects with LEVEL_CONFLICT if `key` was written after `mark`. It needs no snapshot. */
+  /**
+   * Submits a write that rejects with LEVEL_CONFLICT if `key` was written after `mark`. It needs no snapshot. Like a
+   * plain write, and unlike a transaction, it rejects if its `idempotencyKey` was used for other operations.
+   */
   async writeUnlessChanged (
-    body: Uint8Array, deadlines: readonly Deadline[], key: Uint8Array, mark: Mark, deadline: number
+    body: Uint8Array, idempotencyKey: string, deadlines: readonly Deadline[], key: Uint8Array, mark: Mark,
+    deadline: number
   ): Promise<void> {
+    const { node } = this.#runner
     const reads = { ...mark, keys: [readHash(key)], ranges: [], favourMs: 0, ...deadlines.length > 0 && { deadlines } }
-    await this.#runner.node.requests.transact(body, '', false, reads, deadline)
-  }
-
-  /** Submits a plain write under an idempotency key. */
-  async writeKeyed (body: Uint8Array, key: string, deadline: number): Promise<void> {
-    await this.#runner.node.requests.submit({ body, kind: 'write', key }, deadline)
+    const isRepeat = await node.requests.transact(body, idempotencyKey, false, reads, deadline)
+    if (!isRepeat) return
+    // The coordinator does not compare the operations of a write that has a read set.
+    await node.requests.sync()
+    const first = node.core?.digestOf(idempotencyKey)
+    if (first === undefined || first === digestOf(body)) return
+    const message = 'The write was not applied: another write has the same idempotencyKey'
+    throw new ReplicatorError(codes.keyReused, message, { outcome: 'aborted' })
   }
 }

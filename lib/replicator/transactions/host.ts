@@ -84,7 +84,7 @@ export function transactionsOf (
       }
       return newest.take()
     },
-    hasKey: key => nodeOf().core?.hasKey(key) === true,
+    hasKey: key => nodeOf().core?.digestOf(key) !== undefined,
     waitingFor: () => nodeOf().waitingFor,
     async probe ({ hashes, ranges, writes }, favourMs, deadline) {
       const node = nodeOf()

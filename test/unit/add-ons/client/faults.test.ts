@@ -2,8 +2,10 @@ import test from 'tape'
 import type { Client } from '../../../../lib/add-ons/client/index.ts'
 import type { Environment } from '../../../../lib/base/env.ts'
 import { realEnvironment } from '../../../../lib/base/env.ts'
+import { nodeOf } from '../../../support/hidden.ts'
 import type { Wire } from '../../../support/served.ts'
 import { servedCluster } from '../../../support/served.ts'
+import type { TestNode } from '../../../support/toolkit.ts'
 import { errorCode, eventually } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
@@ -76,6 +78,54 @@ test('an attempt that was settled as void cannot commit before the next one', { 
   t.equal(await db.get('n'), '1')
 })
 
+/** Each write that these nodes submit from now on waits for `before`. */
+function onSubmit (nodes: readonly TestNode[], before: (idempotencyKey: string) => unknown): void {
+  for (const { requests } of nodes.map(({ replicator }) => nodeOf(replicator))) {
+    const submit = requests.submit.bind(requests)
+    requests.submit = async (write, ...others) => {
+      await before(write.key ?? '')
+      return await submit(write, ...others)
+    }
+  }
+}
+
+test('a keyed write whose node freezes as it submits cannot commit after it was settled', { timeout }, async (t) => {
+  const { a, nodes, client, wires, servers } = await servedCluster(t)
+  const db = client()
+  await db.put('n', '0')
+  const wire = wires.at(-1) as Wire
+  const frozen: Array<() => void> = []
+  onSubmit(nodes, key => key !== '' && frozen.length < 2 && new Promise<void>(resolve => { frozen.push(resolve) }))
+  const written = db.put('n', '1', { idempotencyKey: 'k' })
+  await eventually(() => frozen.length === 1)
+  wire.hold('calls')
+  wire.dropClient()
+  await eventually(() => frozen.length === 2)
+  // The cluster does not know the key yet, just as if it had forgotten it.
+  wire.hold('answers')
+  frozen[0]?.()
+  await eventually(() => servers[wire.port - 1]?.stats().pending === 0)
+  t.equal(await a.db.get('n'), '0')
+  frozen[1]?.()
+  await written
+  t.equal(await a.db.get('n'), '1')
+})
+
+test('a keyed write that has committed is not reported as aborted when its time runs out', { timeout }, async (t) => {
+  const { a, nodes, client, wires } = await servedCluster(t)
+  let skippedMs = 0
+  const db = client({}, { env: { ...realEnvironment, now: () => realEnvironment.now() + skippedMs } })
+  await db.put('n', '0')
+  const wire = wires.at(-1) as Wire
+  wire.hold('answers')
+  const written = db.put('n', '1', { idempotencyKey: 'k' }).catch(error => error)
+  await eventually(async () => await a.db.get('n') === '1')
+  onSubmit(nodes, () => { skippedMs = 60_000 })
+  wire.dropClient()
+  const { code, outcome } = await written
+  t.deepEqual([code, outcome], ['LEVEL_TIMEOUT', 'unknown'])
+})
+
 test('a client leaves a node that is silent, and keeps the order of its writes', { timeout }, async (t) => {
   const { client, wires } = await servedCluster(t)
   const db = client({ failureTimeoutMs: 400 })
@@ -119,6 +169,7 @@ function steppedEnvironment (): Environment & { pass (ms: number): void } {
   return {
     ...realEnvironment,
     now: () => now,
+    wall: () => now,
     setTimer (fn, delayMs, keepsAlive) {
       if (keepsAlive !== false) return realEnvironment.setTimer(fn, delayMs, keepsAlive)
       const timer = { at: now + delayMs, fn }
