@@ -9,6 +9,7 @@ import type { Admission, ArgsOf, CallName, ResultOf } from '../../wire/client-me
 import { addresses, callName, calls, failure, progress } from '../../wire/client-messages.ts'
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
+import { scratchSlab } from '../../wire/slab.ts'
 import { errorOf } from './errors.ts'
 
 const BYTES_MAX = fixedLimits.clientBytes.value
@@ -19,6 +20,8 @@ const TURNS = 4
 /** A ping waits behind the calls that were sent before it: so many of their bytes excuse one turn of silence. */
 const TURN_BYTES = 256 * 1024
 const FRAME_BYTES = 256 * 1024
+/** The first size of a message's buffer: enough for a small put. */
+const MESSAGE_BYTES = 256
 
 const noBytes = new Uint8Array(0)
 
@@ -73,7 +76,7 @@ export class Connection implements LinkHandler {
   call<Name extends CallName> (name: Name, args: ArgsOf<Name>, deadline: number): Promise<ResultOf<Name>> {
     return new Promise((resolve, reject) => {
       if (this.#link.error !== null) throw lostError(this.#link.error)
-      const [id, writer] = [this.nextId(), new ByteWriter()]
+      const [id, writer] = [this.nextId(), new ByteWriter(MESSAGE_BYTES, scratchSlab)]
       writer.varint(id)
       callName.write(writer, name)
       ;(calls[name].args as Codec<unknown>).write(writer, args)
@@ -146,7 +149,7 @@ export class Connection implements LinkHandler {
   readonly #flush = (): void => {
     this.#isFlushDue = false
     const window = this.#window
-    let [taken, frame] = [0, new ByteWriter(256)]
+    let [taken, frame] = [0, new ByteWriter(MESSAGE_BYTES, scratchSlab)]
     for (const call of this.#queue) {
       if (window.calls >= WINDOW_CALLS || (window.calls > 0 && window.bytes + call.message.length > WINDOW_BYTES)) break
       taken++
@@ -155,7 +158,7 @@ export class Connection implements LinkHandler {
       frame.raw(call.message)
       if (frame.length < FRAME_BYTES) continue
       this.#link.send('frame', frame.finish())
-      frame = new ByteWriter(256)
+      frame = new ByteWriter(MESSAGE_BYTES, scratchSlab)
     }
     this.#queue = this.#queue.slice(taken)
     if (frame.length > 0) this.#link.send('frame', frame.finish())

@@ -23,7 +23,7 @@ export type Methods = { [Name in CallName]: (args: ArgsOf<Name>) => Promise<Resu
 export type Pace = <Result>(read: () => Promise<Result>) => Promise<Result>
 
 /** What the database and a transaction have in common. */
-type Reader = Pick<Transaction, 'getMany' | 'hasMany' | 'iterator'>
+type Reader = Pick<Transaction, 'get' | 'getMany' | 'hasMany' | 'iterator'>
 
 const LOCKS = hiddenRange('locks')
 
@@ -66,6 +66,7 @@ export class Calls implements Methods {
   get ({ state, keys }: ArgsOf<'get'>): Promise<ResultOf<'get'>> {
     const stored = keys.map(key => this.#rights.key(key))
     return this.#read(state, async (reader, options) => {
+      if (state === 0 && keys.length === 1) return [await reader.get<unknown, Uint8Array>(stored[0], options)]
       if (keys.length <= STEP_KEYS || !this.#db.supports.explicitSnapshots) {
         return await readValues(reader, stored, options, keys.length)
       }

@@ -27,6 +27,8 @@ const receipt = struct({ number: uint, yielded: optional(yielded) })
 export class Receipts {
   readonly #host: Host
   readonly #owner: string
+  /** By slot. */
+  readonly #keys: Uint8Array[] = []
 
   constructor (host: Host, root: string, clientId: string) {
     this.#host = host
@@ -35,7 +37,7 @@ export class Receipts {
 
   keyOf ({ slot }: Ticket): Uint8Array {
     if (slot >= SLOTS_MAX) throw new WireError('no such slot')
-    return hiddenKey('receipts', this.#owner + slot)
+    return (this.#keys[slot] ??= hiddenKey('receipts', this.#owner + slot))
   }
 
   /** The put of the receipt. Without `yielded`, it voids the ticket. */

@@ -6,6 +6,7 @@ import type { Admission, CallName, Failure } from '../../wire/client-messages.ts
 import { addresses, callName, calls, ERROR_CHARS_MAX, failure, progress } from '../../wire/client-messages.ts'
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
+import { scratchSlab } from '../../wire/slab.ts'
 import { Calls } from './calls.ts'
 import type { Host } from './host.ts'
 import type { Rights } from './rights.ts'
@@ -145,7 +146,7 @@ export class ClientSession implements LinkHandler {
 
   #answer<Value> (id: number, codec: Codec<Value>, value: Value, isResult: boolean): void {
     if (this.#link.error !== null) return
-    const answer = new ByteWriter(256)
+    const answer = new ByteWriter(256, scratchSlab)
     answer.varint(id)
     answer.flag(isResult)
     codec.write(answer, value)
@@ -157,7 +158,8 @@ export class ClientSession implements LinkHandler {
     if (serving.applied !== this.#frameApplied) this.#flush()
     if (this.#frame === null) {
       const applied = this.#frameApplied = serving.applied
-      progress.write(this.#frame = new ByteWriter(answer.length + 16), { age: serving.age, applied })
+      this.#frame = new ByteWriter(answer.length + 16, scratchSlab)
+      progress.write(this.#frame, { age: serving.age, applied })
       // The only pending call is answered at once. Others that end in this turn share the frame.
       if (this.pending > 1 || id === 0) kernel.env.nextTurn(() => { this.#flush() })
     }
