@@ -41,6 +41,8 @@ export async function checkCommands (project: string): Promise<void> {
   const sessions = [...manual.matchAll(/```\n\$ npx quorum-level (.*)\n([^]*?)```/g)]
     // The smallest example has no admin token: `test/cluster/on-call.test.ts` runs these commands.
     .filter(([, command = '']) => !command.includes(' db1:9000'))
+    // A node never ends: `test/cluster/serve-command.test.ts` runs it.
+    .filter(([, command = '']) => !command.startsWith('serve '))
   if (sessions.length < 6) throw new Error('docs/command.md shows no commands')
 
   copyFileSync('examples/smallest.js', join(project, 'smallest.mjs'))
@@ -81,7 +83,8 @@ export async function checkCommands (project: string): Promise<void> {
 async function run (project: string, command: string): Promise<{ code: number, stdout: string }> {
   const child = spawn(join(project, 'node_modules/.bin/quorum-level'), command.split(' '), {
     cwd: project,
-    stdio: ['ignore', 'pipe', 'inherit']
+    stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: 300_000
   })
   // It goes on until somebody stops it.
   if (command.startsWith('archive ')) child.stdout.once('data', () => { child.kill('SIGINT') })
