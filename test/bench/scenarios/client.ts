@@ -45,7 +45,8 @@ async function measureRates (bench: Bench, cluster: Cluster, peers: Record<strin
     const callers = Object.entries({ ours, ...peers })
     for (const [, caller] of callers) await caller.call('fill', keys)
     const rows: Row[] = []
-    for (const [operation, count] of [['get', 64], ['get', 1], ['put', 64], ['put', 1]] as Array<[Operation, number]>) {
+    // Lone puts come first: each runs the whole write path, so V8 has optimised it before the batched ones.
+    for (const [operation, count] of [['get', 64], ['get', 1], ['put', 1], ['put', 64]] as Array<[Operation, number]>) {
       // A plain SET does not wait for the replicas, so it is no peer of a put.
       const contenders = callers.filter(([name]) => operation === 'get' || name !== 'ioredis')
         .map(([name, caller]) => [name, (ms: number) => caller.call('rate', operation, count, ms)])
