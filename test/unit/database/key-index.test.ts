@@ -37,7 +37,7 @@ async function counted (t: Test, wrapped: 'root' | 'sublevel' = 'root', level?: 
   root._get = (key: unknown, options: object) => { counts.gets++; return _get.call(root, key, options) }
   root._getMany = (keys: unknown[], options: object) => { counts.gets += keys.length; return _getMany.call(root, keys, options) }
   const db = wrapped === 'root' ? root : root.sublevel('wrapped')
-  const replicator = Replicator(db, { durability: 'memory', writeTimeoutMs: timeout, level })
+  const replicator = Replicator(db, { durability: 'memory', writeTimeoutMs: timeout, level, scrubIntervalMs: Infinity })
   t.teardown(async () => {
     await root.close()
     await rm(folder, { recursive: true })
