@@ -9,6 +9,9 @@ import { withRedis } from '../redis-cluster.ts'
 import { median } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
+/** A caller runs for a time, not for a number of calls. */
+const msPerWarmUpWrite = 1.5
+
 type Caller = Child<RemoteMethods>
 /** By the key of their column. */
 type Contenders = Record<string, (ms: number) => Promise<Rate>>
@@ -45,7 +48,10 @@ async function measureRates (bench: Bench, cluster: Cluster, peers: Record<strin
     const callers = Object.entries({ ours, ...peers })
     for (const [, caller] of callers) await caller.call('fill', keys)
     const rows: Row[] = []
-    // Lone puts come first: each runs the whole write path, so V8 has optimised it before the batched ones.
+    // Each lone put runs the whole write path, so V8 has optimised that before it is measured.
+    for (const [name, caller] of callers) {
+      if (name !== 'ioredis') await caller.call('rate', 'put', 1, bench.settings.warmUpWrites * msPerWarmUpWrite)
+    }
     for (const [operation, count] of [['get', 64], ['get', 1], ['put', 1], ['put', 64]] as Array<[Operation, number]>) {
       // A plain SET does not wait for the replicas, so it is no peer of a put.
       const contenders = callers.filter(([name]) => operation === 'get' || name !== 'ioredis')
