@@ -88,8 +88,8 @@ export const localKinds =
   { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73, repaired: 0x74 } as const
 
 /**
- * The key of a record that belongs to this node alone, and that releases before 0.5.0 never read: it lies behind the
- * expiry index of the highest possible owner. They would refuse to start on a new kind.
+ * The key of a record that belongs to this node alone. It lies behind the expiry index of the highest possible owner,
+ * where 0.2.0 to 0.4.0 never read: they would refuse a new kind. For 0.1.0, see `allowsLocalRecords()`.
  */
 export function localKey (kind: number): Uint8Array {
   return Uint8Array.of(...key(kinds.goingByOwner), 0xff, kind)

@@ -117,6 +117,8 @@ for (const release of releases) {
     const restart = async (node: ClusterNode, version: { entry?: string } = {}): Promise<void> => {
       await node.close()
       await node.start(version)
+      // Unlike the wait for the others' view, this rejects if the node refuses its data.
+      await node.call('ready')
       await cluster.whenLive([node.name], node === a ? c : a)
     }
     /** It misses more than the logs of the others keep. */

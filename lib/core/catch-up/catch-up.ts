@@ -15,6 +15,7 @@ import type { PaceReports } from '../members/pace-reports.ts'
 import type { Part } from '../model/part.ts'
 import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
 import type { Peers } from '../members/peers.ts'
+import { allowsLocalRecords } from '../model/level.ts'
 import type { Unconfirmed } from '../model/unconfirmed.ts'
 import { isUnconfirmedNotice } from '../model/unconfirmed.ts'
 import type { View } from '../model/view.ts'
@@ -496,10 +497,10 @@ export class CatchUp {
     }, this.#mark)
   }
 
-  /** An observer never votes, and is nobody's source. At level 1, the store must stay readable for 0.1.0. */
+  /** An observer never votes, and is nobody's source. */
   get #mark (): Unconfirmed | null {
     const { knownView } = this.#ownViews
-    if (this.#follows || knownView === null || knownView.level === 1) return null
+    if (this.#follows || knownView === null || !allowsLocalRecords(knownView)) return null
     return this.#check.markAmong(holders(knownView).filter(id => id !== this.#host.self))
   }
 

@@ -16,6 +16,11 @@ export const SCRUB_LEVEL = 4
 /** From this level on, the records of an exchange may hold interrupted deltas, in segments. */
 export const PARKING_LEVEL = 4
 
+/** Whether a node may store records of its own, such as a scrub's progress. 0.1.0 refuses a store that has one. */
+export function allowsLocalRecords (view: { readonly level: number } | null): boolean {
+  return view !== null && view.level > 1
+}
+
 /** The versions of the application's data that one node can read and write. */
 export interface Schema {
   readonly newest: number

@@ -1,5 +1,6 @@
 import type { Timer } from '../../base/env.ts'
 import { isShortage } from '../../base/shortage.ts'
+import { allowsLocalRecords } from '../../core/model/level.ts'
 import { progressKey } from '../../store/layout.ts'
 import type { ProgressRecord } from '../../store/scrub-records.ts'
 import { decodeProgress, encodeProgress } from '../../store/scrub-records.ts'
@@ -102,6 +103,7 @@ export class Progress {
 
   #save (): void {
     this.#timer = null
+    if (!allowsLocalRecords(this.#host.core()?.knownView ?? null)) return
     const { pass } = this
     const record: ProgressRecord = {
       since: this.#since?.startedAt ?? this.#host.env.wall(),

@@ -5,7 +5,7 @@ import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { HIDDEN, RESERVED } from '../../../lib/store/keys.ts'
-import { acceptedKey, decodeView, decodeVow, lineageEnd, viewKey, vowKey } from '../../../lib/store/layout.ts'
+import { acceptedKey, decodeView, decodeVow, lineageEnd, logEnd, viewKey, vowKey } from '../../../lib/store/layout.ts'
 import type { LogRecord } from '../checkers/log-view.ts'
 import { logOf } from '../checkers/log-view.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -24,6 +24,7 @@ const programs: readonly Terms[] = options.map(({ level = NEWEST_LEVEL, schema }
 const newest = programs.length - 1
 
 const [accepted, installed, vow, reserved, end, hidden] = [acceptedKey, viewKey, vowKey, RESERVED, lineageEnd, HIDDEN].map(toText) as [string, string, string, string, string, string]
+const unknownAtLevel1 = toText(logEnd)
 
 /** Machines run old and new programs, and are upgraded one after the other; sometimes one goes back. */
 export class Upgrades {
@@ -98,6 +99,9 @@ export class Upgrades {
     for (const { key, value } of changes) {
       if (value === null || !key.startsWith(reserved) || key.startsWith(hidden)) continue
       this.#checkFormat(machine, value)
+      if (key >= unknownAtLevel1 && this.#programOf(machine) === 0) {
+        this.problems.push(`${machine.name} knows level 1, and writes a record that 0.1.0 refuses`)
+      }
       if (key === accepted) this.#onAccepted(machine, decodeView(value))
       if (key === installed) this.#onInstalled(machine, decodeView(value))
     }

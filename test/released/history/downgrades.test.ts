@@ -1,0 +1,32 @@
+/** A node that is held at a release's level writes only what that release can open, its background jobs included. */
+import test from 'tape'
+import { Replicator } from '../../../index.ts'
+import { releasedPackage } from '../../support/packages.ts'
+import { releases } from '../../support/releases.ts'
+import type { SceneReplicator } from '../../support/scene.ts'
+import { casts, Scene } from '../../support/scene.ts'
+import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
+
+for (const { name, level } of releases) {
+  test(`${name} opens a cluster that has copied and scrubbed at its level`, { timeout: 120_000 }, async t => {
+    const released = await releasedPackage(name)
+    const scene = new Scene(Replicator, casts.copying, await tempDirectory(t))
+    defer(t, () => scene.closeAll())
+    const [a, b] = await scene.startAll(['a', 'b', 'c'], { level })
+    await scene.close('c')
+    for (let i = 0; i < 100; i++) await a!.db.put(`key ${i}`, 'x'.repeat(4096))
+
+    const phases = new Set<string>()
+    const c = scene.start('c', { level }).on('sync', ({ phase }) => { phases.add(phase) })
+    await c.ready()
+    t.ok(phases.has('copy'), 'a member gets a copy')
+    for (const node of [a!, b!, c]) await node.scrub()
+    await eventually(() => [a!, b!, c].every(node => node.stats().scrub.checkedAt !== null))
+    await scene.closeAll()
+
+    const old = ['a', 'b', 'c'].map(node => scene.start(node, {}, released.Replicator as SceneReplicator))
+    await Promise.all(old.map(node => node.ready()))
+    await old[0]!.db.put('after', 'the downgrade')
+    for (const { db } of old) t.equal((await db.keys().all()).length, 101)
+  })
+}
