@@ -73,6 +73,7 @@ tape('a write of the progress is repeated after a shortage, and stops the node o
     const host = {
       env: { now: () => 0, wall: () => 0 },
       settings: { scrubIntervalMs: 1000 },
+      core: () => ({ knownView: { level: 4 } }),
       store: { async batch () { if (calls.push('write') === 1) throw new Error(`IO error: 000003.log: ${reason}`) } },
       report: () => calls.push('report'),
       fail: () => calls.push('fail')
