@@ -21,8 +21,6 @@ const DEADLINE_SHARE = 0.05
 /** For these, one run of a group may be refused, or all together be too much: then each tries by itself. */
 const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
 
-let links = 0
-
 /**
  * Submits runs that were made one on the result of the other, in one round trip. The first entry has the reads of all,
  * and each further one commits only right behind the one before. So each idempotency key and each deadline can have an
@@ -38,7 +36,7 @@ export function commit (
   const byRun = new Map<Run, Promise<Ending | null>>()
   entries.forEach((entry, i) => {
     const own: ReadSet = i === 0 ? reads : { line: NO_LINE, position: 0, keys: [], ranges: [], favourMs: 0 }
-    const linked = entries.length === 1 ? own : { ...own, link: { number: ++links, follows: i > 0 } }
+    const linked = entries.length === 1 ? own : { ...own, link: { number: host.nextLink(), follows: i > 0 } }
     const submitted = host.submit(operationsIn(entry), entry.key, linked, entry.deadline)
     for (const run of entry.writers) byRun.set(run, endWriter(run, submitted, runs.length > 1))
     for (const run of entry.readers) byRun.set(run, endReader(run, submitted))

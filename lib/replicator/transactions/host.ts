@@ -63,6 +63,7 @@ export function transactionsOf (
   const { writeTimeoutMs, writeBytesMax, part } = settings
   const hasSnapshots = db.supports.explicitSnapshots === true
   let newest: SharedMoment | null = null
+  let links = 0
   return new Transactions({
     db,
     env,
@@ -86,6 +87,7 @@ export function transactionsOf (
     },
     hasKey: key => nodeOf().core?.digestOf(key) !== undefined,
     waitingFor: () => nodeOf().waitingFor,
+    nextLink: () => ++links,
     async probe ({ hashes, ranges, writes }, favourMs, deadline) {
       const node = nodeOf()
       const line = lineOf(node.core)

@@ -47,6 +47,8 @@ export interface TransactionsHost {
    * Rejects with LEVEL_CONFLICT if what was read was written since. Resolves with true if the log has its key already.
    */
   submit (operations: readonly Operation[], idempotencyKey: string, reads: ReadSet, deadline: number): Promise<boolean>
+  /** Numbers the entries of chains: 1 at the first call, and one more at each further call. */
+  nextLink (): number
   /** Claims keys for `claimMs`. Resolves with false if an older claim is in the way. Never rejects. */
   probe (footprint: Footprint, claimMs: number, deadline: number): Promise<boolean>
 }

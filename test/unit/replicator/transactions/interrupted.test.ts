@@ -111,6 +111,7 @@ test('a signal ends a transaction in line, whenever it aborts', { timeout }, asy
       },
       moment: () => ({ snapshot: null, line: '', position: 0, isCurrent: true, release: () => null }),
       hasKey: () => false,
+      nextLink: () => 1,
       probe: async () => true,
       waitingFor: () => '',
       submit: () => Promise.reject(new ReplicatorError(codes.conflict, 'Others were first', { outcome: 'aborted' }))

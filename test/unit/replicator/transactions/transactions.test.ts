@@ -295,6 +295,7 @@ test('one that stands behind others is aborted at once', { timeout }, async (t) 
     writeBytesMax: 1e6,
     part: null,
     hasKey: () => false,
+    nextLink: () => 1,
     probe: async () => true,
     waitingFor: () => '',
     // What both have read was written meanwhile, and then this node loses sight of the others.
