@@ -1,4 +1,4 @@
-import { median, percentile } from '../report/statistics.ts'
+import { median, spreadOf } from '../report/statistics.ts'
 
 export type Figures = Record<string, number>
 
@@ -17,8 +17,7 @@ export function summarizeRounds (rounds: readonly Figures[], main: string): Figu
   // A round in which nothing has completed has no latencies.
   const valuesOf = (key: string): number[] => rounds.map((round) => round[key]!).filter(Number.isFinite).sort((a, b) => a - b)
   const keys = [...new Set(rounds.flatMap(Object.keys))].filter((key) => valuesOf(key).length > 0)
-  const sorted = valuesOf(main)
-  const spreadPercent = 100 * (percentile(sorted, 75) - percentile(sorted, 25)) / median(sorted)
+  const spreadPercent = spreadOf(valuesOf(main))
   return {
     ...Object.fromEntries(keys.map((key) => [key, median(valuesOf(key))])),
     ...rounds.length > 1 && Number.isFinite(spreadPercent) ? { spreadPercent } : {}

@@ -9,6 +9,12 @@ export function median (values: readonly number[]): number {
   return (sorted[Math.floor(middle)]! + sorted[Math.ceil(middle)]!) / 2
 }
 
+/** The interquartile range, in percent of the median. */
+export function spreadOf (values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b)
+  return 100 * (percentile(sorted, 75) - percentile(sorted, 25)) / median(sorted)
+}
+
 /** The same figure in several runs. */
 export interface Summary {
   median: number

@@ -6,7 +6,7 @@ import { etcd3Package, installPackage, ioredisPackage } from '../peer-packages.t
 import type { RemoteConfig, RemoteMethods } from '../processes/remote-load.ts'
 import type { Operation, Rate } from '../processes/remote.ts'
 import { withRedis } from '../redis-cluster.ts'
-import { median } from '../report/statistics.ts'
+import { median, spreadOf } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
 /** A caller runs for a time, not for a number of calls. */
@@ -28,9 +28,12 @@ export const client: Scenario = {
     'The first read counts from the start of the process. Memory is what the clients add to the anonymous memory of their node.',
   columns: [
     { key: 'ours', title: 'calls/s', digits: 0 },
+    { key: 'oursSpread', title: 'spread %', digits: 0 },
     { key: 'etcd3', title: 'etcd3', digits: 0 },
+    { key: 'etcd3Spread', title: 'spread %', digits: 0 },
     { key: 'etcd3Ratio', title: 'x etcd3', digits: 2, range: true },
     { key: 'ioredis', title: 'ioredis', digits: 0 },
+    { key: 'ioredisSpread', title: 'spread %', digits: 0 },
     { key: 'ioredisRatio', title: 'x ioredis', digits: 2, range: true },
     { key: 'node', title: 'on a node', digits: 0 },
     { key: 'nodeRatio', title: 'x node', digits: 2, range: true },
@@ -82,7 +85,8 @@ async function alternate ({ settings, note }: Bench, name: string, contenders: C
   }
   const ours = all[0]!.rates
   const ratios = all.slice(1).map(({ key, rates }) => [`${key}Ratio`, median(rates.map((rate, i) => ours[i]! / rate))])
-  return { name, values: Object.fromEntries([...all.map(({ key, rates }) => [key, median(rates)]), ...ratios]) }
+  const figures = all.flatMap(({ key, rates }) => [[key, median(rates)], [`${key}Spread`, spreadOf(rates)]])
+  return { name, values: Object.fromEntries([...figures, ...ratios]) }
 }
 
 async function measureSizes ({ settings, note }: Bench, few: Cluster, many: Cluster): Promise<Row[]> {

@@ -3,7 +3,7 @@ import { Child } from '../child.ts'
 import { installPackage, pouchdbPackage } from '../peer-packages.ts'
 import { bytesOf } from '../processes/entries.ts'
 import type { ExchangeConfig, ExchangeMethods } from '../processes/exchange.ts'
-import { median } from '../report/statistics.ts'
+import { median, spreadOf } from '../report/statistics.ts'
 import type { Row, Scenario } from '../scenario.ts'
 
 type Sites = Child<ExchangeMethods>
@@ -50,7 +50,8 @@ async function compare (rounds: number, measure: (side: 'ours' | 'other', round:
   }
   return Object.keys(all.ours[0]!).map((name) => {
     const [ours, other] = [all.ours.map((figures) => figures[name]!), all.other.map((figures) => figures[name]!)]
-    return { name, values: { ours: median(ours), other: median(other), ratio: median(ours.map((value, i) => value / other[i]!)) } }
+    const ratios = ours.map((value, i) => value / other[i]!)
+    return { name, values: { ours: median(ours), other: median(other), ratio: median(ratios), spread: spreadOf(ratios) } }
   })
 }
 
@@ -64,7 +65,8 @@ export const exchange: Scenario = {
   columns: [
     { key: 'ours', title: 'exchange', digits: 0, range: true },
     { key: 'other', title: 'PouchDB; puts: no exchange', digits: 0, range: true },
-    { key: 'ratio', title: 'ratio', digits: 2, range: true }
+    { key: 'ratio', title: 'ratio', digits: 2, range: true },
+    { key: 'spread', title: 'its spread %', digits: 0 }
   ],
   async measure ({ folder, note, settings: { exchangeKeys, exchangeLiveWrites, exchangeRounds } }) {
     const pouchdb = installPackage(pouchdbPackage, note)
