@@ -75,7 +75,6 @@ test('a repair shows on the page, in status and in an alert, however often all n
   }
   const [a = '', b = ''] = monitors
   const status = await runCommand(['status', a])
-  t.equal(status.code, 1)
   t.match(status.stdout.replace(/\s+/g, ' '), remark)
   t.match((await run(`scrub ${a}`)).stdout, remark)
 

@@ -151,6 +151,9 @@ tape('a restart does not reset overdue', { timeout }, async t => {
   await pass(500)
   const { scrub } = a.replicator.stats()
   t.same([scrub.overdue, scrub.last, typeof checkedAt, scrub.checkedAt !== null], [true, null, 'number', true])
+  t.equal(scrub.overdueFromEarlierRun, true)
+  await pass(20_000)
+  t.same([a.replicator.stats().scrub.overdue, a.replicator.stats().scrub.overdueFromEarlierRun], [true, undefined])
 })
 
 tape('a scrub restores the expiry index, so that keys and locks still end', { timeout }, async t => {

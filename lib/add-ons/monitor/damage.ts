@@ -2,12 +2,16 @@
 import type { DamageReport } from '../../../index.ts'
 import { timeOf } from './format.ts'
 import type { Remark } from './health.ts'
+import { advisory } from './health.ts'
 
 /** `failed`: the ids of the nodes whose own state already says why they have stopped. */
 export function remarksOnDamage (reports: readonly DamageReport[], failed: readonly string[], now: number): Remark[] {
   return reports
     .filter(({ id, state }) => state === 'set-aside' || !failed.includes(id))
-    .map(report => ({ health: 'fair', text: describeDamage(report, now) }))
+    .map(report => {
+      const text = describeDamage(report, now)
+      return report.state === 'set-aside' ? advisory(text) : { health: 'fair', text }
+    })
 }
 
 export function describeDamage ({ id, name, state, at, code, cause }: DamageReport, now: number): string {

@@ -2,6 +2,7 @@
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
 import { askFor, describeWrong, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
 import type { Remark } from './health.ts'
+import { advisory } from './health.ts'
 import type { MergedWrites } from './merged-writes.ts'
 import { readMergedWrites } from './merged-writes.ts'
 import type { Self } from './self.ts'
@@ -111,10 +112,7 @@ export function remarksOnAnswers (answers: readonly Answer[], stats: ReplicatorS
   const warnings = answers.filter(answer => !isVacant(answer)).flatMap(answer => warningOn(answer, stats) ?? [])
   const names = unchecked.map(({ id, name }) => name || id.slice(0, 8)).join(', ')
   const note = `No member is at ${vacant.join(', ')}${names === '' ? '' : `. No monitor has reported on ${names}`}`
-  return [
-    ...warnings.map((text): Remark => ({ health: 'fair', text })),
-    ...vacant.length === 0 ? [] : [{ health: 'good', text: note } as const]
-  ]
+  return vacant.length === 0 ? warnings : [...warnings, { health: 'good', text: note }]
 }
 
 /** Whether `member` may be the node `last`, or have taken its place. */
@@ -123,12 +121,13 @@ function maySucceed ({ id, name, address }: PeerStats, last: Occupant): boolean 
   return address.host === last.address.host && address.port === last.address.port
 }
 
-function warningOn (answer: Answer, own: ReplicatorStats): string | null {
-  if ('error' in answer) return `No answer from the monitor at ${answer.url}: ${answer.error}`
+function warningOn (answer: Answer, own: ReplicatorStats): Remark | null {
+  const warning = (text: string): Remark => ({ health: 'fair', text })
+  if ('error' in answer) return warning(`No answer from the monitor at ${answer.url}: ${answer.error}`)
   const { id, status, why, cluster = '' } = answer.self
   // If this node could not open its database, what has no id is itself.
-  if (id === '' && status === 'failed' && own.id !== '') return `The node at ${answer.url} has stopped: ${why}`
+  if (id === '' && status === 'failed' && own.id !== '') return warning(`The node at ${answer.url} has stopped: ${why}`)
   // Each eventual node is a cluster of its own.
   if (cluster === '' || own.cluster === '' || cluster === own.cluster || own.consistency === 'eventual') return null
-  return `The node at ${answer.url} belongs to another cluster, ${cluster.slice(0, 8)}`
+  return advisory(`The node at ${answer.url} belongs to another cluster, ${cluster.slice(0, 8)}`)
 }

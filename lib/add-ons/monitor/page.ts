@@ -6,6 +6,7 @@ import type { OwnLink } from './exchanges.ts'
 import { lastContactIn } from './exchanges.ts'
 import { counted, decimal, duration, sinceOf, size, timeOf } from './format.ts'
 import type { Health, Remark } from './health.ts'
+import { worstOf } from './health.ts'
 import { Html, html } from './html.ts'
 import { describeObservers } from './observers.ts'
 import type { NodeReport, Status } from './report.ts'
@@ -105,7 +106,7 @@ export const policy = `default-src 'none'; style-src ${hash(style)}; script-src 
 const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
 export function page (status: Status): string {
-  const { at, name, health, summary, blockedSince, remarks, nodes, exchanges, history, events } = status
+  const { at, name, summary, blockedSince, remarks, nodes, exchanges, history, events } = status
   const { observerLags = [] } = status
   const latest = events.slice(-EVENTS_MAX).reverse()
   return html`<!doctype html>
@@ -113,7 +114,7 @@ export function page (status: Status): string {
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
 <link rel="icon" href="data:,">
-<title>${signs[health]} ${name}: ${summary.text}</title>
+<title>${signs[worstOf([summary, ...remarks])]} ${name}: ${summary.text}</title>
 <style>${new Html(style)}</style>
 <p id="lost" role="alert" hidden>This node does not answer any more. This is how it was.</p>
 <main>

@@ -8,6 +8,7 @@ import type { FailureTolerance } from './failure-tolerance.ts'
 import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
 import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
+import { worstOf } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { ObserverLag } from './observers.ts'
 import { lagsOf } from './observers.ts'
@@ -51,7 +52,7 @@ export interface Status {
   /** Of the node that was asked. */
   id: string
   name: string
-  /** The worst of all that is said. */
+  /** The worst of the summary and the remarks, except for advisory ones. */
   health: Health
   /** How the cluster is. */
   summary: Remark
@@ -149,9 +150,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     at,
     id,
     name: nameOf(id),
-    health:
-      (['bad', 'fair'] as const).find(health => [summary, ...remarks].some(remark => remark.health === health)) ??
-      'good',
+    health: worstOf([summary, ...remarks.filter(({ isAdvisory }) => isAdvisory !== true)]),
     summary,
     blockedSince: stats.status !== 'ready' ? stats.statusSince : stats.pause === null ? null : at - stats.pause.ms,
     failureTolerance: describeTolerance(stats),

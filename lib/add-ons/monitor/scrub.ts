@@ -2,6 +2,7 @@
 import type { ScrubStats } from '../../../index.ts'
 import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
+import { advisory } from './health.ts'
 
 /** From this protocol level on, a scrub compares the members. */
 export const COMPARING_LEVEL = 4
@@ -21,6 +22,7 @@ export interface OwnScrub {
   onlyFiles: boolean
   /** As in `stats().scrub`. */
   overdue: boolean
+  overdueFromEarlierRun: boolean
   repairedKeys: number
   disputedKeys: number
   /** The repaired keys that nobody has acknowledged, also of earlier starts; -1 if the node does not store them. */
@@ -46,9 +48,8 @@ export const noScrub: Omit<ScrubStats, 'repairs'> & Partial<ScrubStats> = {
   damage: []
 }
 
-export function describeScrub (
-  { last, checkedAt, overdue, repairedKeys, repairs, disputedKeys }: typeof noScrub, onlyFiles = false
-): OwnScrub {
+export function describeScrub (stats: typeof noScrub, onlyFiles = false): OwnScrub {
+  const { last, checkedAt, overdue, overdueFromEarlierRun = false, repairedKeys, repairs, disputedKeys } = stats
   const ago = (time: number | null | undefined): number => time == null ? -1 : Math.max(0, Date.now() - time)
   return {
     agoMs: ago(last?.endedAt),
@@ -56,6 +57,7 @@ export function describeScrub (
     damagedKeys: last?.damagedKeys ?? 0,
     onlyFiles,
     overdue,
+    overdueFromEarlierRun,
     repairedKeys,
     disputedKeys,
     unacknowledgedKeys: repairs === undefined ? -1 : repairs?.keys ?? 0,
@@ -75,7 +77,8 @@ export function remarksOnScrubs (nodes: readonly ScrubbedNode[]): Remark[] {
   }
   for (const scrub of scrubs) {
     remarks.push(...remarksOnRepairs(scrub))
-    if (scrub.overdue) remarks.push({ health: 'fair', text: `A scrub of ${scrub.name} is overdue: ${lastOf(scrub)}` })
+    const text = `A scrub of ${scrub.name} is overdue: ${lastOf(scrub)}`
+    if (scrub.overdue) remarks.push(scrub.overdueFromEarlierRun ? advisory(text) : { health: 'fair', text })
   }
   return remarks
 }
@@ -87,9 +90,10 @@ function remarksOnRepairs (scrub: OwnScrub & { name: string }): Remark[] {
   if (keys === 0) return []
   const when = repairedKeys >= keys ? ' since its start' : ''
   const then = isStored ? ', then run quorum-level scrub --acknowledge on it' : ''
-  // After a scrub that finds nothing, the remark stays, but no longer counts against the health.
-  const isWarning = isRepairRecent || (repairedKeys > 0 && (damagedKeys > 0 || agoMs < 0))
   const text = `${name} had ${counted(keys, 'damaged key')}${when}, now repaired: check its disk${then}`
+  if (isRepairRecent) return [advisory(text)]
+  // After a scrub that finds nothing, the remark stays, but no longer counts against the health.
+  const isWarning = repairedKeys > 0 && (damagedKeys > 0 || agoMs < 0)
   return [{ health: isWarning ? 'fair' : 'good', text }]
 }
 

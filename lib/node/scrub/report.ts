@@ -69,6 +69,8 @@ export interface ScrubStats {
   repairing: boolean
   /** Some of this node's data have not been checked for twice `scrubIntervalMs`. A restart does not reset it. */
   overdue: boolean
+  /** Present while it is `overdue` although this node has run for less than twice `scrubIntervalMs`. */
+  overdueFromEarlierRun?: boolean
   /** The entries that were repaired on this node since its start. */
   repairedKeys: number
   /**

@@ -152,12 +152,15 @@ export class Scrubber {
   get stats (): ScrubStats {
     const [tables, comparison] = [this.#tables, this.#comparison]
     const { checkedAt, tablesAgeMs, comparisonAgeMs } = this.#progress
+    const limitMs = 2 * this.#host.settings.scrubIntervalMs
+    const overdue = Math.max(tablesAgeMs, comparisonAgeMs) > limitMs
     return {
       last: tables === null || comparison === null ? null : summaryOf(tables, comparison),
       checkedAt,
       running: this.#running > 0,
       repairing: this.#host.isDamaged(),
-      overdue: Math.max(tablesAgeMs, comparisonAgeMs) > 2 * this.#host.settings.scrubIntervalMs,
+      overdue,
+      ...overdue && this.#host.env.now() - this.#startedAt <= limitMs ? { overdueFromEarlierRun: true } : {},
       repairedKeys: this.#passes.repairedKeys,
       repairs: this.#repairs.current,
       disputedKeys: this.#passes.disputedKeys,

@@ -62,7 +62,7 @@ test('one monitor asks the others', { timeout }, async (t) => {
   const status = JSON.parse((await get(`${url}/status.json`))[1]) as Status
   t.equal(status.summary.text, 'The only member is live')
   t.deepEqual(status.remarks, [
-    { health: 'fair', text: `The node at ${other.url}/ belongs to another cluster, ${other.replicator.stats().cluster.slice(0, 8)}` },
+    { health: 'fair', text: `The node at ${other.url}/ belongs to another cluster, ${other.replicator.stats().cluster.slice(0, 8)}`, isAdvisory: true },
     { health: 'fair', text: `No answer from the monitor at ${nobody.url}/: what answers there is no monitor` }
   ])
   t.equal(status.health, 'fair')

@@ -1,4 +1,5 @@
 import test from 'tape'
+import type { ScrubStats } from '../../../../index.ts'
 import { History } from '../../../../lib/add-ons/monitor/history.ts'
 import type { Status } from '../../../../lib/add-ons/monitor/index.ts'
 import { page } from '../../../../lib/add-ons/monitor/page.ts'
@@ -142,4 +143,30 @@ test('an archive that another node writes is no reason to worry', { timeout }, a
   t.ok(await cluster.run(() => cluster.machine('a').replicator.stats().peers.some(({ observer }) => observer), 60_000))
   t.equal((await told(['b'], 'o'))[0], 'good', 'an observer may write it')
   t.deepEqual(await told(['b', 'o'], 'o'), ['good', 'The archive /backup has everything'])
+})
+
+test('an advisory is shown as a warning, but leaves the health good for scripts that wait for it', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, names: ['a', 'b', 'c'], replicator: { minConsensus: 1 } })
+  t.ok(await cluster.start().run(() => cluster.ready, 60_000))
+  const { replicator } = cluster.machine('a')
+  const stats = replicator.stats()
+  const history = new History(() => stats)
+  const foreign = { url: 'http://x/', self: { ...await describeSelf(replicator, history, null), id: 'x', cluster: 'theirs' } }
+  const damage = { id: 'b', name: 'b', at: Date.now(), code: 'LEVEL_CORRUPTION', cause: 'A block is bad' }
+  const repairs = { at: Date.now(), keys: 1 }
+  const cases: Array<[what: string, health: string, scrub: Partial<ScrubStats>, answers?: Answer[]]> = [
+    ['a set-aside', 'good', { damage: [{ ...damage, state: 'set-aside' }] }],
+    ['a node that damage has stopped', 'fair', { damage: [{ ...damage, state: 'stopped' }] }],
+    ['a repair before the start', 'good', { repairs }],
+    ['a repair since the start', 'fair', { repairs, repairedKeys: 1, last: null }],
+    ['a scrub that was overdue before the start', 'good', { overdue: true, overdueFromEarlierRun: true }],
+    ['one that is overdue since', 'fair', { overdue: true }],
+    ['a listed node of another cluster', 'good', {}, [foreign]]
+  ]
+  for (const [what, health, scrub, answers = []] of cases) {
+    replicator.stats = () => ({ ...stats, scrub: { ...stats.scrub, ...scrub } })
+    const status = report(replicator, await describeSelf(replicator, history, null), history, answers)
+    t.deepEqual([status.health, status.remarks.map(({ health }) => health)], [health, ['fair']], what)
+    t.match(page(status), /<title>▲/)
+  }
 })
