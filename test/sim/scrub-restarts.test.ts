@@ -28,7 +28,12 @@ function localRecordsOf ({ disk }: SimMachine): number { return disk.range(toTex
 /** Has `c` lose most of 2 MB, and stops when the first step of its repair is written. */
 async function repairBegun () {
   const built = await scene({ ...manual, readTimeoutMs: 60_000 }, { keys: 200, valueBytes: 10_000 })
-  const { cluster, c } = built
+  const { cluster, c, until } = built
+  // Without an orderly stop, a later start would replay the keys from the log, and so undo the damage.
+  await until(c.db.close())
+  c.kill()
+  c.start()
+  await cluster.run(() => cluster.ready)
   for (let i = 5; i < 200; i++) damage(c, 'lose', keyAt(i))
   const scrubbing = errorCode(c.replicator.scrub())
   if (!await cluster.run(() => c.replicator.stats().scrub.repairedKeys > 0)) throw new Error('No repair has begun')
@@ -44,15 +49,17 @@ tape('a node under repair answers nothing until all its data are back', { timeou
 tape('a repair goes on after a crash, and the node answers nothing before', { timeout }, async t => {
   const { cluster, a, c, until, value } = await repairBegun()
   const before = c.replicator.stats().scrub.repairedKeys
-  c.kill()
-  t.notSame(replicaOf(c), replicaOf(a))
+  c.cutPower()
   c.start()
+  await until(c.db.open())
+  t.notSame(replicaOf(c), replicaOf(a), 'the start has not undone the damage')
+  t.throws(() => c.db.getSync('k199'), /cannot be read/)
   t.equal(await until(c.db.get('k199')), value)
   t.same(replicaOf(c), replicaOf(a))
   t.ok(await cluster.run(() => cluster.ready))
   t.equal(localRecordsOf(c), 1, 'the record of the repair is deleted, and lost keys leave only their count')
   const { repairs, repairedKeys } = c.replicator.stats().scrub
-  t.equal(repairs?.keys, before + repairedKeys, 'each key is counted once')
+  t.same([repairs?.keys, before + repairedKeys], [195, 195], 'each key is counted once')
 })
 
 tape('a repair waits for the member that can decide its keys', { timeout }, async t => {
