@@ -70,9 +70,13 @@ export class Admission {
     return true
   }
 
-  onSession ({ session: { peer } }: Link): void {
+  onSession ({ session }: Link): void {
+    const { peer } = session
+    const sightings = this.#sightingsOf(peer)
     // Not before: a clone that refuses this node in turn must leave no trace.
-    this.#sightingsOf(peer).note(peer)
+    sightings.note(peer)
+    // A handshake does not prove that an earlier start still runs: it may have been sent before a crash.
+    if (sightings.mayReinstate(peer)) session.ping?.(() => { sightings.reinstate(peer) })
     if (peer.observer) return
     this.#acceptedBy.delete(peer.id)
     this.#acceptedBy.set(peer.id, peer.start)
@@ -89,8 +93,9 @@ export class Admission {
   /** Why a peer is not let in; null if it is. */
   judge (peer: Identity): ErrorCode | null {
     const sightings = this.#sightingsOf(peer)
-    if (!this.#links.has(peer.id)) sightings.reinstate(peer)
-    if (sightings.isStale(peer)) return codes.staleIdentity
+    const connected = this.#links.get(peer.id)?.session.peer ?? peer
+    const mayBeOriginal = connected.start === peer.start && sightings.mayReinstate(peer)
+    if (!mayBeOriginal && sightings.isStale(peer)) return codes.staleIdentity
     const isOther = (cluster: string): boolean =>
       cluster !== '' &&
       peer.cluster !== '' &&

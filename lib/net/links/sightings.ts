@@ -62,14 +62,18 @@ export class Sightings {
   }
 
   /**
-   * Goes back to `peer` if the newest start is unconfirmed and descends from it: that was a clone, which arrived while
-   * the original had no session with this node. A restored disk never qualifies, because its start has a new nonce.
+   * Whether the newest start is unconfirmed and descends from `peer`. It may then be a clone, which arrived while the
+   * original had no session with this node. A restored disk never qualifies, because its start has a new nonce.
    */
+  mayReinstate ({ id, start, history }: Identity): boolean {
+    const later = this.#unconfirmed.get(id)
+    return later !== undefined && later.start > start && later.history[later.start - start] === history[0]
+  }
+
+  /** `peer` has answered a ping: goes back to it, if it qualifies. */
   reinstate (peer: Identity): void {
-    const later = this.#unconfirmed.get(peer.id)
-    if (later === undefined || later.start <= peer.start) return
-    if (later.history[later.start - peer.start] !== peer.history[0]) return
-    this.noteClone(later)
+    if (!this.mayReinstate(peer)) return
+    this.noteClone(this.#unconfirmed.get(peer.id) as Identity)
     this.#unconfirmed.delete(peer.id)
     this.#set(peer)
   }

@@ -63,6 +63,10 @@ export class FakeSession implements Session {
     return true
   }
 
+  /** A test calls these to answer the pings. */
+  readonly pings: Array<() => void> = []
+  ping (onAnswer: () => void): void { this.pings.push(onAnswer) }
+
   readonly closed: string[] = []
   close (code: string): void { this.closed.push(code) }
 }
