@@ -284,9 +284,10 @@ function register (root: PrivateLevel, prefix: string): () => void {
 /** The original methods if `root` is the wrapped database; else those that it has when they are called. */
 function rawApi (root: PrivateLevel, isRoot: boolean): RawApi {
   if (!isRoot) return root
-  const { _get, _getMany, _batch, _chainedBatch, _iterator, _keys, _values } = root
+  const { _get, _getSync, _getMany, _batch, _chainedBatch, _iterator, _keys, _values } = root
   return {
     _get: (key, options) => _get.call(root, key, options),
+    _getSync: (key, options) => _getSync.call(root, key, options),
     _getMany: (keys, options) => _getMany.call(root, keys, options),
     _batch: (operations, options) => _batch.call(root, operations, options),
     _chainedBatch: () => _chainedBatch.call(root),

@@ -27,7 +27,7 @@ import { assertWhole } from './whole.ts'
 /** The methods of the root database as they were before the interception. */
 export type RawApi = Pick<
   PrivateLevel,
-  '_get' | '_getMany' | '_batch' | '_chainedBatch' | '_iterator' | '_keys' | '_values'
+  '_get' | '_getSync' | '_getMany' | '_batch' | '_chainedBatch' | '_iterator' | '_keys' | '_values'
 >
 
 // Where abstract-level's iterators look for the encodings with which they decode. Not in its public types.
@@ -181,6 +181,13 @@ export class RawStore implements Store {
     this.assertUsable()
     const value = await this.#watch(this.#raw._get(this.#rootKey(key), this.#formats))
     return value as Uint8Array | undefined
+  }
+
+  /** Undefined also if the storage cannot be read synchronously, or not now. */
+  peek (key: Uint8Array): Uint8Array | undefined {
+    const { getSync } = (this.#root as unknown as { supports: { getSync?: boolean } }).supports
+    if (getSync !== true || !this.usable || this.#held !== null) return undefined
+    return this.#raw._getSync(this.#rootKey(key), this.#formats) as Uint8Array | undefined
   }
 
   async getMany (keys: readonly Uint8Array[], snapshot: object | null = null): Promise<Array<Uint8Array | undefined>> {

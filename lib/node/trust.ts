@@ -1,6 +1,7 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { isShortage } from '../base/shortage.ts'
 import type { Core } from '../core/core.ts'
+import { copyKey, repairKey } from '../store/layout.ts'
 import { witnessError } from './changes.ts'
 import { REPAIRING } from './describe.ts'
 import type { Node } from './node.ts'
@@ -11,6 +12,7 @@ import type { Node } from './node.ts'
  * holds. See `spec/trust.md`.
  */
 export class Trust {
+  readonly #hasRecord: (key: Uint8Array) => boolean
   #node: Node | null = null
   /** The verdict while no node has recovered from the present store. */
   #inherited: ReplicatorError | null = needsCopyError()
@@ -18,6 +20,11 @@ export class Trust {
   #revoked: Core | null = null
   /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
   #wasEmptied = false
+
+  /** `hasRecord` reads the store synchronously. */
+  constructor (hasRecord: (key: Uint8Array) => boolean) {
+    this.#hasRecord = hasRecord
+  }
 
   /** Why the data may not be served; null if they may. Local reads call this, so an open state allocates nothing. */
   get refusal (): ReplicatorError | null {
@@ -28,10 +35,10 @@ export class Trust {
     if (standing.isWitness) return witnessError()
     if (node.isRestarting && isShortage(failure)) return failure
     if (node.isRestarting || standing.lacksCopy) return needsCopyError()
-    if (core === null || core === this.#revoked) return failure ?? this.#inherited
+    if (core === null || core === this.#revoked) return failure ?? this.#inherited ?? this.#storedRefusal
     if (failure?.code === codes.corruption) return failure
     if (this.#wasEmptied && core.knownView === null) return needsCopyError()
-    if (core.isDamaged) return new ReplicatorError(codes.incomplete, `This node cannot be read: ${REPAIRING}`)
+    if (core.isDamaged) return repairingError()
     return standing.complete ? null : copyingError()
   }
 
@@ -41,8 +48,8 @@ export class Trust {
   }
 
   /**
-   * A new node takes over. Before the first has started, the data are as the program handed them over: it can read
-   * them in that time only if the database has opened past the replicator, or the replicator is closed.
+   * A new node takes over. Before the first has started, only the store's records can tell: the program can read in
+   * that time if the database has opened past the replicator, or the replicator is closed.
    */
   handOver (node: Node): void {
     this.#inherited = this.#node === null ? null : this.refusal
@@ -66,6 +73,16 @@ export class Trust {
       return repairing || repairedKeys !== before
     }
   }
+
+  /** An earlier process has left a copy or a repair unfinished. */
+  get #storedRefusal (): ReplicatorError | null {
+    if (this.#hasRecord(repairKey)) return repairingError()
+    return this.#hasRecord(copyKey) ? copyingError() : null
+  }
+}
+
+function repairingError (): ReplicatorError {
+  return new ReplicatorError(codes.incomplete, `This node cannot be read: ${REPAIRING}`)
 }
 
 function needsCopyError (): ReplicatorError {

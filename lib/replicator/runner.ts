@@ -48,7 +48,7 @@ export class Runner {
   readonly notices: Notices
   readonly gate: NodeGate
   readonly lifecycle: Lifecycle
-  readonly trust = new Trust()
+  readonly trust = new Trust(key => this.interception.store.peek(key) !== undefined)
   readonly reporter: Reporter
   /** One trace for all nodes, so that it still shows what happened before the database was reopened. */
   readonly trace: Trace

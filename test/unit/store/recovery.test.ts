@@ -10,11 +10,12 @@ import type { CopyState } from '../../../lib/core/model/effects.ts'
 import type { View, Vow } from '../../../lib/core/model/view.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, encodeAddresses, encodeApplied, encodeBase, encodeCopy,
-  encodeMark, encodeSighting, encodeView, encodeVow, identityKey, intactKey, logEnd, logStart, sightingKey, staleKey,
-  viewKey, vowKey
+  encodeMark, encodeSighting, encodeView, encodeVow, identityKey, intactKey, logEnd, logStart, repairKey, sightingKey,
+  staleKey, viewKey, vowKey
 } from '../../../lib/store/layout.ts'
 import { NoteWriter } from '../../../lib/store/note-writer.ts'
 import { intactBatch, recover, staleBatch, startBatch } from '../../../lib/store/recovery.ts'
+import { encodeRepair } from '../../../lib/store/scrub-records.ts'
 import { decodeGroupHeader } from '../../../lib/wire/group.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { identity, nodeA, nodeB, openStore, plainCopy, recordingStore, settled, unexpected } from './store-setup.ts'
@@ -371,6 +372,28 @@ tape('where the database was open before it was wrapped, local reads wait until 
   await replicator.release()
   await db.close()
 })
+
+const unfinished = [
+  ['copy', copyKey, encodeCopy({ after: Buffer.from('k2'), high: 0 })],
+  ['repair', repairKey, encodeRepair(Buffer.from('k2'))]
+] as const
+
+for (const [name, key, record] of unfinished) {
+  tape(`a database that was open before it was wrapped serves no data of an unfinished ${name}`, { timeout: 30_000 }, async (t) => {
+    const db = await used()
+    const whole = Replicator(db)
+    t.equal(Buffer.from(db.getSync(Buffer.from('k3')) ?? []).toString(), 'v3', 'whole data are served at once')
+    await whole.ready()
+    await whole.release()
+
+    await db.batch([{ type: 'put', key, value: record }, { type: 'del', key: Buffer.from('k3') }])
+    const replicator = Replicator(db).on('error', () => {})
+    t.throws(() => db.getSync(Buffer.from('k3')), { code: 'LEVEL_INCOMPLETE' })
+    t.throws(() => db.snapshot(), { code: 'LEVEL_INCOMPLETE' })
+    await replicator.release()
+    await db.close()
+  })
+}
 
 tape('a node that cannot apply again what a power cut has taken gives no data, also to local reads', { timeout: 30_000 }, async (t) => {
   const db = await used()
