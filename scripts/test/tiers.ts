@@ -28,6 +28,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/transports',
   'property/founding-chaos',
   'property/hub',
+  'sim/archive-stops',
   'sim/autopilot',
   'sim/clients',
   'sim/clones',

@@ -119,15 +119,15 @@ export class Catalog {
   }
 
   /**
-   * The file after which to continue a history whose log begins there, and when its last state was made; 0: there is
-   * none yet. If the log still has what is missing, that is the file before the gap.
+   * The file after which to continue a history whose log begins there, and its last state, if there
+   * is one yet. If the log still has what is missing, that is the file before the gap.
    */
-  endOf (history: History, logStart: number): { readonly stateTime: number, readonly last: ArchiveFile | null } {
+  endOf (history: History, logStart: number): { readonly state: State | null, readonly last: ArchiveFile | null } {
     const stretches = this.stretches(history)
     const ends = stretches.map(({ last }) => last)
     if (ends.length === 0) ends.push(...newest(within(history, this.#logs, ({ end }) => end)))
     const last = ends.find(({ end }) => end.number + 1 >= logStart) ?? ends.at(-1) ?? null
-    return { stateTime: stretches.at(-1)?.state.time ?? 0, last }
+    return { state: stretches.at(-1)?.state ?? null, last }
   }
 
   /**

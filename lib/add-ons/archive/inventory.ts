@@ -31,6 +31,8 @@ export class Inventory {
   place: Place | null = null
   /** Of the newest snapshot, by the time of the log. */
   stateTime = 0
+  /** The position of that snapshot. If `place` is before it, the logs between them are missing. */
+  stateNumber = 0
   /** Ends of this history that do not lead to `place`: without a link, each looks like a history of its own. */
   loose: Point[] = []
   /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
@@ -117,7 +119,7 @@ export class Inventory {
     const nexts = new Map([...this.#files].map(([name, { next }]) => [name, next]))
     const unread: Error[] = []
     for (let catalog = all; ;) {
-      const { stateTime, last } = catalog.endOf(history, logStart)
+      const { state, last } = catalog.endOf(history, logStart)
       const files = catalog.files.filter(({ end }) => isOurs(end) && end.number <= (last?.end.number ?? -1))
       const parts = newestState(files)
       const isEmpty = last === null || parts.length === 0
@@ -138,7 +140,8 @@ export class Inventory {
         continue
       }
       this.place = isEmpty ? null : { last, since: nexts.get(last.name) as string }
-      this.stateTime = stateTime
+      this.stateTime = state?.time ?? 0
+      this.stateNumber = state?.end.number ?? 0
       const origins = isEmpty ? all.files.filter(({ kind, end }) => kind === 'origin' && isOurs(end)) : []
       this.origins = origins.map(({ after }) => after)
       this.#from = isEmpty ? 0 : from

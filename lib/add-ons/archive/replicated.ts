@@ -61,7 +61,7 @@ interface Fed {
   log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
   lineage (): Array<{ readonly line: string, readonly from: number }>
   stats (): ReturnType<Lockable['stats']> &
-    { readonly logStart: number, readonly status?: string, readonly epoch?: number }
+    { readonly logStart: number, readonly logBytes: number, readonly status?: string, readonly epoch?: number }
   ready (): Promise<void>
   sync (): Promise<void>
 }

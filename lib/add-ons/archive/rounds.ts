@@ -126,10 +126,12 @@ export class Rounds {
         uploader.failures = 0
         if (this.#aside === null) uploader.clearError()
         if (isDone) this.#flushes.advance(asked)
-        if (isDone && isLast && applied >= (this.#closedAt ?? 0)) return
+        if (isDone && isLast && applied >= (this.#closedAt ?? 0)) break
         if (isLast && ++lastAttempts >= ATTEMPTS) throw new Error('The folder does not show what was stored')
         await this.#rest(isDone ? asked : this.#asked, ending)
       }
+      // All writes are safe, so a failure is no reason to reject.
+      await this.#writer.storeTail(ending).catch((error: Error) => { uploader.notify(error) })
     } finally {
       unlisten()
       this.#writer.stop()
@@ -224,15 +226,17 @@ export class Rounds {
 
   async #store (ending: AbortSignal): Promise<void> {
     const inventory = this.#inventory
-    if (inventory.place === null || !await this.#writer.storeLog(inventory.place, ending)) {
-      inventory.abandonPlace()
-      await this.#writer.storeState(ending)
-      await this.#look('all', ending)
-      if (inventory.place !== null) await this.#writer.storeLog(inventory.place, ending)
-      // A container that is restarted often never comes to a regular one.
-      if (!ending.aborted && this.#aside === null) this.#prune(Promise.resolve(), ending)
-    }
+    const { place } = inventory
+    if (place !== null && await this.#writer.storeLog(place, ending)) return await this.#writer.storeLinks(ending)
+    inventory.abandonPlace()
+    const state = await this.#writer.storeState(ending)
+    await this.#look('all', ending)
+    const isAfterGap = place !== null && (inventory.place?.last.end.number ?? 0) >= state.number
+    if (inventory.place !== null) await this.#writer.storeLog(inventory.place, ending)
     await this.#writer.storeLinks(ending)
+    if (isAfterGap) await this.#writer.storeBackfill(state, ending)
+    // A container that is restarted often never comes to a regular one.
+    if (!ending.aborted && this.#aside === null) this.#prune(Promise.resolve(), ending)
   }
 
   #storeStateIfDue (ending: AbortSignal): void {

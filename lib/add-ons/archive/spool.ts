@@ -1,9 +1,8 @@
 import { checkpointIn } from './checkpoint.ts'
 import type { Head } from './content.ts'
 import { ContentWriter } from './content.ts'
-import type { Place } from './inventory.ts'
 import { randomId } from './uploader.ts'
-import type { Point, Unnamed } from './names.ts'
+import type { ArchiveFile, Point, Unnamed } from './names.ts'
 import type { Logged } from './replicated.ts'
 
 /** A file has about so many bytes before it is compressed, at most, unless one write has more. */
@@ -13,6 +12,8 @@ export interface SpoolHost {
   store (file: Unnamed, content: ContentWriter, head: Head): Promise<void>
   /** Up to which number a history that ends there has this name; 0 if it never had. */
   lineEnd (line: string, end: Point): number
+  /** Other nodes may write, too. */
+  isShared (): boolean
 }
 
 /** Gathers writes into log files, and stores each when the one before it is there. */
@@ -27,7 +28,7 @@ export class Spool {
   /** So many bytes are on their way into the folder. */
   #underWay = 0
 
-  constructor (host: SpoolHost, { since, last }: Place) {
+  constructor (host: SpoolHost, { since, last }: { since: string, last: Pick<ArchiveFile, 'end' | 'time'> }) {
     this.#host = host
     this.#after = last.end
     this.#end = { ...last.end, time: last.time, position: () => since }
@@ -40,7 +41,9 @@ export class Spool {
   add (logged: Logged): Promise<void> | null {
     // All writes of a file have one line.
     if (logged.line === this.#end.line) return this.#take(logged)
-    return this.flush().then(async () => { await this.#take(logged) })
+    // Another writer's file may end in any line: if these files skipped it, it would look like a history of its own.
+    const mustMove = this.#end.line !== this.#after.line && this.#host.isShared()
+    return this.flush(mustMove).then(async () => { await this.#take(logged) })
   }
 
   #take (logged: Logged): Promise<void> | null {

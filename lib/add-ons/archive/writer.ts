@@ -1,6 +1,7 @@
 import { withSignal } from '../../base/wait.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { encodeOperations } from '../../wire/operations.ts'
+import { backfill, BACKFILL_BYTES } from './backfill.ts'
 import type { History } from './catalog.ts'
 import type { Head } from './content.ts'
 import { ContentWriter } from './content.ts'
@@ -13,6 +14,7 @@ import { forgetOrigin, originsOf } from './origin.ts'
 import { Reach } from './reach.ts'
 import type { Item, Logged, Replicated, Rest } from './replicated.ts'
 import { operationsIn } from './replicated.ts'
+import type { SpoolHost } from './spool.ts'
 import { FILE_BYTES, Spool } from './spool.ts'
 
 /** Reads the log into a spool. */
@@ -53,29 +55,37 @@ export class Writer {
     return new Map(lineage.map(({ line }, i) => [line, (lineage[i + 1]?.from ?? Infinity) - 1]))
   }
 
-  /** The first write after a place; 'none' if there is none so far; 'gone' if the log does not reach back. */
+  get #isShared (): boolean { return this.#replicator.stats().members.length > 1 }
+
+  /**
+   * The first write after a place, or the newest snapshot if that comes first; 'none' if there is neither so far;
+   * 'gone' if the log does not reach back.
+   */
   async firstAfter (place: Place, ending: AbortSignal): Promise<{ number: number, time: number } | 'none' | 'gone'> {
     if (this.#isAhead(place)) return 'none'
+    const { stateNumber } = this.#inventory
+    const state = stateNumber > place.last.end.number ? stateNumber : Infinity
     const find = async (): ReturnType<Writer['firstAfter']> => {
       for await (const news of this.#replicator.log(place.since, { local: true })) {
         if ('late' in news) return 'none'
         if (news.writes[0] !== undefined) return { number: news.writes[0].number, time: news.time }
+        if (news.number >= state) return { number: state, time: news.time }
       }
       return 'gone'
     }
     return await this.#uploader.inTime(find(), ending, 'The cluster')
   }
 
-  /** Stores all writes after a place that are applied here. False if the log does not reach back. */
-  async storeLog (place: Place, ending: AbortSignal): Promise<boolean> {
+  /**
+   * Stores all writes after a place that are applied here; with `toEnd`, also the entries after the last write. False
+   * if the log does not reach back.
+   */
+  async storeLog (place: Place, ending: AbortSignal, toEnd = false): Promise<boolean> {
     if (this.#cursor?.spool.end.number !== place.last.end.number) this.stop()
     if (this.#isAhead(place)) return true
     const cursor = this.#cursor ??= {
       feed: this.#replicator.log(place.since, { local: true })[Symbol.asyncIterator](),
-      spool: new Spool({
-        store: (file, content, head) => this.#store(file, content, head, ending),
-        lineEnd: (line, end) => this.#lineEnd(line, end)
-      }, place),
+      spool: new Spool(this.#spoolHost(ending), place),
       isLate: false
     }
     let stored: Promise<true> | null = null
@@ -89,8 +99,10 @@ export class Writer {
         this.reach.note(news)
         continue
       }
-      // A line without writes has no log of its own: to be linked, it needs one that goes beyond it.
-      stored ??= cursor.spool.flush(cursor.isLate || this.#inventory.loose.length > 0).then(() => true)
+      // Also without writes, the logs have to pass a loose end to link it, and reach a snapshot to leave no gap.
+      const { loose, stateNumber } = this.#inventory
+      const mustMove = toEnd || cursor.isLate || loose.length > 0 || cursor.spool.end.number < stateNumber
+      stored ??= cursor.spool.flush(mustMove).then(() => true)
       cursor.isLate = false
       const late = news.late.then(() => { cursor.isLate = true })
       // The folder may take long, and the log does not wait.
@@ -103,6 +115,31 @@ export class Writer {
     return false
   }
 
+  /** Stores the entries after the last write. A new member's log may begin among them: see `storeBackfill()`. */
+  async storeTail (ending: AbortSignal): Promise<void> {
+    const { place } = this.#inventory
+    if (place !== null && this.#isShared) await this.storeLog(place, ending, true)
+  }
+
+  /** Stores a new member's log up to its snapshot, so that the other members' logs meet it wherever they end. */
+  async storeBackfill (state: Point, ending: AbortSignal): Promise<void> {
+    const { logBase, settings } = requireKernel(this.#replicator)
+    // A truncated log keeps a quarter of the limit. It lacks the folder's end after an outage, and so do the others.
+    const isNew = this.#replicator.stats().logBytes < Math.min(BACKFILL_BYTES, settings.logBytesMax / 4)
+    if (logBase === null || !isNew || !this.#isShared) return
+    const feed = this.#replicator.log(logBase.since, { local: true })
+    const uploads = backfill(feed, logBase, state, this.#spoolHost(ending))
+    for (const upload of await this.#uploader.inTime(uploads, ending, 'The cluster')) await upload()
+  }
+
+  #spoolHost (ending: AbortSignal): SpoolHost {
+    return {
+      store: (file, content, head) => this.#store(file, content, head, ending),
+      lineEnd: (line, end) => this.#lineEnd(line, end),
+      isShared: () => this.#isShared
+    }
+  }
+
   /** Forgets what was read from the log and not stored. */
   stop (): void {
     // It ends once a read that is under way has, whose caller gets the error.
@@ -110,8 +147,8 @@ export class Writer {
     this.#cursor = null
   }
 
-  /** Stores a snapshot of all data. `signal` abandons it. */
-  async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<void> {
+  /** Stores a snapshot of all data, and resolves with its point. `signal` abandons it. */
+  async storeState (ending: AbortSignal, signal?: AbortSignal): Promise<Point> {
     const kernel = requireKernel(this.#replicator)
     // A check takes time in proportion to the data, and gives up on a silent member by itself. But it first waits for
     // a database that is not open, whose closing may in turn wait for this archive.
@@ -150,7 +187,10 @@ export class Writer {
         const attempts = part++ > 0 ? Infinity : ATTEMPTS
         await this.#store(file, content, isLast ? { next: item.position } : {}, ending, attempts)
         this.#isUnfinished = !isLast
-        if (isLast) return forgetOrigin(this.#replicator.db, this.#folder)
+        if (isLast) {
+          forgetOrigin(this.#replicator.db, this.#folder)
+          return end
+        }
         content = new ContentWriter()
       }
     } finally {

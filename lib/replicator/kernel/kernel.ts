@@ -3,8 +3,11 @@ import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import { HIDDEN_LEVEL } from '../../core/model/level.ts'
+import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
+import { decoderOf } from '../../database/decoder.ts'
 import type { Changed, Piece } from '../feeds/changes.ts'
+import { encodePlace } from '../feeds/place.ts'
 import { HiddenSpace } from './hidden.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
@@ -71,6 +74,16 @@ export class Kernel {
   get currentPosition (): number | null {
     const { core, standing } = this.#runner.node
     return core !== null && standing.passes ? core.applied : null
+  }
+
+  /** The point after which this node has the log, with its position for `replicator.log()`; null if it has no line. */
+  get logBase (): { line: string, number: number, since: string } | null {
+    const { core } = this.#runner.node
+    const number = core?.base.position ?? 0
+    const line = core === null ? null : lineAt(core.lineageApplied, number)
+    if (line === null) return null
+    const { range } = decoderOf(this.db, this.db, {})
+    return { line, number, since: encodePlace({ line, first: number + 1, skip: 0, next: null }, range) }
   }
 
   /** Resolves with the position at which the node is ready, which is behind a founder's data. */

@@ -21,6 +21,8 @@ const archiving: Focus = {
   faults: { kill: 0.3 }
 }
 
+const stops = 'test/sim/archive-stops.test.ts'
+
 /** Mistakes in what an archive takes for kept, and in how one goes on behind another. */
 export const archiveMutants: readonly Mutant[] = [
   {
@@ -57,5 +59,37 @@ export const archiveMutants: readonly Mutant[] = [
     find: 'this.loose = all.heads',
     replace: 'this.loose = catalog.heads',
     focus: archiving
+  },
+  {
+    name: 'logs that end at the last write when an archive closes',
+    slow: true,
+    file: 'lib/add-ons/archive/writer.ts',
+    find: 'const mustMove = toEnd ||',
+    replace: 'const mustMove =',
+    test: stops
+  },
+  {
+    name: 'logs that end before the newest snapshot',
+    slow: true,
+    file: 'lib/add-ons/archive/writer.ts',
+    find: 'if (news.number >= state) return',
+    replace: 'if (false) return',
+    test: stops
+  },
+  {
+    name: 'logs that skip a line without writes',
+    slow: true,
+    file: 'lib/add-ons/archive/spool.ts',
+    find: 'return this.flush(mustMove)',
+    replace: 'return this.flush()',
+    test: stops
+  },
+  {
+    name: 'a new member that stores no log before its snapshot',
+    slow: true,
+    file: 'lib/add-ons/archive/rounds.ts',
+    find: 'if (isAfterGap) await',
+    replace: 'if (false) await',
+    test: stops
   }
 ]

@@ -275,7 +275,8 @@ test('a checkpoint whose mark could not be written is marked by the next archive
 test('a folder that is away costs no memory, also if somebody waits for it', { timeout }, async (t) => {
   const end = { line: 'a'.repeat(16), number: 1 }
   const last = nameFile({ kind: 'log', time: 1, end, id: end.line })
-  const spool = new Spool({ store: () => new Promise(() => {}), lineEnd: () => 0 }, { since: '', last })
+  const host = { store: () => new Promise<void>(() => {}), lineEnd: () => 0, isShared: () => false }
+  const spool = new Spool(host, { since: '', last })
   let taken = 0
   for (let number = 2; number < 20; number++) {
     const writes = [{ number, key: '', body: Buffer.alloc(2 ** 20, number) }]
