@@ -158,6 +158,31 @@ for (const release of releases.filter(({ level }) => level >= 3)) {
     }
   })
 
+  test(`beside ${release.name}: its writer links the end of the log that a closing node has stored`, { timeout }, async (t) => {
+    const { scene, orders } = await startMixed(t, release)
+    const [old, current] = orders[0] as [Side, Side]
+    const folder = join(scene.directory, 'archive')
+    const changeViews = async (): Promise<void> => {
+      await scene.close('c')
+      await scene.startAll(['c'])
+    }
+    const backup = old.lib.archive(old.node, folder, { onError: t.error })
+    await old.node.db.put('before', 'the view changes')
+    await backup.flush()
+    await changeViews()
+    await current.lib.archive(current.node, folder, { onError: t.error }).close()
+    await changeViews()
+    await old.node.db.put('after', 'the view changes')
+    await backup.close()
+    for (const { lib, name } of [old, current]) {
+      const { whole, branches } = await lib.verify(folder)
+      t.deepEqual([whole, branches.length], [true, 1], `${name} finds one history without a gap`)
+      const into = new MemoryLevel()
+      await lib.restore({ folder, into })
+      t.deepEqual(await into.keys().all(), ['after', 'before'], 'and restores it')
+    }
+  })
+
   test(`beside ${release.name}: the admin commands of each version work on the other`, { timeout }, async (t) => {
     const { scene, orders } = await startMixed(t, release)
     const [adminToken, tokenFile] = ['the-admin-token-of-this-test', join(scene.directory, 'token')]
