@@ -211,12 +211,8 @@ export const fixedLimits = {
   clientCalls: { value: 2048 },
   /** bytes of these calls, and of one answer | LEVEL_QUEUE_FULL, or LEVEL_TOO_LARGE */
   clientBytes: { value: 32 * MIB },
-  /** bytes of the unanswered calls of all clients | LEVEL_QUEUE_FULL */
+  /** bytes of the calls, and of the unread answers, of all clients | LEVEL_QUEUE_FULL; the worst is disconnected */
   clientsBytes: { value: 256 * MIB },
-  /** bytes of a client's running reads, at 16 MiB a value, and of their unread answers | its reads wait */
-  clientReadBytes: { value: 288 * MIB },
-  /** the same for all clients | reads wait; if unread answers stall them, the worst client is disconnected */
-  clientsReadBytes: { value: 640 * MIB },
   /** open iterators, snapshots, feeds and transactions of a client | LEVEL_QUEUE_FULL */
   clientHandles: { value: 1024 },
   /** how long one of these, or a connection, may be unused | LEVEL_SNAPSHOT_LOST; feeds and connections resume */

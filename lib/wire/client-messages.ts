@@ -8,6 +8,8 @@ export const CLIENT_VERSION = 1
 export const CLIENT_ID_BYTES = 16
 /** The most keys of one read or renewal, and the most entries of one piece of an iterator. */
 export const CALL_KEYS_MAX = 4096
+/** A node reads so many values at a time. For more, it needs a snapshot. */
+export const STEP_KEYS = 64
 /** The most amounts of one `increment`. */
 export const INCREMENTS_MAX = 256
 /** Slots are numbered below this. Plain writes use slot 0. */
@@ -118,8 +120,7 @@ export const calls = {
   }), verdict),
   settle: call(
     struct({ ticket, timeoutMs: uint }), struct({ is: oneOf('committed', 'void', 'forgotten'), yielded })
-  ),
-  getEach: call(struct({ keys }), list(optional(bytes)))
+  )
 }
 
 export type CallName = keyof typeof calls

@@ -54,7 +54,6 @@ export class ClientMessages {
     const body = (): Uint8Array => encodeOperations(Array.from({ length: random.pick([0, 1, 1, 1, 3]) }, () => this.#operation()))
     const makers: { [Each in CallName]: () => ArgsOf<Each> } = {
       get: () => ({ state: state(), keys: keys() }),
-      getEach: () => ({ keys: keys() }),
       has: () => ({ state: state(), keys: keys() }),
       timeLeft: () => ({ key: key() }),
       deadlines: () => ({ state: use('conversation'), keys: keys() }),
@@ -98,7 +97,6 @@ export class ClientMessages {
     })
     const makers: { [Each in CallName]: () => ResultOf<Each> } = {
       get: () => generator.list(() => maybe(generator.bytes())),
-      getEach: () => generator.list(() => maybe(generator.bytes())),
       has: () => generator.list(() => generator.flag()),
       timeLeft: () => maybe(generator.integer()),
       deadlines: () => generator.list(() => maybe(generator.integer())),

@@ -2,16 +2,12 @@
 import type { Duplex } from 'node:stream'
 import type { Test } from 'tape'
 import type { Transport } from '../../index.ts'
-import type { Connection } from '../../lib/add-ons/client/connection.ts'
-import { dial } from '../../lib/add-ons/client/dial.ts'
 import type { Client, ConnectOptions } from '../../lib/add-ons/client/index.ts'
 import { connect } from '../../lib/add-ons/client/index.ts'
 import type { ClientInternals } from '../../lib/add-ons/client/settings.ts'
 import type { ClientServer } from '../../lib/add-ons/serve/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
-import { realEnvironment as env } from '../../lib/base/env.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
-import { Secret } from '../../lib/net/secret.ts'
 import type { ClusterOptions, TestCluster } from './toolkit.ts'
 import { cluster, defer } from './toolkit.ts'
 
@@ -25,13 +21,6 @@ export const secrets = {
 export const clients = [
   { secret: secrets.all }, { secret: secrets.reading, readOnly: true }, { secret: secrets.sublevel, sublevel: 'app' }
 ]
-
-/** A connection without the checks that `connect()` makes by itself. */
-export function rawConnection (transport: Transport, text: string): Promise<Connection> {
-  const [{ signal }, secret] = [new AbortController(), new Secret(new TextEncoder().encode(text))]
-  const dialling = { env, secret, clientId: env.randomBytes(16), failureTimeoutMs: 180_000, signal }
-  return dial(dialling, { host: '127.0.0.1', port: 1 }, transport, 60_000)
-}
 
 /** One connection of a client. Each direction can be held up, as by a frozen process. */
 export class Wire {

@@ -1,12 +1,10 @@
 import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
-import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
 import type { Session } from './session.ts'
 import type { HeldState } from './state.ts'
 import { readState } from './state.ts'
-
-const GATHERED_MAX = 64
 
 type Value = Uint8Array | undefined
 
@@ -31,11 +29,11 @@ export class Reads {
 
   /** Reads a key of the current state, in one call with the other keys that are asked for in this turn. */
   get (key: Uint8Array): Promise<Value> {
-    if (this.#gathering === null || this.#gathering.keys.length === GATHERED_MAX) {
+    if (this.#gathering === null || this.#gathering.keys.length === STEP_KEYS) {
       const keys: Uint8Array[] = []
       const values = Promise.resolve().then(() => {
         if (this.#gathering?.keys === keys) this.#gathering = null
-        return this.getMany(keys, null, 'getEach')
+        return this.getMany(keys, null)
       })
       this.#gathering = { keys, values: this.#session.track(values) }
     }
@@ -43,13 +41,11 @@ export class Reads {
     return this.#gathering.values.then(values => values[index])
   }
 
-  getMany (
-    keys: readonly Uint8Array[], held: HeldState | null, name: 'get' | 'getEach' = 'get'
-  ): Promise<readonly Value[]> {
+  getMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> {
     // A transaction learns TTLs from the expiry records of its store, which a node does not hand out as they are.
     if (keys[0] !== undefined && isGoing(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
     return this.#read(keys, held, (keys, held) => readState(this.#session, held,
-      (connection, state, deadline) => connection.call(state === 0 ? name : 'get', { state, keys }, deadline)))
+      (connection, state, deadline) => connection.call('get', { state, keys }, deadline)))
   }
 
   hasMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly boolean[]> {

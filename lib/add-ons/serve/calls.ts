@@ -1,9 +1,12 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { tooLarge } from '../../database/too-large.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { ArgsOf, CallName, ResultOf, Verdict } from '../../wire/client-messages.ts'
+import { STEP_KEYS } from '../../wire/client-messages.ts'
 import { Conversation } from './conversation.ts'
 import { Cursor, PIECE_BYTES } from './cursor.ts'
 import { Feed } from './feed.ts'
@@ -11,20 +14,18 @@ import type { Handle } from './handles.ts'
 import { Handles } from './handles.ts'
 import type { Host } from './host.ts'
 import { asBytes } from './host.ts'
-import { PIECE_RESERVATION, readInSteps, reservationFor, STEP_KEYS, VALUE_BYTES } from './read-budget.ts'
 import type { Rights } from './rights.ts'
 import { Writes } from './writes.ts'
 
-/** Reserves bytes of the read budget, once, until the call is answered. Null if the call need not wait for them. */
-type Reserve = (bytes: number) => Promise<void> | null
+export type Methods = { [Name in CallName]: (args: ArgsOf<Name>) => Promise<ResultOf<Name>> }
 
-export type Methods = { [Name in CallName]: (args: ArgsOf<Name>, reserve: Reserve) => Promise<ResultOf<Name>> }
+/** Runs a read whose answer may be large, once the client has room for that answer. */
+export type Pace = <Result>(read: () => Promise<Result>) => Promise<Result>
 
 /** What the database and a transaction have in common. */
 type Reader = Pick<Transaction, 'get' | 'getMany' | 'hasMany' | 'iterator'>
 
 const LOCKS = hiddenRange('locks')
-const EMPTY = new Uint8Array(0)
 
 class HeldSnapshot implements Handle {
   readonly opened: Promise<AbstractSnapshot>
@@ -43,14 +44,16 @@ export class Calls implements Methods {
   readonly #host: Host
   readonly #db: AnyLevel
   readonly #rights: Rights
+  readonly #pace: Pace
   readonly #writes: Writes
   readonly #controller = new AbortController()
 
-  constructor (host: Host, rights: Rights, clientId: string) {
+  constructor (host: Host, rights: Rights, clientId: string, pace: Pace) {
     const { kernel } = this.#host = host
     this.handles = new Handles(() => kernel.env.now(), error => { kernel.emitError(error) })
     this.#db = kernel.db
     this.#rights = rights
+    this.#pace = pace
     this.#writes = new Writes(host, rights, clientId, this.#controller.signal)
   }
 
@@ -60,20 +63,26 @@ export class Calls implements Methods {
     this.handles.end()
   }
 
-  get (args: ArgsOf<'get'>, reserve: Reserve): Promise<ResultOf<'get'>> { return this.#values(args, reserve) }
-
-  getEach ({ keys }: ArgsOf<'getEach'>, reserve: Reserve): Promise<ResultOf<'getEach'>> {
+  get ({ state, keys }: ArgsOf<'get'>): Promise<ResultOf<'get'>> {
     const stored = keys.map(key => this.#rights.key(key))
-    return this.#read(0, reserve, reservationFor(keys), async (reader, options) => keys.length === 1
-      ? [await reader.get<unknown, Uint8Array>(stored[0], options)]
-      : await readInSteps(stored, some => reader.getMany(some, options)))
+    return this.#read(state, async (reader, options) => {
+      if (state === 0 && keys.length === 1) return [await reader.get<unknown, Uint8Array>(stored[0], options)]
+      if (keys.length <= STEP_KEYS || !this.#db.supports.explicitSnapshots) {
+        return await readValues(reader, stored, options, keys.length)
+      }
+      if (state !== 0) return await readValues(reader, stored, options, STEP_KEYS)
+      await this.sync()
+      const snapshot = this.#db.snapshot()
+      return await readValues(reader, stored, { ...options, snapshot }, STEP_KEYS).finally(() => snapshot.close())
+    })
   }
 
-  async has (args: ArgsOf<'has'>, reserve: Reserve): Promise<ResultOf<'has'>> {
+  has ({ state, keys }: ArgsOf<'has'>): Promise<ResultOf<'has'>> {
+    const stored = keys.map(key => this.#rights.key(key))
     // Not every store has `hasMany()`.
-    if (!this.#db.supports.has) return (await this.#values(args, reserve, () => EMPTY)).map(kept => kept === EMPTY)
-    const stored = args.keys.map(key => this.#rights.key(key))
-    return await this.#read(args.state, reserve, VALUE_BYTES, (reader, options) => reader.hasMany(stored, options))
+    return this.#read(state, async (reader, options) => this.#db.supports.has
+      ? await reader.hasMany(stored, options)
+      : (await reader.getMany(stored, options)).map(value => value !== undefined))
   }
 
   async timeLeft ({ key }: ArgsOf<'timeLeft'>): Promise<ResultOf<'timeLeft'>> {
@@ -108,19 +117,17 @@ export class Calls implements Methods {
     return null
   }
 
-  iterate (args: ArgsOf<'iterate'>, reserve: Reserve): Promise<ResultOf<'iterate'>> {
-    const { handle, state, range, reverse, values, size } = args
+  iterate ({ handle, state, range, reverse, values, size }: ArgsOf<'iterate'>): Promise<ResultOf<'iterate'>> {
     const [gte, lt] = this.#rights.range(range)
-    return this.#read(state, reserve, PIECE_RESERVATION, (reader, options) => {
+    return this.#read(state, (reader, options) => {
       const all = { ...options, gte, lt, reverse, values, highWaterMarkBytes: PIECE_BYTES }
       const cursor = this.handles.add(handle, () => new Cursor(reader.iterator(all), this.#rights, values))
       return this.#orClose(handle, cursor.next(size))
     })
   }
 
-  async next ({ handle, target, size }: ArgsOf<'next'>, reserve: Reserve): Promise<ResultOf<'next'>> {
-    await reserve(PIECE_RESERVATION)
-    return await this.handles.get(handle, Cursor).next(size, target)
+  next ({ handle, target, size }: ArgsOf<'next'>): Promise<ResultOf<'next'>> {
+    return this.#pace(() => this.handles.get(handle, Cursor).next(size, target))
   }
 
   async follow (args: ArgsOf<'follow'>): Promise<null> {
@@ -128,11 +135,10 @@ export class Calls implements Methods {
     return null
   }
 
-  async pull ({ handle }: ArgsOf<'pull'>, reserve: Reserve): Promise<ResultOf<'pull'>> {
+  async pull ({ handle }: ArgsOf<'pull'>): Promise<ResultOf<'pull'>> {
     const feed = this.handles.get(handle, Feed)
     await this.#orClose(handle, feed.wait())
-    await reserve(PIECE_RESERVATION)
-    return await feed.take()
+    return await this.#pace(() => feed.take())
   }
 
   async close ({ handle }: ArgsOf<'close'>): Promise<null> {
@@ -158,41 +164,17 @@ export class Calls implements Methods {
     return verdict
   }
 
-  async #values (
-    { state, keys }: ArgsOf<'get'>, reserve: Reserve, keep?: (value: Uint8Array) => Uint8Array
-  ): Promise<ResultOf<'get'>> {
-    const stored = keys.map(key => this.#rights.key(key))
-    const hasSteps = keys.length > STEP_KEYS
-    const needsSnapshot = hasSteps && state === 0 && this.#db.supports.explicitSnapshots
-    if (needsSnapshot) await this.sync()
-    return await this.#read(state, reserve, reservationFor(keys), async (reader, options) => {
-      if (needsSnapshot) {
-        const snapshot = this.#db.snapshot()
-        return await readInSteps(stored, some => reader.getMany(some, { ...options, snapshot }), keep)
-          .finally(() => snapshot.close())
-      }
-      if (!hasSteps || state !== 0) return await readInSteps(stored, some => reader.getMany(some, options), keep)
-      // Without snapshots, only a single call of the store reads one state.
-      const all = await reader.getMany<Uint8Array, Uint8Array>(stored, options)
-      return await readInSteps(stored, async some => all.splice(0, some.length), keep)
-    })
-  }
-
-  /** Reads in a snapshot, in a transaction, or in the current state. It waits for that before it reserves `bytes`. */
-  async #read<Result> (
-    state: number, reserve: Reserve, bytes: number, read: (reader: Reader, options: object) => Promise<Result>
-  ): Promise<Result> {
-    let [reader, options]: [Reader, object] = [this.#db as Reader, asBytes]
+  /** Reads in a snapshot, in a transaction, or in the current state. */
+  async #read<Result> (state: number, read: (reader: Reader, options: object) => Promise<Result>): Promise<Result> {
     if (state === 0) {
       if (this.#host.kernel.settings.reads === 'local') await this.sync()
-    } else {
-      const held = this.handles.get(state, HeldSnapshot, Conversation)
-      if (held instanceof Conversation) reader = await held.transaction()
-      else options = { ...asBytes, snapshot: await held.opened }
+      return await this.#pace(() => read(this.#db as Reader, asBytes))
     }
-    const admitted = reserve(bytes)
-    if (admitted !== null) await admitted
-    return await read(reader, options)
+    const held = this.handles.get(state, HeldSnapshot, Conversation)
+    const [reader, options] = held instanceof Conversation
+      ? [await held.transaction(), asBytes]
+      : [this.#db as Reader, { ...asBytes, snapshot: await held.opened }]
+    return await this.#pace(() => read(reader, options))
   }
 
   async #orClose<Result> (handle: number, work: Promise<Result>): Promise<Result> {
@@ -203,4 +185,19 @@ export class Calls implements Methods {
       throw error
     }
   }
+}
+
+/** Reads `step` keys at a time, and stops as soon as the values are too large for one answer. */
+async function readValues (
+  reader: Reader, keys: Uint8Array[], options: object, step: number
+): Promise<Array<Uint8Array | undefined>> {
+  const values: Array<Uint8Array | undefined> = []
+  for (let [i, bytes] = [0, 0]; i < keys.length; i += step) {
+    for (const value of await reader.getMany<Uint8Array, Uint8Array>(keys.slice(i, i + step), options)) {
+      bytes += value?.length ?? 0
+      values.push(value)
+    }
+    if (bytes > fixedLimits.clientBytes.value) throw tooLarge(`Values of ${bytes} bytes are too large for one answer`)
+  }
+  return values
 }

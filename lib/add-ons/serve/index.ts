@@ -9,7 +9,6 @@ import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { Serving } from '../../replicator/kernel/serving.ts'
 import type { Host } from './host.ts'
-import { ReadBudget } from './read-budget.ts'
 import { Rights } from './rights.ts'
 import type { Grant } from './server.ts'
 import { Server } from './server.ts'
@@ -91,9 +90,8 @@ export function serve (replicator: Replicator<any>, options: ServeOptions): Clie
   if (settings.secrets.length === 0) {
     throw new TypeError("serve() needs a replicator with the option 'secret': without one, any client could join")
   }
-  const budget = new ReadBudget(() => kernel.env.now())
   const host: Host = {
-    replicator: replicator as Host['replicator'], kernel, serving: new Serving(db), budget, mergedWrites: 0
+    replicator: replicator as Host['replicator'], kernel, serving: new Serving(db), mergedWrites: 0
   }
   if (host.serving.acceptor !== null) {
     throw new ReplicatorError(codes.notSupported, 'This replicator serves clients already: use update() or close()')

@@ -19,10 +19,7 @@ import type { ClientStats } from './stats.ts'
 
 const IDLE_MS = fixedLimits.clientIdleMs.value
 const BYTES_MAX = fixedLimits.clientsBytes.value
-const UNREAD_MAX = fixedLimits.clientsReadBytes.value
 const SWEEP_MS = 1000
-/** Reads wait so long for unread answers to make room, before a client is disconnected. */
-const STALL_MS = 1000
 
 /** One entry of the option `clients`. */
 export interface Grant {
@@ -43,6 +40,7 @@ export class Server implements SessionOwner {
   #grants: readonly Grant[] = []
   /** False during a graceful shutdown. */
   #isAdmitting = false
+  #unreadBytes = 0
   #sweeper: Timer | null = null
 
   constructor (host: Host, grants: readonly Grant[], clientsMax: number) {
@@ -88,8 +86,9 @@ export class Server implements SessionOwner {
     return { clients: this.#sessions.size, connections, calls, pending, handles, refusals: { ...refusals }, secrets }
   }
 
-  onUnread (): void {
-    if (this.host.budget.unread > UNREAD_MAX) this.#dropLargest(session => session.unread)
+  onUnread (bytes: number): void {
+    this.#unreadBytes += bytes
+    if (bytes > 0 && this.#unreadBytes > BYTES_MAX) this.#dropLargest(session => session.unread)
   }
 
   onClosed (session: ClientSession): void {
@@ -192,7 +191,6 @@ export class Server implements SessionOwner {
       partial += session.partial
     }
     for (; partial > BYTES_MAX && this.#sessions.size > 0;) partial -= this.#dropLargest(session => session.partial)
-    while (this.host.budget.isStalledSince(env.now() - STALL_MS)) this.#dropLargest(session => session.unread)
   }
 
   /** Disconnects the client that holds most, and returns how much that was. */

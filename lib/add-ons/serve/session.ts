@@ -7,15 +7,15 @@ import { addresses, callName, calls, ERROR_CHARS_MAX, failure, progress } from '
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
 import { scratchSlab } from '../../wire/slab.ts'
-import type { Methods } from './calls.ts'
 import { Calls } from './calls.ts'
 import type { Host } from './host.ts'
-import { Account } from './read-budget.ts'
 import type { Rights } from './rights.ts'
 import type { ClientStats } from './stats.ts'
 
 const CALLS_MAX = fixedLimits.clientCalls.value
 const BYTES_MAX = fixedLimits.clientBytes.value
+/** So many reads of one client run at a time, and none begins while the client leaves answers unread. */
+const READS_MAX = 16
 /** A frame of answers is sent as soon as it is larger than this. */
 const FRAME_BYTES = 256 * 1024
 
@@ -27,8 +27,8 @@ export interface SessionOwner {
   readonly counts: Pick<ClientStats, 'calls' | 'refusals'>
   /** The bytes of the unanswered calls of all clients. */
   callBytes: number
-  /** The unread answers of a client have grown. */
-  onUnread (): void
+  /** The unread answers of a client have grown, or shrunk, by so many bytes. */
+  onUnread (bytes: number): void
   onClosed (session: ClientSession): void
 }
 
@@ -37,12 +37,14 @@ export class ClientSession implements LinkHandler {
   readonly rights: Rights
   /** The calls that are not answered. */
   pending = 0
+  /** The bytes that were sent since the transport asked for a pause. */
+  unread = 0
   readonly #owner: SessionOwner
   readonly #link: RpcLink
   readonly #calls: Calls
-  readonly #account = new Account()
-  /** The part of `unread` for which no read had reserved. */
-  #unreserved = 0
+  /** The reads that wait for their turn. */
+  readonly #paced: Array<() => void> = []
+  #reads = 0
   #pendingBytes = 0
   #frame: ByteWriter | null = null
   /** The applied position that `#frame` begins with. */
@@ -53,7 +55,7 @@ export class ClientSession implements LinkHandler {
     this.rights = rights
     this.#owner = owner
     this.#link = link
-    this.#calls = new Calls(owner.host, rights, clientId)
+    this.#calls = new Calls(owner.host, rights, clientId, read => this.#pace(read))
     this.#heardAt = owner.host.kernel.env.now()
     link.handler = this
     // A client that only reads has no large calls.
@@ -61,7 +63,6 @@ export class ClientSession implements LinkHandler {
   }
 
   get handles (): number { return this.#calls.handles.size }
-  get unread (): number { return this.#account.unread }
   /** The bytes of a frame that is still arriving. */
   get partial (): number { return this.#link.partial }
 
@@ -92,14 +93,15 @@ export class ClientSession implements LinkHandler {
   }
 
   onDrain (): void {
-    this.#unreserved = 0
-    this.#owner.host.budget.setUnread(this.#account, 0)
+    this.#owner.onUnread(-this.unread)
+    this.unread = 0
+    this.#startReads()
   }
 
-  onClose (error: ReplicatorError): void {
+  onClose (): void {
     this.#owner.onClosed(this)
     this.#calls.stop()
-    this.#owner.host.budget.close(this.#account, error)
+    this.onDrain()
   }
 
   async #run (id: number, name: CallName, args: unknown, bytes: number): Promise<void> {
@@ -108,26 +110,17 @@ export class ClientSession implements LinkHandler {
     this.pending++
     this.#pendingBytes += bytes
     owner.callBytes += bytes
-    let reserved = 0
-    const reserve = (bytes: number): Promise<void> | null => {
-      if (this.#link.error !== null) throw this.#link.error
-      const admitted = owner.host.budget.reserve(this.#account, bytes)
-      if (admitted === null) reserved = bytes
-      return admitted?.then(() => { reserved = bytes }) ?? null
-    }
     try {
       // A client must always be able to give back what it holds.
       if (name !== 'close' || this.unread > 0) this.#assertRoom(bytes)
-      const result = await (this.#calls as Methods)[name](args as never, reserve)
-      this.#answer(id, calls[name].result as Codec<unknown>, result, true, reserved)
+      const result = await this.#calls[name](args as never)
+      this.#answer(id, calls[name].result as Codec<unknown>, result, true)
     } catch (error) {
       this.#fail(id, error as Error)
     } finally {
       this.pending--
       this.#pendingBytes -= bytes
       owner.callBytes -= bytes
-      // Only now, when the answer counts as unread if the transport has not taken it.
-      if (reserved > 0) owner.host.budget.release(this.#account, reserved)
     }
   }
 
@@ -143,7 +136,6 @@ export class ClientSession implements LinkHandler {
   }
 
   #fail (id: number, error: Error): void {
-    if (this.#link.error !== null) return
     if (error instanceof WireError) return this.close(new ReplicatorError(codes.protocol, error.message))
     const described = failureOf(error)
     const { refusals } = this.#owner.counts
@@ -152,7 +144,7 @@ export class ClientSession implements LinkHandler {
     this.#answer(id, failure, described, false)
   }
 
-  #answer<Value> (id: number, codec: Codec<Value>, value: Value, isResult: boolean, reserved = 0): void {
+  #answer<Value> (id: number, codec: Codec<Value>, value: Value, isResult: boolean): void {
     if (this.#link.error !== null) return
     const answer = new ByteWriter(256, scratchSlab)
     answer.varint(id)
@@ -160,9 +152,6 @@ export class ClientSession implements LinkHandler {
     codec.write(answer, value)
     if (answer.length > BYTES_MAX - 2 * FRAME_BYTES) {
       throw new ReplicatorError(codes.tooLarge, `An answer of ${answer.length} bytes is too large for a client`)
-    }
-    if (this.unread > 0 && reserved === 0 && (this.#unreserved += answer.length) > BYTES_MAX) {
-      return this.close(new ReplicatorError(codes.queueFull, 'The client calls, and does not read the answers'))
     }
     const { serving, kernel } = this.#owner.host
     // A lock's fencing token must not be before the state that an answer has read.
@@ -186,8 +175,28 @@ export class ClientSession implements LinkHandler {
 
   #send (method: Method, payload: Uint8Array): void {
     if (this.#link.send(method, payload)) return
-    this.#owner.host.budget.setUnread(this.#account, this.unread + payload.length + 1)
-    this.#owner.onUnread()
+    this.unread += payload.length + 1
+    this.#owner.onUnread(payload.length + 1)
+  }
+
+  async #pace<Result> (read: () => Promise<Result>): Promise<Result> {
+    if (this.#reads < READS_MAX && this.unread === 0) this.#reads++
+    else await new Promise<void>(resolve => { this.#paced.push(resolve) })
+    try {
+      if (this.#link.error !== null) throw this.#link.error
+      return await read()
+    } finally {
+      this.#reads--
+      // After the answer of this read, which may fill the transport.
+      if (this.#paced.length > 0) this.#owner.host.kernel.env.nextTurn(() => { this.#startReads() })
+    }
+  }
+
+  #startReads (): void {
+    while (this.#reads < READS_MAX && this.unread === 0 && this.#paced.length > 0) {
+      this.#reads++
+      this.#paced.shift()?.()
+    }
   }
 }
 

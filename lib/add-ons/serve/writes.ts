@@ -14,7 +14,6 @@ import { crc32c } from '../../wire/crc32c.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX, TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
-import { readInSteps, reservationFor, VALUE_BYTES } from './read-budget.ts'
 import { Receipts } from './receipts.ts'
 import type { Rights } from './rights.ts'
 
@@ -84,9 +83,7 @@ export class Writes {
     const steps = amounts.map(by => incrementing(stored, by, options, this.#host.kernel.db))
     const result = await this.#transact(timeoutMs, async (view, tx) => {
       const sums: number[] = []
-      await this.#host.budget.forWrite(VALUE_BYTES, async () => {
-        for (const step of steps) sums.push(await step(tx))
-      })
+      for (const step of steps) sums.push(await step(tx))
       const yielded = { ...nothingYielded, sums }
       await this.#receipts.sign(view, ticket, yielded)
       return yielded
@@ -99,23 +96,19 @@ export class Writes {
   renew ({ ticket, timeoutMs, isRelease, keys: leased }: ArgsOf<'renew'>): Promise<Yielded> {
     const keys = leased.map(({ key }) => this.#rights.writableKey(key))
     const transacted = transactedKeysOf(this.#host.kernel.db)
-    const ifUnchanged = (value: Uint8Array, i: number): Uint8Array | undefined =>
-      crc32c(value) === leased[i]?.checksum ? value : undefined
-    return this.#transact(timeoutMs, view => this.#host.budget.forWrite(reservationFor(keys), async () => {
-      const [values, ttls] = await Promise.all([
-        readInSteps(keys, some => transacted.values(view, some), ifUnchanged), transacted.ttls(view, keys)
-      ])
+    return this.#transact(timeoutMs, async view => {
+      const [values, ttls] = await Promise.all([transacted.values(view, keys), transacted.ttls(view, keys)])
       const [operations, lost]: [Operation[], number[]] = [[], []]
-      for (const [i, { deadline }] of leased.entries()) {
+      for (const [i, { deadline, checksum }] of leased.entries()) {
         const [key, value, ttl] = [keys[i] as Uint8Array, values[i], ttls[i]]
-        if (value === undefined || ttl?.deadline !== deadline) lost.push(i)
+        if (value === undefined || ttl?.deadline !== deadline || crc32c(value) !== checksum) lost.push(i)
         else operations.push(isRelease ? { type: 'del', key } : { type: 'put', key, value, lasts: 'owned' })
       }
       const yielded = { ...this.#lease(operations), lost }
       view.write(operations, 0, false)
       await this.#receipts.sign(view, ticket, yielded)
       return yielded
-    }))
+    })
   }
 
   settle ({ ticket, timeoutMs }: ArgsOf<'settle'>): Promise<ResultOf<'settle'>> {

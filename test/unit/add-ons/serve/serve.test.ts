@@ -4,6 +4,9 @@ import { promisify } from 'node:util'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
+import type { Transport } from '../../../../index.ts'
+import type { Connection } from '../../../../lib/add-ons/client/connection.ts'
+import { dial } from '../../../../lib/add-ons/client/dial.ts'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { clientStatsOf } from '../../../../lib/add-ons/serve/stats.ts'
 import { realEnvironment as env } from '../../../../lib/base/env.ts'
@@ -14,11 +17,18 @@ import { encodeAuth, encodeProof } from '../../../../lib/wire/auth.ts'
 import { encodeHello, ownVersions } from '../../../../lib/wire/handshake.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
 import type { Method } from '../../../../lib/wire/rpc-frame.ts'
-import { clients, rawConnection, secrets, servedCluster } from '../../../support/served.ts'
+import { clients, secrets, servedCluster } from '../../../support/served.ts'
 import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
+
+/** A connection without the checks that `connect()` makes by itself. */
+function rawConnection (transport: Transport, secret: string): Promise<Connection> {
+  const { signal } = new AbortController()
+  const dialling = { env, secret: new Secret(bytes(secret)), clientId: env.randomBytes(16), failureTimeoutMs: 60_000, signal }
+  return dial(dialling, { host: '127.0.0.1', port: 1 }, transport, 60_000)
+}
 
 test('a secret gives only its rights', { timeout }, async (t) => {
   const { a, client } = await servedCluster(t)
