@@ -35,12 +35,19 @@ async function fill ({ db }: TestNode, batches: number): Promise<void> {
   }
 }
 
+/** Writes 8 MB, and goes on until these nodes' logs lack the first of that: at rest, a log need not shrink. */
+async function fillBeyondLogs (writer: TestNode, nodes: readonly TestNode[]): Promise<void> {
+  await fill(writer, 1)
+  const { applied } = writer.replicator.stats()
+  await fill(writer, 15)
+  while (nodes.some(({ replicator }) => replicator.stats().logStart <= applied)) await fill(writer, 1)
+}
+
 /** Three members with 8 MB, of which their logs have only the end. */
 async function filled (t: Test): Promise<TestCluster> {
   const trio = await cluster(t, { store: 'disk', minConsensus: 1, logBytesMax: 256 * 1024, logger })
   await trio.a.db.put('expiring', 'soon', { ttlMs: 3_600_000 })
-  await fill(trio.a, 16)
-  await eventually(() => trio.nodes.every(({ replicator }) => replicator.stats().logBytes < 4_000_000))
+  await fillBeyondLogs(trio.a, trio.nodes)
   return trio
 }
 
@@ -140,8 +147,7 @@ test('the command and the monitor show the bytes of an image', { timeout }, asyn
 
   board.unplug(c.port)
   await eventually(() => a.replicator.stats().live.length === 2)
-  await fill(a, 16)
-  await eventually(() => [a, b].every(({ replicator }) => replicator.stats().logBytes < 4_000_000))
+  await fillBeyondLogs(a, [a, b])
   const plug = (): TestNode => {
     board.plug(c.port)
     return c
@@ -216,8 +222,7 @@ test('where an image is not safe, the copy goes by entries', { timeout }, async 
   const keys = await c.db.keys().all()
   board.unplug(c.port)
   await eventually(() => a.replicator.stats().live.length === 2)
-  await fill(a, 16)
-  await eventually(() => [a, b].every(({ replicator }) => replicator.stats().logBytes < 4_000_000))
+  await fillBeyondLogs(a, [a, b])
   const phases = new Set<string>()
   c.replicator.on('sync', ({ phase }) => phases.add(phase))
   board.plug(c.port)
