@@ -128,6 +128,8 @@ for (const log of ['files', 'store'] as const) {
     t.deepEqual(load.failures.filter((failure) => !/LEVEL_(STORE_FAILED|TIMEOUT|IN_DOUBT)/.test(failure)).slice(0, 3), [], 'for a reason')
 
     await disk.relieve()
+    // A node that has not stopped yet may still do so, for a spare log file that it could not prepare.
+    await Promise.all(cluster.nodes.map((node) => node.call('reopen')))
     await Promise.all(cluster.nodes.map(comeBack))
     await cluster.ready()
     for (const node of cluster.nodes) load.add(node)
