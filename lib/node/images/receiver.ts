@@ -65,7 +65,7 @@ export class ImageReceiver {
   }
 
   async #receive (source: MemberId, applied: number): Promise<Outcome> {
-    const { host, database, send, warn } = this.#context
+    const { host, database, warn } = this.#context
     await this.#context.tidied()
     const offer = await this.#ask(source, { type: 'open', applied })
     if (offer?.type !== 'offer') return null
@@ -73,7 +73,7 @@ export class ImageReceiver {
     const staged = await StagedImage.create(database.location, database.Store, offer.layout)
     try {
       await this.#download(source, offer.id, offer.layout, staged)
-      send(source, { type: 'keep', applied })
+      await this.#check(source, applied, staged)
       const high = await staged.strip(applied)
       await this.#install(staged, high)
       host.standing.disk?.onImage()
@@ -106,6 +106,20 @@ export class ImageReceiver {
       }
     }
     await writing
+  }
+
+  /** The check reads all tables, which can take longer than a source keeps its log without a request. */
+  async #check (source: MemberId, applied: number, staged: StagedImage): Promise<void> {
+    const { host: { env }, send, signal } = this.#context
+    let keptAt = -Infinity
+    const keep = (): void => {
+      signal.throwIfAborted()
+      if (env.now() - keptAt < KEEP_MS) return
+      keptAt = env.now()
+      send(source, { type: 'keep', applied })
+    }
+    keep()
+    await staged.writeManifest(keep)
   }
 
   async #install (staged: StagedImage, high: number): Promise<void> {

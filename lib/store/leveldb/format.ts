@@ -36,9 +36,13 @@ export class Cursor {
     }
   }
 
-  bytes (length: number): Uint8Array {
+  skip (length: number): void {
     if (!(length <= this.#bytes.length - this.#at)) throw new Damage('a record ends too early')
     this.#at += length
+  }
+
+  bytes (length: number): Uint8Array {
+    this.skip(length)
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
 }

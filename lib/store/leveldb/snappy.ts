@@ -3,8 +3,10 @@ import { Cursor, Damage } from './format.ts'
 const LITERAL = 0
 const SHORT_COPY = 1
 const COPY = 2
+/** Up to this length, a loop is faster than making a view to copy from. */
+const SHORT_LITERAL_MAX = 32
 
-/** Decodes Snappy's raw format. LevelDB compresses a table's index with it, and the index lists the other blocks. */
+/** Decodes Snappy's raw format. LevelDB compresses a table's blocks with it. */
 export function uncompress (compressed: Uint8Array): Uint8Array {
   const input = new Cursor(compressed)
   const output = new Uint8Array(input.varint())
@@ -16,7 +18,8 @@ export function uncompress (compressed: Uint8Array): Uint8Array {
     if (kind === LITERAL) {
       const length = (high < 60 ? high : input.fixed(high - 59)) + 1
       if (at + length > output.length) throw malformed()
-      output.set(input.bytes(length), at)
+      if (length > SHORT_LITERAL_MAX) output.set(input.bytes(length), at)
+      else for (let i = 0; i < length; i++) output[at + i] = input.byte()
       at += length
       continue
     }

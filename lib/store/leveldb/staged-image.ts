@@ -6,9 +6,11 @@ import { Digest } from '../digest.ts'
 import type { ByteRange } from '../keys.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
 import { appliedKey, copyKey, decodeApplied, encodeCopy, goingStart, partKey, repairKey, soonRange } from '../layout.ts'
+import type { Pace } from '../store-guard.ts'
 import { syncDirectory, writeSynced } from '../system-files.ts'
 import { nameOf } from './checker.ts'
 import { highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests } from './image-files.ts'
+import { checkLayout } from './image-layout.ts'
 import { Manifest } from './manifest.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
 import { bytesOf, manifestOf } from './manifest-writer.ts'
@@ -69,11 +71,16 @@ export class StagedImage {
     }
   }
 
-  /** Deletes the source's own records, and returns the position of the data, which must not be before `applied`. */
-  async strip (applied: number): Promise<number> {
-    const { name, bytes } = manifestOf(this.#layout, 1)
+  /** Writes the MANIFEST. Throws a `Damage` instead if the tables contradict the layout that was offered. */
+  async writeManifest (pace: Pace): Promise<void> {
+    const sequence = await checkLayout(this.#layout, index => this.#at(nameOf(index + 1)), pace)
+    const { name, bytes } = manifestOf({ tables: this.#layout.tables, sequence }, 1)
     await fs.writeFile(this.#at(name), bytes)
     await fs.writeFile(this.#at('CURRENT'), `${name}\n`)
+  }
+
+  /** Deletes the source's own records, and returns the position of the data, which must not be before `applied`. */
+  async strip (applied: number): Promise<number> {
     const db = await this.#open()
     const [record, ...marks] = await db.getMany([appliedKey, copyKey, repairKey, partKey])
     if (marks.some(mark => mark !== undefined)) throw new Error('it is no complete state of the database')

@@ -25,6 +25,34 @@ interface Block {
  */
 export async function checkTable (file: FileHandle, size: number, pace: Pace): Promise<boolean> {
   const reader = new TableReader(file, size, pace)
+  const { metaIndex, index } = await readFooter(reader, size)
+  const filters = await reader.contents(metaIndex)
+  const data = await reader.contents(index)
+  if (data === null || filters === null) return false
+  for (const list of [data, filters]) {
+    for (const block of blocksIn(list)) await reader.check(block)
+  }
+  return true
+}
+
+/**
+ * The decompressed data blocks of a table, in the order of their keys. Each is valid until the next is read. The table
+ * must have passed `checkTable()`: the checksums of these blocks are not computed again.
+ */
+export async function * dataBlocks (file: FileHandle, size: number, pace: Pace): AsyncGenerator<Uint8Array, void> {
+  const reader = new TableReader(file, size, pace)
+  const known = (contents: Uint8Array | null): Uint8Array => {
+    if (contents === null) throw new Error('a table has an unknown compression')
+    return contents
+  }
+  const { index } = await readFooter(reader, size)
+  for (const block of blocksIn(known(await reader.contents(index)))) {
+    const isSmall = block.size < READ_BYTES
+    yield known(isSmall ? decompressed(await reader.read(block.offset, block.size + 1)) : await reader.contents(block))
+  }
+}
+
+async function readFooter (reader: TableReader, size: number): Promise<{ metaIndex: Block, index: Block }> {
   const footer = await reader.read(size - FOOTER_BYTES, FOOTER_BYTES)
   if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
   const cursor = new Cursor(footer)
@@ -34,13 +62,19 @@ export async function checkTable (file: FileHandle, size: number, pace: Pace): P
   if (endOf(metaIndex) !== index.offset || endOf(index) !== size - FOOTER_BYTES) {
     throw new Damage('its footer is damaged')
   }
-  const filters = await reader.contents(metaIndex)
-  const data = await reader.contents(index)
-  if (data === null || filters === null) return false
-  for (const list of [data, filters]) {
-    for (const block of blocksIn(list)) await reader.check(block)
-  }
-  return true
+  return { metaIndex, index }
+}
+
+/** `stored`: a block and its compression type. Null if that is unknown. */
+function decompressed (stored: Uint8Array): Uint8Array | null {
+  const [bytes, compression] = [stored.subarray(0, -1), stored.at(-1)]
+  return compression === UNCOMPRESSED ? bytes : compression === SNAPPY ? uncompress(bytes) : null
+}
+
+/** A block's entries are followed by an array of restart points and the array's length. */
+export function entriesOf (block: Uint8Array): Uint8Array {
+  const restarts = new Cursor(block.subarray(-4)).fixed(4)
+  return block.subarray(0, -4 * (restarts + 1))
 }
 
 function blockAt (cursor: Cursor): Block {
@@ -51,10 +85,9 @@ function endOf ({ offset, size }: Block): number {
   return offset + size + TRAILER_BYTES
 }
 
-/** The blocks that an index lists. Its entries are followed by an array of restart points and the array's length. */
+/** The blocks that an index lists. */
 function * blocksIn (index: Uint8Array): Generator<Block> {
-  const restarts = new Cursor(index.subarray(-4)).fixed(4)
-  const entries = new Cursor(index.subarray(0, -4 * (restarts + 1)))
+  const entries = new Cursor(entriesOf(index))
   while (!entries.isAtEnd) {
     entries.varint() // How much of the key is shared with the one before.
     const keyLength = entries.varint()
@@ -107,7 +140,6 @@ class TableReader {
   async contents (block: Block): Promise<Uint8Array | null> {
     const copy = new Uint8Array(block.size + 1)
     await this.check(block, copy)
-    const [stored, compression] = [copy.subarray(0, -1), copy[block.size]]
-    return compression === UNCOMPRESSED ? stored : compression === SNAPPY ? uncompress(stored) : null
+    return decompressed(copy)
   }
 }

@@ -14,6 +14,7 @@ import { monitor } from '../../../lib/add-ons/monitor/index.ts'
 import { unconfirmedKey } from '../../../lib/store/layout.ts'
 import { Manifest } from '../../../lib/store/leveldb/manifest.ts'
 import { manifestOf } from '../../../lib/store/leveldb/manifest-writer.ts'
+import { StagedImage } from '../../../lib/store/leveldb/staged-image.ts'
 import { serve } from '../../support/admin.ts'
 import { plant } from '../../support/hidden.ts'
 import { runCommand } from '../../support/run-command.ts'
@@ -52,11 +53,11 @@ async function filled (t: Test): Promise<TestCluster> {
 }
 
 /** Runs `hook` before each call of this function of `fs` that concerns an image. */
-function before (t: Test, name: 'rename' | 'link' | 'open', hook: (path: string) => unknown): () => void {
+function before (t: Test, name: 'rename' | 'link' | 'open', hook: (path: string, args: unknown[]) => unknown): () => void {
   const original = fs[name] as (...args: unknown[]) => Promise<never>
   const mocked = mock.method(fs, name, async (...args: unknown[]) => {
     const path = args.map(String).find(arg => arg.includes('quorum-level-images'))
-    if (path !== undefined) await hook(path)
+    if (path !== undefined) await hook(path, args)
     return await original(...args)
   })
   const restore = (): void => { mocked.mock.restore() }
@@ -239,9 +240,9 @@ test('a transfer resumes after a lost connection, and the source keeps its log f
   const installs = countInstalls(t)
   const opened: string[] = []
   const images = new Set<string>()
-  before(t, 'open', async path => {
+  before(t, 'open', async (path, [, flags]) => {
     if (path.endsWith('.link')) images.add(join(path, '..'))
-    if (!path.endsWith('.ldb') || opened.push(path) !== 2) return
+    if (flags !== 'a+' || opened.push(path) !== 2) return
     board.unplug(d.port)
     board.plug(d.port)
     // Many times what the log keeps otherwise. The flush of the store lets it be truncated.
@@ -283,6 +284,23 @@ test('a damaged table stops its source, and one that is damaged on its way is no
   t.equal(await errorCode(source.replicator.ready()), 'LEVEL_CORRUPTION', 'the source has failed')
   t.ok(await isEqual(e, nodes.find(node => node !== source)!), 'another member has given the data')
   await eventually(() => !hasLeftovers([...nodes, d, e]))
+})
+
+test('an offer that is damaged on its way is given up, and the copy goes by entries', { timeout }, async t => {
+  const { a, start } = await filled(t)
+  const installs = countInstalls(t)
+  const { create } = StagedImage
+  const created = mock.method(StagedImage, 'create', (...args: Parameters<typeof create>) => {
+    args[2].tables[0]!.bounds[0][0]! ^= 0x40
+    return create(...args)
+  })
+  defer(t, () => { created.mock.restore() })
+  const warnings: string[] = []
+  const d = start('d', { ...observer, logger: { ...logger, warn: (...args: unknown[]) => warnings.push(JSON.stringify(args)) } })
+  t.deepEqual([await isEqual(d, a), created.mock.callCount(), installs.count], [true, 1, 0])
+  t.match(warnings.join(), /given up an image.* offer/, 'with a warning')
+  t.notOk((await d.db.getMany(await a.db.keys().all())).includes(undefined as never), 'get() finds every key')
+  t.notOk(hasLeftovers([d]))
 })
 
 test('a MANIFEST of several blocks is read as it was written, also by LevelDB', { timeout }, async t => {
