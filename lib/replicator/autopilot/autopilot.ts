@@ -93,7 +93,7 @@ export class Autopilot implements Restarter {
   constructor (settings: Settings, host: AutopilotHost) {
     const options = this.#options = settings.autopilot
     this.#host = host
-    this.#volume = host.internals.volume ?? volumeOf(host.db)
+    this.#volume = host.internals.volume ?? volumeOf(host.db, options !== null)
     this.#guard = new StoreGuard(host.db, () => host.interception().isDetached)
     this.#waiting = new HeldCalls(host.env, settings)
     const state = (): AutopilotState | null => this.#state
@@ -132,7 +132,10 @@ export class Autopilot implements Restarter {
     return { members: this.#options.members, deadAfterMs: this.#options.deadAfterMs, actions: { ...this.#actions } }
   }
 
-  uninstall (): void { this.#guard.uninstall() }
+  uninstall (): void {
+    this.#guard.uninstall()
+    this.#volume.uninstall?.()
+  }
 
   closeResources (): Promise<void> { return this.#guard.closeResources() }
 
@@ -414,8 +417,8 @@ export class Autopilot implements Restarter {
 
   async #detach (): Promise<void> {
     const interception = this.#host.interception()
-    if (!interception.isDetached) await this.#outlastShortage(async () => { await this.#volume.assertClosable?.() })
-    await interception.detach(() => this.#guard.closeResources())
+    const close = (): Promise<void> => interception.detach(() => this.#guard.closeResources())
+    if (!interception.isDetached) await this.#outlastShortage(() => this.#volume.closeStore?.(close) ?? close())
     await this.#host.directorySettled()
   }
 
@@ -483,14 +486,14 @@ function locationOf (db: AnyLevel): string | null {
   return isLevelDb && typeof location === 'string' ? location : null
 }
 
-function volumeOf (db: AnyLevel): Volume {
+function volumeOf (db: AnyLevel, closesShared: boolean): Volume {
   const level = privateApi(db)
   if (level.parent == null && !db.supports.permanence) {
     const clear = level._clear.bind(level)
     return new MemoryVolume(() => clear({ reverse: false, limit: -1, keyEncoding: 'view' } as never))
   }
   const location = locationOf(db)
-  if (location !== null) return new DirectoryVolume(db, location)
+  if (location !== null) return new DirectoryVolume(db, location, closesShared)
   throw new ReplicatorError(
     codes.notSupported,
     "The option 'autopilot' needs a whole database, in a directory (classic-level) or in memory: " +

@@ -10,6 +10,7 @@ import { GUARD_FILES } from '../../store/leveldb/guard.ts'
 import { restoreInfoLog } from '../../store/leveldb/lock.ts'
 import { parseName } from '../../store/segment.ts'
 import { makeDirectory, syncDirectory, unless, untilFree, writeSynced } from '../../store/system-files.ts'
+import { CacheOwner } from './cache-owner.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** The files of LevelDB, but for its lock. Whatever else is in the directory belongs to the user. */
@@ -31,15 +32,20 @@ export class DirectoryVolume implements Volume {
   readonly #given: string
   readonly #own: string
   readonly #Store: StoreClass
+  readonly #cacheOwner: CacheOwner | null
   /** An empty database. LevelDB's is the only lock that Node.js can have the system release when a process dies. */
   #lock: AnyLevel | null = null
 
-  constructor (db: AnyLevel, location: string) {
+  /** `closesShared`: also a database with `multithreading` is to be closed for a set-aside. */
+  constructor (db: AnyLevel, location: string, closesShared = false) {
     this.#location = path.resolve(location)
     this.#given = location
     this.#own = path.join(this.#location, 'autopilot')
     this.#Store = storeClassOf(db)
+    this.#cacheOwner = closesShared ? new CacheOwner(db, this.#Store, location) : null
   }
+
+  uninstall (): void { this.#cacheOwner?.uninstall() }
 
   async isInUse (): Promise<boolean> {
     return await unless(['ENOENT', 'ENOTDIR'], fs.promises.stat(path.join(this.#own, 'lock'))) !== undefined
@@ -88,10 +94,14 @@ export class DirectoryVolume implements Volume {
 
   /**
    * classic-level does not tell how many share a database, and the close of one frees a cache that the others use. So
-   * a database that is open with `multithreading` is never closed for a set-aside.
+   * a shared database is closed only if a `CacheOwner` has that cache. A probe then tells whether others remain.
    */
-  async assertClosable (): Promise<void> {
-    if (await this.#probe() === 'shared') throw sharedError()
+  async closeStore (close: () => Promise<void>): Promise<void> {
+    const owner = this.#cacheOwner?.isOpen === true ? this.#cacheOwner : null
+    if (owner === null && await this.#probe() === 'shared') throw sharedError()
+    await owner?.abandon()
+    await close()
+    if (owner !== null && await this.#probe() === 'shared') throw sharedError()
   }
 
   /** Can be repeated after a crash at any point: the partial directory is there until all files are in it. */
@@ -224,7 +234,8 @@ async function dropOlder (older: string, newer: string, isOurs: (name: string) =
 function sharedError (): ReplicatorError {
   return new ReplicatorError(
     codes.notSupported,
-    'The database is open with the option multithreading, so its files cannot be moved: start once without it'
+    'The database is open with the option multithreading, so its files cannot be moved: ' +
+      'start again while no other thread has it open, or once without that option'
   )
 }
 

@@ -34,8 +34,10 @@ export interface Volume {
   writeState (state: AutopilotState | null): Promise<void>
   /** The kind of a `setAside()` that has begun and not ended; null if there is none. */
   interrupted (): Promise<AsideKind | null>
-  /** While the store is open: rejects if others may share it, so that closing it is not safe. */
-  assertClosable? (): Promise<void>
+  /** Calls `close`, which closes the store, unless that may harm other threads. Rejects if they may have it open. */
+  closeStore? (close: () => Promise<void>): Promise<void>
+  /** Restores the methods of the database. */
+  uninstall? (): void
   /**
    * While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. Awaits
    * `onBegun` at a time when a crash would leave it `interrupted()`.

@@ -1,9 +1,11 @@
 /** Autopilot on real stores: what the simulator does not have. */
+import { once } from 'node:events'
 import fs, { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
@@ -231,6 +233,68 @@ test('the files of a shared LevelDB stay until nobody has it open', { timeout },
   }
   await reader.close()
   t.equal(await start('a').db.get('key'), 'value')
+})
+
+/** A thread that runs each command on its own instance of a shared LevelDB. */
+function threadWith (t: Test, directory: string): (command: 'open' | 'scan' | 'close') => Promise<unknown> {
+  const worker = new Worker(`
+    const { parentPort, workerData } = require('node:worker_threads')
+    const { ClassicLevel } = require('classic-level')
+    let db
+    const commands = {
+      open: () => (db = new ClassicLevel(workerData, { multithreading: true })).open(),
+      scan: async () => (await db.keys({ gte: 'key', lt: 'kez', fillCache: true }).all()).length,
+      close: () => db.close()
+    }
+    parentPort.on('message', async command => parentPort.postMessage(await commands[command]()))
+  `, { eval: true, workerData: directory, execArgv: [] })
+  defer(t, () => worker.terminate())
+  return async command => {
+    worker.postMessage(command)
+    return (await once(worker, 'message'))[0]
+  }
+}
+
+test('with multithreading, data are set aside once the other threads have closed them', { timeout }, async t => {
+  const { directory, start } = await withClosedNode(t)
+  const a = start('a', {}, { multithreading: true })
+  await a.replicator.ready()
+  const thread = threadWith(t, directory)
+  await thread('open')
+  await thread('close')
+  failAsDamaged(a)
+  await a.replicator.ready()
+  t.equal(await a.db.get('key'), 'value')
+  t.ok(existsSync(join(directory, 'autopilot/damaged/CURRENT')))
+  await thread('open')
+  t.equal(await thread('scan'), 1, 'the new store is shared')
+  await thread('close')
+
+  await a.replicator.release()
+  await a.db.close()
+  const alone = new ClassicLevel(directory)
+  await alone.open()
+  await alone.close()
+  t.pass('the close has released the lock')
+})
+
+test('a thread that has opened the database after the node keeps its files and its cache', { timeout }, async t => {
+  const { directory, start } = await withClosedNode(t)
+  const a = start('a', {}, { multithreading: true })
+  a.replicator.on('error', () => {})
+  await a.db.batch(Array.from({ length: 999 }, (_, i) => ({ type: 'put', key: `key${i}`, value: 'x'.repeat(1000) })))
+  await (a.db as unknown as ClassicLevel).compactRange('key', 'kez')
+  const thread = threadWith(t, directory)
+  await thread('open')
+  t.equal(await thread('scan'), 1000)
+  failAsDamaged(a)
+  await eventually(() => a.replicator.status === 'failed')
+  t.match(a.replicator.stats().waitingFor, /multithreading, so its files cannot be moved/)
+  await a.db.close()
+  t.equal(await thread('scan'), 1000)
+  t.notOk(existsSync(join(directory, 'autopilot/damaged.partial')) || existsSync(join(directory, 'autopilot/damaged')))
+  await thread('close')
+  t.equal(await start('a', {}, { multithreading: true }).db.get('key'), 'value', 'a later start sets them aside')
 })
 
 test('a database in memory is emptied', { timeout }, async t => {
