@@ -400,6 +400,8 @@ export class Node {
   /** Writes of this turn, which the core has not got yet. */
   get gathered (): number { return this.#steps.gathered }
 
+  get links (): Pick<Links, 'extend' | 'extensions'> { return this.#links }
+
   get traffic (): Links['traffic'] { return this.#links.traffic }
 
   get disk (): DiskPace { return this.#tracer.disk(this.#env.now()) }

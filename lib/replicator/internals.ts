@@ -26,7 +26,8 @@ export interface ServedNetwork extends Network {
 /** What a simulator replaces. */
 export interface Internals extends SystemInternals {
   readonly env: Environment
-  readonly network: (settings: Settings, env: Environment) => ServedNetwork
+  /** `onlyDials`: a second network beside the node's own, which keeps the inbound connections. */
+  readonly network: (settings: Settings, env: Environment, onlyDials?: boolean) => ServedNetwork
   /** Default: that of the system. */
   readonly resolver?: Resolver
   /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */

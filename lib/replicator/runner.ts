@@ -28,6 +28,7 @@ import type { Settings } from '../config/options.ts'
 import type { Directory } from '../store/files.ts'
 import { fileLog } from '../store/open-log.ts'
 import { purge } from '../store/survey.ts'
+import { systemInternals } from './system-internals.ts'
 import { Trace } from '../node/trace.ts'
 import { Trust } from '../node/trust.ts'
 import { sameAddress } from '../wire/identity.ts'
@@ -299,6 +300,7 @@ export class Runner {
         const node = new Node(
           store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#makeImages
         )
+        node.links.extend(host => systemInternals.links?.({ ...host, settings: this.#settings }, this.#internals))
         for (const address of this.#addedPeers) node.addPeer(address)
         this.trust.handOver(node)
         return node

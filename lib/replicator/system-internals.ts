@@ -1,7 +1,11 @@
 // In a browser, `lib/browser/system-internals.ts` takes the place of this file.
 import type { AnyLevel } from '../base/any-level.ts'
+import type { Environment } from '../base/env.ts'
 import type { Settings } from '../config/options.ts'
 import type { Interception } from '../database/intercept.ts'
+import type { ExtensionHost, LinkExtensions } from '../net/links/extensions.ts'
+import { KnownObservers } from '../net/links/known-observers.ts'
+import type { Network } from '../net/network.ts'
 import type { ImageHost, Images } from '../node/image-host.ts'
 import { ImageTransfers } from '../node/images/transfers.ts'
 import type { Directory } from '../store/files.ts'
@@ -10,6 +14,7 @@ import { LevelDbImageStore } from './image-store.ts'
 import type { Restarter } from './life/restarter.ts'
 import type { RestarterHost } from './life/shortage-restarter.ts'
 import { ShortageRestarter } from './life/shortage-restarter.ts'
+import { MoveCheck } from './move-check.ts'
 import { HeapBudget } from './transactions/heap-budget.ts'
 
 /** The `Internals` that need an operating system, or V8. */
@@ -26,6 +31,18 @@ export interface SystemInternals {
   readonly restarter?: (host: RestarterHost) => Restarter
   /** One for each run of a transaction. Default: the heap is not watched. */
   readonly heapBudget?: () => HeapBudget
+  /** One for each node, also in a simulator. In a browser, a node always dials its stored addresses. */
+  readonly links?: typeof linkExtensions
+}
+
+function linkExtensions (
+  host: ExtensionHost,
+  internals: { readonly network: (settings: Settings, env: Environment, onlyDials: true) => Network }
+): LinkExtensions {
+  return {
+    addresses: new MoveCheck(host, () => internals.network(host.settings, host.env, true)),
+    observers: new KnownObservers(host.events)
+  }
 }
 
 export const systemInternals: SystemInternals = {
@@ -35,5 +52,6 @@ export const systemInternals: SystemInternals = {
     return database === null ? undefined : host => new ImageTransfers(host, database, settings, warn)
   },
   restarter: host => new ShortageRestarter(host),
-  heapBudget: () => new HeapBudget()
+  heapBudget: () => new HeapBudget(),
+  links: linkExtensions
 }

@@ -51,3 +51,25 @@ for (const { name } of releases) {
 test('a member goes on although one of 0.4.0 has accepted its clone', { timeout }, async t => {
   await run(t, [currentPackage, await releasedPackage('0.4.0'), currentPackage])
 })
+
+test('a member that has moved finds members of 0.1.0 and 0.4.0 at its stored addresses', { timeout }, async t => {
+  const [directory, board] = [await tempDirectory(t), new Switchboard()]
+  const start = (port: number, folder: string, peers: number[], { Replicator }: Package): Member => {
+    const [db, address] = [new ClassicLevel(join(directory, folder)), addressOf(port)]
+    const options = { ...address, peers: peers.map(addressOf), minConsensus: 1, transport: board.transport(port) }
+    const replicator = Replicator(db, options).on('error', () => { /* Nobody is at the new addresses. */ })
+    defer(t, () => db.close())
+    const member = { db, replicator, address } as unknown as Member
+    board.add(member)
+    return member
+  }
+  const a = start(1, 'a', [2, 3], await releasedPackage('0.1.0'))
+  start(2, 'b', [1, 3], await releasedPackage('0.4.0'))
+  const c = start(3, 'c', [1, 2], currentPackage)
+  await c.db.put('before', '1')
+  await c.db.close()
+  const moved = start(6, 'c', [4, 5], currentPackage)
+  await moved.replicator.ready()
+  await moved.db.put('after', '2')
+  t.deepEqual([await moved.db.get('before'), await a.db.get('after')], ['1', '2'])
+})

@@ -118,6 +118,89 @@ test('clones that list only one another leave the originals alone, also one that
   t.deepEqual(await fleet.lost(), [])
 })
 
+test('a member that has moved, and lists only new addresses, finds its cluster', { timeout }, async t => {
+  for (const restartAfterMs of [null, 1000, 5000]) {
+    const [cluster, a, , c, moved] = await withImage(5)
+    c.kill()
+    moved.restore(c.image())
+    moved.peers = ['new1', 'new2']
+    moved.start()
+    if (restartAfterMs !== null) {
+      await cluster.run(() => false, restartAfterMs)
+      moved.kill()
+      moved.start()
+    }
+    t.ok(await cluster.run(() => isReady(moved), 12_000), `with a restart after ${restartAfterMs} ms`)
+    t.equal(await cluster.until(moved.db.get('after the image')), 'paid')
+    await cluster.run(() => false, 1000)
+    t.deepEqual(a.replicator.stats().peers.map(({ live }) => live), [true, true], 'the probe has left')
+  }
+})
+
+test('two of five that move together find the others, also after they have met and restarted', { timeout }, async t => {
+  const cluster = new SimCluster({ seed: 6, names: [...'abcde'], replicator: { minConsensus: 2 } }).start()
+  await cluster.run(() => cluster.ready)
+  await cluster.run(() => false, 500)
+  const moved = cluster.machines.slice(0, 2).map((old, i) => {
+    old.kill()
+    const machine = cluster.addMachine(`new${i}`, [`new${1 - i}`])
+    machine.restore(old.image())
+    return machine
+  })
+  for (const machine of moved) machine.start()
+  await cluster.run(() => false, 2000)
+  for (const machine of moved) {
+    machine.kill()
+    machine.start()
+  }
+  t.ok(await cluster.run(() => moved.every(isReady), 15_000))
+})
+
+test('a lone copy that has found its original running never takes its place', { timeout }, async t => {
+  const [cluster, a, , c, copy] = await withImage(7)
+  copy.peers = ['new1', 'new2']
+  copy.start()
+  await cluster.run(() => false, 5000)
+  c.kill()
+  await cluster.run(() => false, 15_000)
+  copy.kill()
+  copy.start()
+  await cluster.run(() => false, 15_000)
+  t.deepEqual([copy.replicator.status, a.replicator.stats().live.length], ['notready', 2])
+  c.start()
+  t.ok(await cluster.run(() => isReady(c), 10_000))
+})
+
+test('a lone copy stays out while a member has a session with its original, or that restarts', { timeout }, async t => {
+  const [cluster, a, b, c, copy] = await withImage(8)
+  copy.peers = ['new1', 'new2']
+  for (const other of [a, copy]) cluster.cut(other, c)
+  copy.start()
+  await cluster.run(() => false, 20_000)
+  c.kill()
+  await cluster.run(() => false, 4000)
+  t.notOk([a, b].some(({ replicator }) => replicator.trace().some(event => event.event === 'up' && event.start === 2)))
+  cluster.heal()
+  c.start()
+  await cluster.run(() => false, 20_000)
+  t.deepEqual([copy.replicator.status, failureOf(copy), isReady(c)], ['notready', undefined, true])
+})
+
+test('copies that have a majority stay apart, however long an original is down', { timeout }, async t => {
+  const [fleet, , , c] = await Fleet.founded(9)
+  await fleet.wait(1000)
+  const clones = testCopyOf(fleet).reverse()
+  c.kill()
+  for (const clone of clones) {
+    clone.start()
+    await fleet.wait(5000)
+  }
+  await fleet.wait(20_000)
+  const hosts = clones.flatMap(({ replicator }) => replicator.stats().peers.map(({ address }) => address?.host))
+  t.deepEqual(new Set(hosts), new Set(clones.map(({ name }) => name)))
+  t.ok(clones.every(isReady))
+})
+
 test('clones that the originals dial do not stop them', { timeout }, async t => {
   const [fleet] = await Fleet.founded(4)
   await fleet.wait(1000)

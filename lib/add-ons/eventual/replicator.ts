@@ -39,7 +39,8 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
     super(db, node, {
       ...internals,
       // Only the settings of the node say that, not those of an exchange.
-      network: (settings, env) => settings.consistency === 'eventual' ? noNetwork : internals.network(settings, env),
+      network: (settings, ...rest) =>
+        settings.consistency === 'eventual' ? noNetwork : internals.network(settings, ...rest),
       directory: (...args) => internals.directory?.(...args) ?? tabLockOf(db, internals.env)
     })
     this.#kernel = requireKernel(this)

@@ -1,5 +1,6 @@
 /** The other monitors: which addresses are asked, and what it means if one does not answer. */
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
+import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { askFor, describeWrong, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
@@ -97,15 +98,23 @@ export function knowsAllMembers ({ status, members, autopilot }: ReplicatorStats
   return status === 'ready' && members.length >= (autopilot?.members ?? 1)
 }
 
-/** Silence is a warning, unless there is evidence that the address is not a member's. */
-export function remarksOnAnswers (answers: readonly Answer[], stats: ReplicatorStats): Remark[] {
+/** Whether an observer that has once connected to this node is gone. It may be at any silent address. */
+export function lacksObserver (replicator: object, { peers }: ReplicatorStats): boolean {
+  const names = peers.filter(({ observer }) => observer).map(({ name }) => name)
+  return kernelOf(replicator)?.knownObservers?.hasOtherThan(names) === true
+}
+
+/** Silence is a warning, unless there is evidence that the address is neither a member's nor an observer's. */
+export function remarksOnAnswers (
+  answers: readonly Answer[], stats: ReplicatorStats, isObserverGone = false
+): Remark[] {
   const answered = new Set(answers.flatMap(answer => 'self' in answer ? answer.self.id : []))
   const unchecked = stats.peers.filter(({ id }) => stats.members.includes(id) && !answered.has(id))
   const isVacant = (answer: Answer): boolean => {
     if ('self' in answer || answer.isSilent !== true || !knowsAllMembers(stats)) return false
     const { last } = answer
     // An observer never leaves, so one that is gone cannot be told from one that is down.
-    if (last?.observer === true) return false
+    if (last?.observer ?? isObserverGone) return false
     return unchecked.every(member => last !== undefined && !maySucceed(member, last))
   }
   const vacant = answers.filter(isVacant).map(({ url }) => url)

@@ -13,7 +13,7 @@ import type { History, Moment } from './history.ts'
 import type { ObserverLag } from './observers.ts'
 import { lagsOf } from './observers.ts'
 import type { Answer } from './others.ts'
-import { remarksOnAnswers } from './others.ts'
+import { lacksObserver, remarksOnAnswers } from './others.ts'
 import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
@@ -144,7 +144,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
     ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),
-    ...remarksOnAnswers(answers, stats)
+    ...remarksOnAnswers(answers, stats, lacksObserver(replicator, stats))
   ]
   return {
     at,

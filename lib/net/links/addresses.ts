@@ -9,9 +9,9 @@ import { sameAddress } from '../../wire/identity.ts'
 import type { Place, Situation } from './dial-set.ts'
 import { ADDRESSES_MAX, distinct, keyOf, matters, toDial, toRemember } from './dial-set.ts'
 import { Discovery } from './discovery.ts'
+import type { AddressPolicy } from './extensions.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
-import { isElsewhere, placementOf } from './placement.ts'
 
 /** What dialling an address has shown. */
 interface Result {
@@ -51,9 +51,7 @@ export class Addresses {
   #dialled: readonly Address[] | null = null
   /** What is stored, as text. */
   #stored = ''
-  readonly #names: Settings['discovery']
-  /** The placement of this run, as long as it is still to be stored. */
-  #placement: string | null = null
+  #policy: AddressPolicy | undefined
 
   /** `links`: those that there are. */
   constructor (
@@ -70,7 +68,6 @@ export class Addresses {
     this.#owner = owner
     this.#links = links
     this.#events = events
-    this.#names = discovery
     this.#isObserver = role === 'observer'
     this.#requiresDns = autopilot != null && discovery.length > 0
     // No node need dial an observer.
@@ -86,16 +83,16 @@ export class Addresses {
   }
 
   /** The network dials from now on. `stored`: the addresses of an earlier run; `before`: its placement, if known. */
-  start (stored: readonly Address[], before?: string): void {
-    const placement = placementOf(this.#own, this.#configured, this.#names)
-    if (placement !== before && !this.#isObserver) this.#placement = placement
-    // The stored addresses would lead a copy of a cluster to the originals.
-    const mayBeClone =
-      before !== undefined && isElsewhere(placement, before) && !stored.some(address => this.isConfigured(address))
+  start (stored: readonly Address[], before?: string, policy?: AddressPolicy): void {
+    const dialStored = (): void => {
+      this.#rememberUnconfirmed(stored)
+      this.update()
+    }
+    this.#policy = policy
     this.#stored = textOf(stored)
-    this.#remembered = without(mayBeClone ? [] : stored, [this.#own]).map(address => ({ address, id: null }))
     this.#dialled = []
-    this.update()
+    if (policy?.start(stored, this.#configured, before, dialStored) === false) this.update()
+    else dialStored()
     this.#tellPeers()
     this.#discovery.start()
   }
@@ -104,6 +101,7 @@ export class Addresses {
   stop (): void {
     this.#dialled = null
     this.#discovery.stop()
+    this.#policy?.stop()
   }
 
   /** Where others can dial this node; null if that is not known, or not needed. */
@@ -179,10 +177,7 @@ export class Addresses {
 
   /** A connection has ended. If it was the last, what its peer advertised may be the only way to the others. */
   onDisconnected ({ advertised }: Link): void {
-    if (this.#links.size === 0) {
-      const others = without(advertised, [this.#own, ...this.#remembered.map(({ address }) => address)])
-      this.#remembered = [...this.#remembered, ...others.map(address => ({ address, id: null }))]
-    }
+    if (this.#links.size === 0) this.#rememberUnconfirmed(advertised)
     this.update()
   }
 
@@ -265,12 +260,7 @@ export class Addresses {
 
   /** Stores for the next run where the others are. A node without connections keeps what it had. */
   #store (): void {
-    if (this.#links.size === 0) return
-    if (this.#placement !== null) {
-      // As a sighting of this node itself, which every release can read and none uses.
-      this.#events.onSighting(this.#owner.id, { start: this.#owner.start, nonce: this.#placement, order: 0 })
-      this.#placement = null
-    }
+    if (this.#links.size === 0 || this.#policy?.beforeStore() === false) return
     const places = toRemember(this.#remembered, this.#situation)
     const addresses = dialable([...this.#claims.values(), ...places.map(({ address }) => address)])
     const text = textOf(addresses)
@@ -288,6 +278,11 @@ export class Addresses {
     if (link.address !== null) return
     link.address = bestOf([session.address, peer.address, ...this.#answeredAt(peer.id)])
     if (link.address !== null) this.#events.onConnect(link.address)
+  }
+
+  #rememberUnconfirmed (addresses: readonly Address[]): void {
+    const others = without(addresses, [this.#own, ...this.#remembered.map(({ address }) => address)])
+    this.#remembered = [...this.#remembered, ...others.map(address => ({ address, id: null }))]
   }
 
   #remember (address: Address, id: MemberId): void {

@@ -17,6 +17,7 @@ import type { ScrubMessage } from '../../wire/scrub-messages.ts'
 import { isScrubMessage } from '../../wire/scrub-messages.ts'
 import { Addresses } from './addresses.ts'
 import { Admission } from './admission.ts'
+import type { ExtensionHost, LinkExtensions } from './extensions.ts'
 import type { Received } from './inbox.ts'
 import type { Traffic } from './link.ts'
 import { Link } from './link.ts'
@@ -42,6 +43,8 @@ const SILENCE_MS = 600
 export class Links implements NetworkHandler {
   /** Whether new sessions are told that this node gives images. */
   givesImages = false
+  /** Set by `extend()`. */
+  extensions: LinkExtensions | undefined
   readonly #network: Network
   readonly #env: Environment
   readonly #trace: LinkTrace | null
@@ -74,11 +77,18 @@ export class Links implements NetworkHandler {
     this.#level = settings.level
   }
 
+  /** Before start(). */
+  extend (make: (host: Omit<ExtensionHost, 'settings'>) => LinkExtensions | undefined): void {
+    this.extensions = make({ env: this.#env, owner: this.#owner, links: this.#links, events: this.#events })
+  }
+
   start ({ sightings, addresses }: LinkMemory): void {
     const { id } = this.#owner
-    this.#admission.remember(new Map([...sightings].filter(([peer]) => peer !== id)))
+    const ofPeers = new Map([...sightings].filter(([peer]) => peer !== id))
+    this.extensions?.observers.load(ofPeers)
+    this.#admission.remember(ofPeers)
     this.#network.start(this)
-    this.#addresses.start(addresses, sightings.get(id)?.nonce)
+    this.#addresses.start(addresses, sightings.get(id)?.nonce, this.extensions?.addresses)
   }
 
   /** Stops looking for peers. The network has to be closed, too. */
@@ -220,6 +230,7 @@ export class Links implements NetworkHandler {
     this.#links.set(peer.id, link)
     if (this.givesImages && version >= IMAGE_VERSION) link.outbox.push(imageNotice)
     this.#admission.onSession(link)
+    this.extensions?.observers.onSession(peer)
     this.#trace?.record('up', {
       peer: peer.id,
       name: peer.name,

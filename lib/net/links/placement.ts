@@ -19,6 +19,6 @@ export function isElsewhere (now: string, before: string): boolean {
   return peers !== none && !before.endsWith(peers) && (address === none || !before.startsWith(address))
 }
 
-function checksumOf (text: string): string {
+export function checksumOf (text: string): string {
   return crc32c(new TextEncoder().encode(text)).toString(16).padStart(DIGITS, '0')
 }

@@ -25,12 +25,14 @@ export interface ProbeOptions {
  * sends no STATUS: so it takes no part, and nodes that list its address found no cluster meanwhile.
  */
 export class Probe {
+  readonly id: MemberId
   readonly statuses = new Map<MemberId, StatusMessage>()
   readonly expulsions = new Map<MemberId, readonly Expulsion[]>()
   readonly #links: Links
 
   constructor ({ network, settings, env, resolver, cluster, peers }: ProbeOptions) {
     const [id, nonce] = [toHex(env.randomBytes(16)), toHex(env.randomBytes(nonceBytes))]
+    this.id = id
     const isObserver = settings.role === 'observer'
     const owner =
       { id, start: 1, history: [nonce], name: settings.name, cluster, knownView: null, isObserver, floor: 1 }

@@ -17,6 +17,7 @@ import { HIDDEN_END } from '../../store/keys.ts'
 import { goingEnd, goingStart } from '../../store/layout.ts'
 import { RawSnapshot } from './raw-snapshot.ts'
 import type { Lifecycle } from '../life/lifecycle.ts'
+import type { ObserverRecords } from '../../net/links/extensions.ts'
 import type { Reporter } from '../reporter.ts'
 import type { Runner } from '../runner.ts'
 import type { ReplicatorStatus } from '../stats.ts'
@@ -61,6 +62,7 @@ export class Kernel {
   get isClosed (): boolean { return this.#lifecycle.phase === 'closed' }
   get waitingFor (): string { return this.#runner.waitingFor }
   get cluster (): string { return this.#runner.node.standing.cluster }
+  get knownObservers (): ObserverRecords | undefined { return this.#runner.node.links.extensions?.observers }
 
   /** How many members hold data; 1 while that is not known. */
   get members (): number {

@@ -11,6 +11,7 @@ import { SimDisk } from './disk.ts'
 import type { SimDns } from './dns.ts'
 import type { NetworkBehaviour } from './fabric.ts'
 import { Fabric } from './fabric.ts'
+import { SimNetwork } from './network.ts'
 import type { DiskBehaviour } from './disk-calls.ts'
 import { goodDisk } from './disk-calls.ts'
 import { SimLevel } from './level.ts'
@@ -143,7 +144,9 @@ export class SimMachine {
         directory: () => ({ ...ownDirectory, files: async () => db.files }),
         volume: new SimVolume(this.disk, process),
         feedBytes: FEED_BYTES,
-        network: settings => fabric.plug(process, settings.failAfter, settings.failureTimeoutMs, address),
+        network: ({ failAfter, failureTimeoutMs }, _env, onlyDials) => onlyDials === true
+          ? new SimNetwork(fabric, process, failAfter, failureTimeoutMs)
+          : fabric.plug(process, failAfter, failureTimeoutMs, address),
         resolver: fabric.dns.resolverOf(process)
       }
     )

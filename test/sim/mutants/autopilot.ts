@@ -17,9 +17,30 @@ const bugs: ReadonlyArray<Omit<Mutant, 'slow'>> = [
   },
   {
     name: 'a clone of a cluster dials the originals',
-    file: 'lib/net/links/addresses.ts',
-    find: 'mayBeClone ? [] : stored',
-    replace: 'stored',
+    file: 'lib/replicator/move-check.ts',
+    find: 'return !mayBeClone',
+    replace: 'return true',
+    test: 'test/sim/clones.test.ts'
+  },
+  {
+    name: 'a copy passes for moved while its original is connected',
+    file: 'lib/replicator/move-check.ts',
+    find: ' && !connected.some(id => here.includes(id))',
+    replace: '',
+    test: 'test/sim/clones.test.ts'
+  },
+  {
+    name: 'a copy forgets that it has met its original',
+    file: 'lib/replicator/move-check.ts',
+    find: 'probe.statuses.has(owner.id) && !links.has(probe.id)',
+    replace: 'false',
+    test: 'test/sim/clones.test.ts'
+  },
+  {
+    name: 'nodes that move together forget the old addresses',
+    file: 'lib/replicator/move-check.ts',
+    find: 'if (this.#timer !== null && this.#needsOthers) return false',
+    replace: '',
     test: 'test/sim/clones.test.ts'
   },
   {

@@ -1,5 +1,6 @@
 /** The monitor while members are replaced, and while others than members write. */
 import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
 import type { RequestListener, Server } from 'node:http'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -68,6 +69,37 @@ test('after blue/green the page is green, and a member that is down still shows'
   const silent = await statusAt(urlOf(4))
   t.equal(silent.health, 'fair', 'the monitor of a live member is down')
   t.ok(texts(silent.remarks).includes(`No answer from the monitor at ${urlOf(6)}`))
+})
+
+test('a dead observer is a warning on a monitor that has never asked it, also after a restart', { timeout }, async t => {
+  const nodes = await cluster(t, { store: 'disk' })
+  const { urlOf, listen } = await loopback(t)
+  const others = [2, 3, 4].map(urlOf)
+  for (const { port, replicator } of [nodes.b, nodes.c]) await listen(port, monitor(replicator))
+  let [a, show] = [nodes.a, monitor(nodes.a.replicator, { others })]
+  await listen(1, (request, response) => { show(request, response) })
+  const remarksWith = async (observers: number): Promise<string> => {
+    await eventually(() => a.replicator.status === 'ready' && a.replicator.stats().live.length === 3 &&
+      a.replicator.stats().peers.filter(({ observer }) => observer).length === observers)
+    return texts((await statusAt(urlOf(1))).remarks)
+  }
+  const observe = (name: string): TestNode => nodes.start(name, { role: 'observer', minConsensus: undefined })
+
+  const backup = observe('backup')
+  t.match(await remarksWith(1), /^No member is at /m, 'no observer is missing')
+  await backup.db.close()
+  t.match(await remarksWith(0), /^No answer from the monitor at /m)
+
+  await a.db.close()
+  a = nodes.start('a')
+  show = monitor(a.replicator, { others })
+  t.match(await remarksWith(0), /^No answer from the monitor at /m, 'after a restart')
+  observe('web')
+  t.match(await remarksWith(1), /^No answer from the monitor at /m, 'another observer does not stand in')
+  await rm(backup.directory as string, { recursive: true })
+  observe('backup')
+  t.match(await remarksWith(2), /^No member is at /m, 'it is back, with a new id')
+  t.equal(remarksOnAnswers([{ url: 'x', error: '', isSilent: true, last: peer('old') }] as Answer[], statsWith(), true)[0]?.health, 'good', 'a former member is told apart')
 })
 
 const peer = (id: string, more = {}): object => ({ id, name: id, connected: true, address: { host: id, port: 1 }, observer: false, ...more })

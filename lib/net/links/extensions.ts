@@ -1,0 +1,42 @@
+import type { Environment } from '../../base/env.ts'
+import type { Settings } from '../../config/options.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import type { Sighting } from '../../store/layout.ts'
+import type { Address, Identity } from '../network.ts'
+import type { Link } from './link.ts'
+import type { LinkEvents, LinkOwner } from './owner.ts'
+
+/** The parts of a node's links that only servers have, and that page bundles leave out. */
+export interface LinkExtensions {
+  /** Default: the stored addresses are dialled. */
+  readonly addresses: AddressPolicy
+  readonly observers: ObserverRecords
+}
+
+export interface ExtensionHost {
+  readonly settings: Settings
+  readonly env: Environment
+  readonly owner: LinkOwner
+  readonly links: ReadonlyMap<MemberId, Link>
+  readonly events: LinkEvents
+}
+
+/** Decides whether the addresses of an earlier run are dialled, and when they are replaced. */
+export interface AddressPolicy {
+  /** True if `stored` may be dialled now. Otherwise `dial` may be called later. `before`: the stored placement. */
+  start (
+    stored: readonly Address[], configured: readonly Address[], before: string | undefined, dial: () => void
+  ): boolean
+  /** Called before the addresses are stored. False if the old ones have to stay. */
+  beforeStore (): boolean
+  stop (): void
+}
+
+/** The observers that have ever connected to this node. */
+export interface ObserverRecords {
+  /** Takes its own records out of the stored sightings. */
+  load (sightings: Map<MemberId, Sighting>): void
+  onSession (peer: Identity): void
+  /** Whether there was one with another name than these. */
+  hasOtherThan (names: readonly string[]): boolean
+}

@@ -1,0 +1,125 @@
+import type { Timer } from '../base/env.ts'
+import type { MemberId } from '../core/model/entry.ts'
+import { isQuorum } from '../core/model/view.ts'
+import type { AddressPolicy, ExtensionHost } from '../net/links/extensions.ts'
+import { isMember } from '../net/links/owner.ts'
+import { isElsewhere, placementOf } from '../net/links/placement.ts'
+import type { Address, Network } from '../net/network.ts'
+import { sameAddress } from '../wire/identity.ts'
+import { Probe } from './autopilot/probe.ts'
+
+/** Copies that are started together find one another in this time, and never contact the originals. */
+const DELAY_MS = 3000
+/** How long the cluster must have lacked this member: an original that only restarts is back sooner. */
+const ABSENCE_MS = 5000
+const POLL_MS = 250
+
+/**
+ * A node with a new address and new `peers` has moved, or is part of a copy of its cluster. Its stored addresses lead
+ * to the cluster in one case, and to the originals in the other. So it asks there under another id, and dials them as
+ * itself only if the cluster lacks it. See `spec/wire.md`, "Moved or copied".
+ */
+export class MoveCheck implements AddressPolicy {
+  readonly #host: ExtensionHost
+  readonly #makeNetwork: () => Network
+  /** The placement of this run, as long as it is still to be stored. */
+  #placement: string | null = null
+  /** Null unless the check is running. */
+  #timer: Timer | null = null
+  #probing: { readonly probe: Probe, readonly network: Network } | null = null
+
+  /** `makeNetwork`: a second network, which only dials. */
+  constructor (host: ExtensionHost, makeNetwork: () => Network) {
+    this.#host = host
+    this.#makeNetwork = makeNetwork
+  }
+
+  start (
+    stored: readonly Address[], configured: readonly Address[], before: string | undefined, dial: () => void
+  ): boolean {
+    const { address, discovery, role } = this.#host.settings
+    const isObserver = role === 'observer'
+    const placement = placementOf(isObserver ? null : address, configured, discovery)
+    if (placement !== before && !isObserver) this.#placement = placement
+    const mayBeClone = before !== undefined && isElsewhere(placement, before) &&
+      !stored.some(old => configured.some(peer => sameAddress(peer, old)))
+    if (mayBeClone && stored.length > 0) this.#check(stored, dial)
+    return !mayBeClone
+  }
+
+  beforeStore (): boolean {
+    // A restart must find the old addresses and placement, and check again.
+    if (this.#timer !== null && this.#needsOthers) return false
+    this.stop()
+    this.#storePlacement()
+    return true
+  }
+
+  stop (): void {
+    this.#timer?.cancel()
+    this.#probing?.probe.stop()
+    this.#probing?.network.close().catch((error: Error) => { this.#host.events.onError(error) })
+    this.#timer = this.#probing = null
+  }
+
+  #check (stored: readonly Address[], dial: () => void): void {
+    const { env, owner, links, events } = this.#host
+    let absentMs = 0
+    const poll = (): void => {
+      if (!this.#needsOthers) return this.stop()
+      const { probe } = this.#probing ??= this.#startProbe(stored)
+      // A stored address may lead to this very process.
+      if (probe.statuses.has(owner.id) && !links.has(probe.id)) {
+        // The original runs. This copy must not take its place later, when it is down.
+        this.stop()
+        events.onAddresses([])
+        return this.#storePlacement()
+      }
+      // Counted in polls, so that a pause of this process is no evidence.
+      absentMs = this.#isMissed(probe) ? absentMs + POLL_MS : 0
+      if (absentMs <= ABSENCE_MS) {
+        this.#timer = env.setTimer(poll, POLL_MS)
+      } else {
+        this.stop()
+        dial()
+      }
+    }
+    this.#timer = env.setTimer(poll, DELAY_MS)
+  }
+
+  #startProbe (peers: readonly Address[]): { probe: Probe, network: Network } {
+    const { env, owner: { cluster } } = this.#host
+    const network = this.#makeNetwork()
+    // Without an address, which the others would pass on and store.
+    const settings = { ...this.#host.settings, address: null, discovery: [] }
+    return { network, probe: new Probe({ network, settings, env, resolver: undefined, cluster, peers }) }
+  }
+
+  /** This node and its connected peers. */
+  get #here (): MemberId[] { return [this.#host.owner.id, ...this.#host.links.keys()] }
+
+  /** This node is a member, and not connected to a majority. */
+  get #needsOthers (): boolean {
+    const { owner } = this.#host
+    return owner.knownView !== null && isMember(owner) && !isQuorum(this.#here, owner.knownView, true)
+  }
+
+  /** Members that would be a majority with the nodes here count this one as a member, and have a session with none. */
+  #isMissed ({ id: probeId, statuses }: Probe): boolean {
+    const { id: self, cluster } = this.#host.owner
+    const here = this.#here.filter(id => id !== probeId)
+    const there = [...statuses].flatMap(([id, { view, connected }]) =>
+      !here.includes(id) && view?.cluster === cluster && view.members.includes(id) ? { id, view, connected } : [])
+    const voters = [...here, ...there.map(({ id }) => id)]
+    return there.length > 0 && there.every(({ view, connected }) =>
+      view.members.includes(self) && isQuorum(voters, view, true) && !connected.some(id => here.includes(id)))
+  }
+
+  #storePlacement (): void {
+    if (this.#placement === null) return
+    const { owner: { id, start }, events } = this.#host
+    // As a sighting of this node itself, which every release can read and none uses.
+    events.onSighting(id, { start, nonce: this.#placement, order: 0 })
+    this.#placement = null
+  }
+}
