@@ -1,14 +1,14 @@
 import type { ArchiveOptions } from './archive-options.ts'
 import { Archive } from './archive.ts'
 import type { Folder } from './folder.ts'
-import type { Replicated } from './replicated.ts'
+import type { Archivable, Replicated } from './replicated.ts'
 
 /**
  * Keeps copying the writes of a replicated database into a folder. From there, `restore()` brings back the data of any
  * moment. Writes never wait for the archive. If the folder is away, it goes on when that is back.
  */
-export function archive (replicator: Replicated, folder: Folder | string, options?: ArchiveOptions): Archive {
-  return new Archive(replicator, folder, options)
+export function archive (replicator: Archivable, folder: Folder | string, options?: ArchiveOptions): Archive {
+  return new Archive(replicator as Replicated, folder, options)
 }
 
 export { dump, load } from './dump.ts'

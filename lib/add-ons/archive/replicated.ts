@@ -69,6 +69,11 @@ interface Fed {
 /** The part of a replicator that an archive uses. */
 export type Replicated = Omit<Lockable, 'stats'> & Fed
 
+/** What `archive()` takes. A program's own wrapper of a replicator may lack `logBytes`: it then stores no backfill. */
+export type Archivable = Omit<Replicated, 'stats'> & {
+  stats (): Omit<ReturnType<Fed['stats']>, 'logBytes'> & { readonly logBytes?: number }
+}
+
 /** The operations that a file keeps. */
 export function operationsIn (item: Item): Operation[] {
   if ('entries' in item) return item.entries.map(([key, value, lasts]) => toPut(key, value, lasts))

@@ -65,7 +65,7 @@ function isForHooks ([name]: [string, unknown]): boolean {
 export function connect<K = string, V = string> (options: ConnectOptions<K, V>): Client<K, V>
 /** @internal A simulator passes its own clock, timers, randomness and DNS. */
 export function connect<K = string, V = string> (
-  options: ConnectOptions<K, V>, internals: Partial<ClientInternals>
+  options: ConnectOptions<K, V>, internals?: Partial<ClientInternals>
 ): Client<K, V>
 export function connect (
   options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}

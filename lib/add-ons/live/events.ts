@@ -2,8 +2,11 @@ import { isUtf8 } from 'node:buffer'
 import type { Changed, DatabaseReplicator, Piece } from '../../../index.ts'
 import type { Bytes, Change, LiveEvent } from './format.ts'
 
-export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'sync' | 'task' | 'transaction'> &
+export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'sync' | 'task'> & Partial<Writer> &
   { readonly status: string }
+
+/** What a source also needs with the option `devices`. */
+export type Writer = Pick<DatabaseReplicator<any>, 'transaction'>
 
 export type Item = Changed<Buffer, Buffer> | Piece<Buffer, Buffer>
 

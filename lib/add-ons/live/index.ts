@@ -4,7 +4,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import { handleOf } from '../handle/index.ts'
-import type { Source } from './events.ts'
+import type { Source, Writer } from './events.ts'
 import { encodeEvent } from './events.ts'
 import { FanOut } from './fan-out.ts'
 import { FORMAT } from './format.ts'
@@ -99,7 +99,7 @@ class LiveStreams {
         "With eventual consistency each node decides alone, so a mutation could be applied twice: omit 'devices'"
       )
     }
-    this.#mutations = devices && new Mutations(source, devices, mutatorTimeoutMs, onError)
+    this.#mutations = devices && new Mutations(source as Writer, devices, mutatorTimeoutMs, onError)
   }
 
   /** The number of open streams. */

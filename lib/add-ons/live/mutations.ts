@@ -3,7 +3,7 @@ import type { Transaction } from '../../../index.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable } from '../../base/wait.ts'
-import type { Source } from './events.ts'
+import type { Writer } from './events.ts'
 import type { Call, MutatorTransaction, Push, Receipt } from './format.ts'
 import { argsOf } from './format.ts'
 import type { Range, Shape } from './shape.ts'
@@ -30,12 +30,12 @@ class Rejection extends Error {}
 
 /** Decides each mutation of a device once, in order: its writes and the device's record share one transaction. */
 export class Mutations {
-  readonly #source: Source
+  readonly #source: Writer
   readonly #at: { db: AnyLevel, keyEncoding: 'utf8', valueEncoding: 'json' }
   readonly #timeoutMs: number
   readonly #onError: (error: Error) => void
 
-  constructor (source: Source, devices: AnyLevel, timeoutMs: number, onError: (error: Error) => void) {
+  constructor (source: Writer, devices: AnyLevel, timeoutMs: number, onError: (error: Error) => void) {
     this.#source = source
     this.#at = { db: devices, keyEncoding: 'utf8', valueEncoding: 'json' }
     this.#timeoutMs = timeoutMs

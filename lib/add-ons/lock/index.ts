@@ -128,8 +128,15 @@ export async function runOnOne<Result> (
   replicator: Lockable, name: string, fn: Job<Result>, options: LockOptions & { onClose: 'reject' }
 ): Promise<Result>
 export async function runOnOne<Result> (
-  replicator: Lockable, name: string, fn: Job<Result>, options?: RunOnOneOptions
+  replicator: Lockable & Direct, name: string, fn: Job<Result>, options?: RunOnOneOptions & Direct
 ): Promise<Result | undefined>
+/**
+ * The overload that `Parameters<>` and `ReturnType<>` see, and that only their arguments select. A wrapper that passes
+ * a client or `onClose: 'resolve'` must add `undefined` to its result.
+ */
+export async function runOnOne<Result> (
+  replicator: Lockable & Forwarded, name: string, fn: Job<Result>, options?: RunOnOneOptions & Forwarded
+): Promise<Result>
 export async function runOnOne<Result> (
   replicator: Lockable, name: string, fn: Job<Result>, options: RunOnOneOptions = {}
 ): Promise<Result | undefined> {
@@ -164,6 +171,10 @@ export async function runOnOne<Result> (
     if (signal?.aborted === true) throw abortedError(name, turn.error ?? signal.reason)
   }
 }
+
+/** Markers that exist only in types: they tell the arguments of a wrapper of `runOnOne()` from all others. */
+interface Forwarded { readonly _isForwarded?: true }
+interface Direct { readonly _isForwarded?: false }
 
 type Job<Result> = (signal: AbortSignal, lock: Lock) => Promise<Result>
 

@@ -78,8 +78,8 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
  * `adminToken`, it changes nothing, and shows neither keys nor values.
  */
 export function monitor (replicator: Watched, options?: MonitorOptions): MonitorListener
-/** @internal `quorum-level serve` passes the monitors of the present members. */
-export function monitor (replicator: Watched, options: MonitorOptions, found: { others (): URL[] }): MonitorListener
+/** @internal `quorum-level serve` passes the monitors of the present members. `Parameters<>` sees this overload. */
+export function monitor (replicator: Watched, options?: MonitorOptions, found?: { others (): URL[] }): MonitorListener
 export function monitor (
   replicator: Watched, options: MonitorOptions = {}, found?: { others?(): URL[] }
 ): MonitorListener {

@@ -11,9 +11,11 @@ import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
 /** The part of a replicator that a monitor uses: all of it is public. */
 export interface Watched {
   readonly db: object
-  stats (): Lacking<Omit<ReplicatorStats, 'peers' | 'latency'>, Newer> & {
+  stats (): Lacking<Omit<ReplicatorStats, 'peers' | 'latency' | 'exchanges' | 'scrub'>, Newer> & {
     peers: Array<Lacking<PeerStats, 'secret'>>
     latency: Lacking<ReplicatorStats['latency'], 'observerWrite'>
+    exchanges?: Array<Lacking<ReplicatorStats['exchanges'][number], 'sites'>>
+    scrub?: Lacking<ReplicatorStats['scrub'], 'checkedAt' | 'repairs' | 'damage'>
   }
   trace (): TraceEvent[]
   digest (): Promise<ReplicaDigest>
@@ -22,12 +24,12 @@ export interface Watched {
 
 /** Fields that a program's own wrapper of a replicator may lack. */
 type Newer =
-  'consistency' | 'pause' | 'exchanges' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'scrub' |
-  'slowMembers'
+  'consistency' | 'pause' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'slowMembers'
 type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
-  const stats = replicator.stats()
+  // `describeExchange()` has a default for `sites`.
+  const stats = replicator.stats() as ReturnType<Watched['stats']> & Partial<Pick<ReplicatorStats, 'exchanges'>>
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
   const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [] }
   const scrub = { ...noScrub, ...stats.scrub } as ReplicatorStats['scrub']

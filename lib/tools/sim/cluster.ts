@@ -12,7 +12,7 @@ import type { SimDns } from './dns.ts'
 import type { NetworkBehaviour } from './fabric.ts'
 import { Fabric } from './fabric.ts'
 import { SimNetwork } from './network.ts'
-import type { DiskBehaviour } from './disk-calls.ts'
+import type { DiskBehaviour, GivenBehaviour } from './disk-calls.ts'
 import { goodDisk } from './disk-calls.ts'
 import { SimLevel } from './level.ts'
 import type { WallClock } from './process.ts'
@@ -89,14 +89,14 @@ export class SimMachine {
   constructor (
     cluster: SimCluster,
     name: string,
-    behaviour: DiskBehaviour,
+    behaviour: GivenBehaviour,
     peers: readonly string[],
     options: MachineOptions
   ) {
     this.#cluster = cluster
     this.name = name
     this.address = name
-    this.behaviour = behaviour
+    this.behaviour = behaviour as DiskBehaviour
     this.peers = peers
     this.options = options
   }

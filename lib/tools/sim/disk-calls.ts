@@ -27,6 +27,10 @@ export interface DiskBehaviour {
   hangs: boolean
 }
 
+/** What constructors take: without `holes` and `snapshots`, a disk has neither. */
+export type GivenBehaviour =
+  Omit<DiskBehaviour, 'holes' | 'snapshots'> & Partial<Pick<DiskBehaviour, 'holes' | 'snapshots'>>
+
 export const goodDisk: DiskBehaviour = {
   readMs: 0.2,
   writeMs: 0.2,

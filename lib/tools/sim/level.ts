@@ -3,7 +3,7 @@ import type { AbstractDatabaseHooks } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { SimDisk } from './disk.ts'
 import { toBytes, toText } from './disk.ts'
-import type { DiskBehaviour } from './disk-calls.ts'
+import type { DiskBehaviour, GivenBehaviour } from './disk-calls.ts'
 import { DiskCalls } from './disk-calls.ts'
 import { SimFiles } from './files.ts'
 import type { SimProcess } from './process.ts'
@@ -54,15 +54,15 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
     disk: SimDisk,
     process: SimProcess,
     random: Random,
-    behaviour: DiskBehaviour,
+    behaviour: GivenBehaviour,
     options: { keyEncoding?: string, valueEncoding?: string } = {}
   ) {
     super({ ...manifest, explicitSnapshots: behaviour.snapshots } as never, options)
     this.#disk = disk
     this.#process = process
     this.#random = random
-    this.#behaviour = behaviour
-    this.#calls = new DiskCalls(process, random, behaviour)
+    this.#behaviour = behaviour as DiskBehaviour
+    this.#calls = new DiskCalls(process, random, this.#behaviour)
   }
 
   /** Plain files, on the same disk. */

@@ -31,6 +31,20 @@ export type Gives<Old, New extends Old> = [Old, New]
 /** What it passes. */
 export type Takes<Old extends New, New> = [Old, New]
 
+/** `Parameters` and `ReturnType` of any export. Like those, they see only the last overload. */
+export type ParametersOf<T> = T extends (...args: infer A) => unknown ? A : T extends abstract new (...args: infer A) => unknown ? A : []
+export type ResultOf<T> = T extends (...args: any) => infer R ? R : T extends abstract new (...args: any) => infer R ? R : undefined
+
+/** The static members of a function or class, or all of a constant. */
+export type MembersOf<T> = { [K in keyof T]: T[K] }
+
+/** An instance of a class with private members, which no program can imitate. */
+type IsInstance<T> = MembersOf<T> extends T ? false : true
+/** The parameters `A`, without those that are instances in `B` too: their classes may gain methods. */
+export type Imitable<A, B> = {
+  [I in keyof A]: I extends keyof B ? [IsInstance<A[I]>, IsInstance<B[I]>] extends [true, true] ? unknown : A[I] : A[I]
+}
+
 export type Codes = Takes<released.ErrorCode, current.ErrorCode>
 export type Options = Takes<released.ReplicatorOptions, current.ReplicatorOptions>
 export type OfWrites = Takes<released.WriteOptions, current.WriteOptions>
