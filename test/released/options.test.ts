@@ -44,6 +44,8 @@ test('each call names the option that a misspelt one resembles', { timeout }, as
   for (const [call, { names, required, run }] of Object.entries(calls)) {
     // clear() also takes the options of the store's iterators, which only the store knows.
     if (call === 'clear') continue
+    // runOnOne() leaves the check to acquire(), which has its own row.
+    if (call === 'runOnOne') continue
     const meant = names.split(' ').reduce((a, b) => a.length >= b.length ? a : b)
     // A node logs each warning once.
     const misspelt = `${meant}${call[0]}`
@@ -54,7 +56,8 @@ test('each call names the option that a misspelt one resembles', { timeout }, as
     } catch (error) {
       if (error instanceof TypeError) thrown = error.message
     }
-    const wasIgnored = recorded.some(({ released }) => released[call]?.['unknown']?.startsWith('.'))
+    // connect() passes unknown options to hooks, except those that resemble its own.
+    const wasIgnored = call !== 'connect' && recorded.some(({ released }) => released[call]?.['unknown']?.startsWith('.'))
     t.equal(thrown === '', wasIgnored, `${call} ${wasIgnored ? 'warns' : 'throws'}`)
     t.match(wasIgnored ? warnings.join() : thrown, new RegExp(`'${misspelt}'.*: did you mean '${meant}'\\?`), call)
   }

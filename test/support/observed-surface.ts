@@ -89,12 +89,16 @@ async function observeMonitor (root: string, node: SceneNode, folder: string): P
   const sync = entryPoints(root).has('quorum-level/exchange')
     ? (await importEntry<Package>(root, 'quorum-level/exchange')).exchange(node, { folder: `${folder}-exchange` })
     : null
+  const clients = entryPoints(root).has('quorum-level/serve')
+    ? (await importEntry<Package>(root, 'quorum-level/serve')).serve(node, { clients: [{ secret: 'the secret of a client' }] })
+    : null
   const { url, close } = await serve(monitor(node, { archive: backup, ...sync === null ? {} : { adminToken } }))
   try {
     await Promise.all([backup.flush(), sync?.flush()])
     const source = join(root, dirname(entryPoints(root).get('quorum-level/monitor') as string))
     const routes: string[] = []
     const observed: Observed = { routes, 'stats() of an archive': fieldsOf(backup.stats()) }
+    if (clients !== null) observed['stats() of serve()'] = fieldsOf(clients.stats())
     if (sync !== null) {
       observed['stats() of an exchange'] = fieldsOf(sync.stats())
       observed['admin routes'] = await adminRoutesOf(url, source)
@@ -111,7 +115,7 @@ async function observeMonitor (root: string, node: SceneNode, folder: string): P
     return observed
   } finally {
     close()
-    await Promise.all([backup.close(), sync?.close()])
+    await Promise.all([backup.close(), sync?.close(), clients?.close()])
   }
 }
 

@@ -2,8 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
-import { importEntry } from './entry-points.ts'
+import { entryPoints, importEntry } from './entry-points.ts'
 
 export const probes: readonly unknown[] = [
   undefined, null, true, false, -1, 0, 0.5, 1, 1.5, 30, 1e9 + 1, 2 ** 31, 2 ** 42 + 1, 2 ** 48 + 1, 2 ** 53, Infinity,
@@ -32,8 +33,8 @@ export async function optionCalls (
   warn = (_text: string): void => {}
 ): Promise<{ calls: Record<string, OptionCall>, close: () => unknown }> {
   const names = ['', '/archive', '/exchange', '/lock', '/live', '/monitor', '/keyv', '/session', '/rate-limit',
-    '/transport/websocket']
-  const api = Object.assign({}, ...await Promise.all(names.map(name => importEntry(root, `quorum-level${name}`))))
+    '/transport/websocket', '/client', '/serve'].map(name => `quorum-level${name}`).filter(name => entryPoints(root).has(name))
+  const api = Object.assign({}, ...await Promise.all(names.map(name => importEntry(root, name))))
   const directory = mkdtempSync(join(tmpdir(), 'quorum-level-'))
   const empty = mkdtempSync(join(directory, 'empty-'))
   const folder = (): string => mkdtempSync(join(directory, 'folder-'))
@@ -42,8 +43,8 @@ export async function optionCalls (
   replicator.setMaxListeners(0)
   await db.put('k', '0')
   const source = 'to branch key allowUnencrypted'
-  const withNode = (use: (node: any) => unknown) => async (): Promise<void> => {
-    const node = api.Replicator(new MemoryLevel())
+  const withNode = (use: (node: any) => unknown, options?: Options) => async (): Promise<void> => {
+    const node = api.Replicator(new MemoryLevel(), options)
     try {
       await use(node)
     } finally {
@@ -56,7 +57,8 @@ export async function optionCalls (
       names: 'host port peers minConsensus consistency failAfter transport secret durability reads writeTimeoutMs ' +
         'readTimeoutMs drainTimeoutMs failureTimeoutMs queueMax queueBytesMax writeBytesMax keyBytesMax ' +
         'valueBytesMax logBytesMax log observersMax traceMax name role sublevel cluster founders overwrite replaces ' +
-        'coordinator level schema logger autopilot busyTimeoutMs demotion scrubIntervalMs scrubBytesPerSecond',
+        'coordinator level schema logger autopilot busyTimeoutMs demotion scrubIntervalMs scrubBytesPerSecond ' +
+        'snapshotTransfer',
       run: options => api.Replicator(new MemoryLevel(), options).close()
     },
     autopilot: {
@@ -120,7 +122,7 @@ export async function optionCalls (
       })()
     },
     live: {
-      names: 'secret heartbeatMs streamsMax streamsPerUserMax onError',
+      names: 'secret heartbeatMs streamsMax streamsPerUserMax onError devices mutatorTimeoutMs origins',
       required: { secret: 's'.repeat(16) },
       run: options => api.live(replicator, options).close()
     },
@@ -132,6 +134,22 @@ export async function optionCalls (
     },
     RateLimitStore: { names: 'name timeoutMs failFastAfterMs', run: options => new api.RateLimitStore(replicator, options) },
     webSocketTransport: { names: 'url WebSocket', required: { WebSocket: class {} }, run: api.webSocketTransport }
+  }
+  if (api.connect !== undefined) {
+    const secret = 'the secret of a client'
+    const serve = (options: unknown): Promise<void> => {
+      return withNode(node => api.serve(node, options).close(), { secret: 'the secret of the members' })()
+    }
+    Object.assign(calls, {
+      connect: {
+        names: 'peers secret transport timeoutMs failureTimeoutMs keyEncoding valueEncoding',
+        required: { peers: ['127.0.0.1:1'], secret, transport: () => new PassThrough() },
+        run: options => api.connect(options).close()
+      },
+      serve: { names: 'clients clientsMax', required: { clients: [{ secret }] }, run: serve },
+      'serve, for a client': { names: 'secret sublevel readOnly', required: { secret }, run: client => serve({ clients: [client] }) },
+      runOnOne: { names: 'queue signal onClose', run: options => api.runOnOne(replicator, 'job', async () => {}, options) }
+    } satisfies typeof calls)
   }
   return {
     calls,

@@ -6,22 +6,22 @@
  *
  * An add-on works only with a replicator of its own package. `releasedPackage()` needs the git history.
  */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { Replicator } from '../../index.ts'
 import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
 import { RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
 import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 import { archive, restore, verify } from '../../lib/add-ons/archive/index.ts'
+import { connect } from '../../lib/add-ons/client/index.ts'
 import { exchange, s3 } from '../../lib/add-ons/exchange/index.ts'
 import { mirror } from '../../lib/add-ons/live/client/index.ts'
 import { live } from '../../lib/add-ons/live/index.ts'
 import { acquire, runOnOne, tryAcquire } from '../../lib/add-ons/lock/index.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
-import { bundle } from './cluster/compile.ts'
+import { serve } from '../../lib/add-ons/serve/index.ts'
 import { entryPoints } from './entry-points.ts'
-import { releasedSource } from './released.ts'
-import { releaseNamed } from './releases.ts'
+import { importReleased, releasedFile, releasedSource } from './released.ts'
+import type { Release } from './releases.ts'
+import { releaseNamed, releasesSince } from './releases.ts'
 import type { Ended, Program } from './run-command.ts'
 import { runCommand } from './run-command.ts'
 
@@ -40,37 +40,52 @@ export const currentPackage = {
   acquire,
   runOnOne,
   tryAcquire,
-  monitor
+  monitor,
+  connect,
+  serve
 }
 
 /** With the types of this version. A release lacks what came after it. */
 export type Package = typeof currentPackage
 
-const subpaths = ['', 'keyv', 'rate-limit', 'session', 'archive', 'exchange', 'live', 'live/client', 'lock', 'monitor']
+const subpaths = [
+  '', 'keyv', 'rate-limit', 'session', 'archive', 'exchange', 'live', 'live/client', 'lock', 'monitor', 'client', 'serve'
+]
 const loaded = new Map<string, Promise<Package>>()
 
-/** Compiles the release, once for each process. */
+/** The compiled release is shared by all test processes. */
 export async function releasedPackage (name: string): Promise<Package> {
-  const loading = loaded.get(name) ?? loadPackage(releasedSource(releaseNamed(name)))
+  const loading = loaded.get(name) ?? loadPackage(releaseNamed(name))
   loaded.set(name, loading)
   return await loading
 }
 
 /** Like `runCommand()`, with the code of the release. */
 export async function releasedCommand (name: string): Promise<(words: readonly string[]) => Promise<Ended>> {
-  const program = await load<Program>(releasedSource(releaseNamed(name)), ['bin/commands.ts', 'lib/command/run.ts'])
+  const release = releaseNamed(name)
+  const files = ['bin/commands.ts', releasedFile(release, 'lib/tools/command/run.ts', 'lib/command/run.ts')]
+  const program = await importReleased<Program>(release, files)
   return async (words) => await runCommand(words, false, '', program)
 }
 
-async function loadPackage (root: string): Promise<Package> {
-  const entries = entryPoints(root)
-  const files = subpaths.flatMap((subpath) => entries.get(`quorum-level/${subpath}`.replace(/\/$/, '')) ?? [])
-  return await load(root, files)
+export interface Version {
+  /** For the names of tests. */
+  readonly name: string
+  load (): Promise<Package>
 }
 
-/** Gives the exports of all these files in one object. */
-async function load<Exports> (root: string, files: readonly string[]): Promise<Exports> {
-  const folder = bundle(Object.fromEntries(files.map((file, i) => [`entry-${i}`, join(root, file)])))
-  const modules = files.map(async (_, i) => await import(pathToFileURL(join(folder, `entry-${i}.js`)).href) as object)
-  return Object.assign({}, ...await Promise.all(modules)) as Exports
+/** The release `first` and each later one, paired with this version in both orders. */
+export function versionPairs (first: string): Array<[Version, Version]> {
+  return releasesSince(first).flatMap(({ name }): Array<[Version, Version]> => {
+    const released = { name, load: () => releasedPackage(name) }
+    return [[released, thisVersion], [thisVersion, released]]
+  })
+}
+
+export const thisVersion: Version = { name: 'this version', load: async () => currentPackage }
+
+async function loadPackage (release: Release): Promise<Package> {
+  const entries = entryPoints(releasedSource(release))
+  const files = subpaths.flatMap((subpath) => entries.get(`quorum-level/${subpath}`.replace(/\/$/, '')) ?? [])
+  return await importReleased(release, files)
 }

@@ -1,20 +1,63 @@
 /** The code of the releases. Whatever imports this file needs the git history. */
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import type { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
 import { bundle } from './cluster/compile.ts'
 import type { Release } from './releases.ts'
 
 /** The source of a release, from the history of this repository, with the dependencies of today. Gives the folder. */
 export function releasedSource (release: Release): string {
-  const folder = resolve('.tmp', `released-${release.name}`)
+  return cachedFolder(`released-${release.name}`, (draft) => {
+    const input = archive(release)
+    mkdirSync(draft, { recursive: true })
+    execFileSync('tar', ['-x', '-C', draft], { input })
+    symlinkSync(resolve('node_modules'), join(draft, 'node_modules'))
+  })
+}
+
+/** These source files of a release as plain JavaScript modules, which share their imports. Gives their paths. */
+export function compileReleased (release: Release, files: readonly string[]): string[] {
+  const hash = createHash('sha256').update(files.join()).digest('hex').slice(0, 12)
+  const folder = cachedFolder(`released-${release.name}-${hash}`, (draft) => {
+    const root = releasedSource(release)
+    renameSync(bundle(Object.fromEntries(files.map((file, i) => [`entry-${i}`, resolve(root, file)]))), draft)
+  })
+  return files.map((_, i) => join(folder, `entry-${i}.js`))
+}
+
+/** The exports of these source files of a release, in one object. */
+export async function importReleased<Exports> (release: Release, files: readonly string[]): Promise<Exports> {
+  const modules = compileReleased(release, files).map(async (path) => await import(pathToFileURL(path).href) as object)
+  return Object.assign({}, ...await Promise.all(modules)) as Exports
+}
+
+/** The module that exports the released `Replicator`, as plain JavaScript. */
+export function releasedEntry (release: Release): string {
+  return pathToFileURL(compileReleased(release, ['index.ts'])[0] as string).href
+}
+
+/** The first of these files that the release has: modules have moved between releases. */
+export function releasedFile (release: Release, ...candidates: string[]): string {
+  const file = candidates.find((file) => existsSync(join(releasedSource(release), file)))
+  if (file === undefined) throw new Error(`Release ${release.name} has none of ${candidates.join(', ')}`)
+  return file
+}
+
+/** The class that a machine of the simulator runs. */
+export async function releasedProgram (release: Release): Promise<typeof DatabaseReplicator> {
+  const file = releasedFile(release, 'lib/replicator/replicator.ts', 'lib/replicator.ts')
+  return (await importReleased<{ DatabaseReplicator: typeof DatabaseReplicator }>(release, [file])).DatabaseReplicator
+}
+
+/** A folder in `.tmp` that all test processes share. The first one that needs it calls `make`, which creates `draft`. */
+function cachedFolder (name: string, make: (draft: string) => void): string {
+  const folder = resolve('.tmp', name)
   if (existsSync(folder)) return folder
   const draft = `${folder}-${process.pid}`
-  const input = archive(release)
-  mkdirSync(draft, { recursive: true })
-  execFileSync('tar', ['-x', '-C', draft], { input })
-  symlinkSync(resolve('node_modules'), join(draft, 'node_modules'))
+  make(draft)
   try {
     renameSync(draft, folder)
   } catch (error) {
@@ -23,12 +66,6 @@ export function releasedSource (release: Release): string {
     rmSync(draft, { recursive: true })
   }
   return folder
-}
-
-/** The module that exports the released `Replicator`, as plain JavaScript. */
-export function releasedEntry (release: Release): string {
-  const folder = bundle({ released: join(releasedSource(release), 'index.ts') })
-  return pathToFileURL(join(folder, 'released.js')).href
 }
 
 function archive ({ commit }: Release): Buffer {

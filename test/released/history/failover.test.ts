@@ -1,16 +1,11 @@
 /** Write pauses in simulated clusters in which some machines run the code of a release. Needs the git history. */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import test from 'tape'
-import type { DatabaseReplicator } from '../../../lib/replicator/replicator.ts'
 import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { pauseAfter, underFailingMinority } from '../../sim/harness/failover.ts'
 import { pauseBound } from '../../sim/checkers/pauses.ts'
-import { releasedSource } from '../../support/released.ts'
+import { releasedProgram } from '../../support/released.ts'
 import { releases } from '../../support/releases.ts'
 import { isRest } from '../../support/tier.ts'
-
-interface Module { DatabaseReplicator: typeof DatabaseReplicator }
 
 const timeout = 3_600_000
 const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 2)
@@ -19,11 +14,11 @@ const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
 const loaded = await Promise.all(releases.filter(({ level }) => level >= 2).map(async (release) => {
-  return { release, released: await import(pathToFileURL(join(releasedSource(release), 'lib/replicator.ts')).href) as Module }
+  return { release, program: await releasedProgram(release) }
 }))
 
-for (const { release, released } of loaded) {
-  const downgrade = (machine: SimMachine): void => { machine.program = released.DatabaseReplicator }
+for (const { release, program } of loaded) {
+  const downgrade = (machine: SimMachine): void => { machine.program = program }
 
   test(`with ${release.name}: the others go on after a kill`, { timeout }, async (t) => {
     for (const nodes of [3, 5]) {

@@ -1,23 +1,16 @@
 /** Learners and observers in simulated clusters in which some machines run release 0.4.0. Needs the git history. */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import test from 'tape'
-import type { DatabaseReplicator } from '../../../lib/replicator/replicator.ts'
 import type { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Load, startCluster } from '../../sim/harness/slow-load.ts'
 import { hasSlowLinks } from '../../sim/harness/slowdowns.ts'
-import { releasedSource } from '../../support/released.ts'
-import { releases } from '../../support/releases.ts'
-
-interface Module { DatabaseReplicator: typeof DatabaseReplicator }
+import { releasedProgram } from '../../support/released.ts'
+import { releaseNamed } from '../../support/releases.ts'
 
 const timeout = 300_000
-const release = releases.find(({ name }) => name === '0.4.0')
-if (release === undefined) throw new Error('release 0.4.0 is not listed')
-const released = await import(pathToFileURL(join(releasedSource(release), 'lib/replicator.ts')).href) as Module
+const program = await releasedProgram(releaseNamed('0.4.0'))
 
 const downgrade = (names: string) => (cluster: SimCluster): void => {
-  for (const name of names) cluster.machine(name).program = released.DatabaseReplicator
+  for (const name of names) cluster.machine(name).program = program
 }
 
 test('with 0.4.0: a member behind a slow link is demoted, and promoted when the link is fast', { timeout }, async (t) => {

@@ -10,9 +10,9 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import { version } from '../../../lib/base/version.ts'
-import { importEntry } from '../../support/entry-points.ts'
 import { serve } from '../../support/observed-surface.ts'
-import { releasedSource } from '../../support/released.ts'
+import type { Package } from '../../support/packages.ts'
+import { currentPackage, releasedPackage } from '../../support/packages.ts'
 import { readFeed, whenGone } from '../../support/released-fixtures.ts'
 import type { Release } from '../../support/releases.ts'
 import { releases } from '../../support/releases.ts'
@@ -25,25 +25,19 @@ const timeout = 120_000
 interface Side {
   readonly name: string
   readonly node: SceneNode
-  readonly locks: typeof import('../../../lib/add-ons/lock/index.ts')
-  readonly monitors: typeof import('../../../lib/add-ons/monitor/index.ts')
+  readonly lib: Package
 }
 
 /** The node a runs the release; b and c run this version. Gives a and b. */
 async function start (t: Test, release: Release): Promise<{ scene: Scene, old: Side, current: Side }> {
-  const source = releasedSource(release)
+  const released = await releasedPackage(release.name)
   const scene = new Scene(Replicator, casts.expiring, mkdtempSync(join(tmpdir(), 'quorum-level-')))
   t.teardown(async () => {
     await scene.closeAll()
     rmSync(scene.directory, { recursive: true })
   })
-  const side = async (name: string, root: string): Promise<Side> => ({
-    name,
-    locks: await importEntry(root, 'quorum-level/lock'),
-    monitors: await importEntry(root, 'quorum-level/monitor'),
-    node: scene.start(name, {}, (await importEntry<{ Replicator: typeof Replicator }>(root, 'quorum-level')).Replicator)
-  })
-  const [old, current] = [await side('a', source), await side('b', '.')]
+  const side = (name: string, lib: Package): Side => ({ name, lib, node: scene.start(name, {}, lib.Replicator) })
+  const [old, current] = [side('a', released), side('b', currentPackage)]
   await Promise.all([old.node.ready(), current.node.ready(), scene.startAll(['c'])])
   return { scene, old, current }
 }
@@ -75,25 +69,25 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
         [{ type: 'put', key: 'short', value: 'lived', ttlMs: 50 }], [{ type: 'del', key: 'short' }]
       ], 'a feed resumes on the other version, and sees a key expire')
 
-      const held = await one.locks.acquire(one.node, 'job')
-      t.equal(await other.locks.tryAcquire(other.node, 'job'), null, 'a lock excludes the other version')
-      const waiting = other.locks.acquire(other.node, 'job')
+      const held = await one.lib.acquire(one.node, 'job')
+      t.equal(await other.lib.tryAcquire(other.node, 'job'), null, 'a lock excludes the other version')
+      const waiting = other.lib.acquire(other.node, 'job')
       await held.release()
       const next = await waiting
       t.ok(next.token > held.token, 'and passes on to it')
       await next.release()
     }
 
-    const held = await old.locks.acquire(old.node, 'job')
-    const waiting = current.locks.acquire(current.node, 'job')
+    const held = await old.lib.acquire(old.node, 'job')
+    const waiting = current.lib.acquire(current.node, 'job')
     await scene.close(old.name)
     t.ok((await waiting).token > held.token, 'a lock passes on when its node is closed for the upgrade')
   })
 
   test(`beside ${release.name}: an operator sees the version of each node`, { timeout }, async (t) => {
     const { old, current } = await start(t, release)
-    const monitorOf = async ({ node, monitors }: Side, others: string[]): Promise<string> => {
-      const { url, close } = await serve(monitors.monitor(node, { others }))
+    const monitorOf = async ({ node, lib }: Side, others: string[]): Promise<string> => {
+      const { url, close } = await serve(lib.monitor(node, { others }))
       t.teardown(close)
       return url
     }
