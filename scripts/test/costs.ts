@@ -33,6 +33,7 @@ export const seconds: Readonly<Record<string, number>> = {
   property: 25,
   'property/core-chaos': 90,
   released: 15,
+  'released/history/add-ons': 40,
   'released/history/failover': 40,
   sim: 5,
   'sim/autopilot': 10,
