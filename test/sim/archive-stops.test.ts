@@ -1,6 +1,7 @@
 /** Members are replaced shortly before the cluster stops, so that no log of a new one reaches the archive's end. */
 import { MemoryLevel } from 'memory-level'
 import tape from 'tape'
+import { Catalog } from '../../lib/add-ons/archive/catalog.ts'
 import { ContentWriter } from '../../lib/add-ons/archive/content.ts'
 import type { Archive, Folder } from '../../lib/add-ons/archive/index.ts'
 import { archive, branches, restore, verify } from '../../lib/add-ons/archive/index.ts'
@@ -8,6 +9,7 @@ import type { ArchiveFile } from '../../lib/add-ons/archive/names.ts'
 import { nameFile, readName } from '../../lib/add-ons/archive/names.ts'
 import { covers } from '../../lib/add-ons/archive/plan.ts'
 import { seal } from '../../lib/add-ons/archive/seal.ts'
+import { Spool } from '../../lib/add-ons/archive/spool.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random, SimCluster } from '../../lib/tools/sim/index.ts'
 import { scaled } from '../support/tier.ts'
@@ -189,6 +191,36 @@ tape('writes that no log has brought to the folder are a gap', { timeout }, asyn
   await deployment.start(a, c)
   await deployment.stop([a, c])
   t.deepEqual(await deployment.problems(), [], 'until a node whose log has them is back')
+})
+
+tape('the end that a writer of 0.4.0 skips is no fork, and another node links it', { timeout }, async t => {
+  const deployment = new Deployment(1)
+  const machines = await deployment.found()
+  const count = (kind: string): number => [...deployment.files.keys()].filter(name => name.includes(kind)).length
+  await deployment.wait(30_000)
+  const writer = machines.find(machine => deployment.archiveOf(machine).stats().running) as SimMachine
+  const other = machines.find(machine => machine !== writer) as SimMachine
+  // Like that writer, these store no file without writes, unless they are closing.
+  const { flush } = Spool.prototype
+  let isClosing = false
+  Spool.prototype.flush = function (mustMove) { return flush.call(this, isClosing && mustMove) }
+  t.teardown(() => { Spool.prototype.flush = flush })
+  other.kill()
+  await deployment.wait(30_000)
+  other.start()
+  await deployment.wait(3000)
+  isClosing = true
+  await deployment.cluster.until(archive(other.replicator, deployment.folder).close())
+  isClosing = false
+  other.kill()
+  await deployment.wait(3000)
+  const logs = count('.log.')
+  await deployment.write(writer)
+  await deployment.cluster.run(() => count('.log.') > logs)
+  t.equal(new Catalog(deployment.files.keys()).provenHeads.length, 2, 'by their names, the files are two histories')
+  t.deepEqual(await deployment.problems(), [])
+  await deployment.wait(12_000)
+  t.deepEqual([count('.link.'), new Catalog(deployment.files.keys()).provenHeads.length], [1, 1], 'until the next look')
 })
 
 /** An archive that is closed at once asks for no lock, so it adds no write. */

@@ -35,8 +35,11 @@ export class Catalog {
   readonly #proofs = new Map<string, ArchiveFile[]>()
   /** The files that begin a line, by its name. */
   readonly #beginnings = new Map<string, ArchiveFile[]>()
+  /** Links that are no files: see `implied-links.ts`. */
+  readonly #implied: readonly ArchiveFile[]
 
-  constructor (files: Iterable<string | ArchiveFile>) {
+  constructor (files: Iterable<string | ArchiveFile>, implied: readonly ArchiveFile[] = []) {
+    this.#implied = implied
     this.files = [...new Set(files)]
       .map(file => typeof file === 'string' ? readName(file) : file)
       .filter(file => file !== null)
@@ -49,6 +52,7 @@ export class Catalog {
       const point = provenBy(file)
       if (point !== null) put(this.#proofs, point.line, file)
     }
+    for (const link of implied) put(this.#beginnings, link.end.line, link)
     for (const parts of states.values()) {
       parts.sort((a, b) => a.part - b.part)
       const { isLast, part, time, end } = parts[parts.length - 1] as ArchiveFile
@@ -72,8 +76,13 @@ export class Catalog {
 
   /** Without files that turned out to be damaged. */
   without (names: ReadonlySet<string>): Catalog {
-    return new Catalog(this.files.filter(({ name }) => !names.has(name)))
+    return new Catalog(this.files.filter(({ name }) => !names.has(name)), this.#implied)
   }
+
+  withLink (link: ArchiveFile): Catalog { return new Catalog(this.files, [...this.#implied, link]) }
+
+  /** What the names alone tell, as writers and older releases see the folder. */
+  get withoutImpliedLinks (): Catalog { return this.#implied.length === 0 ? this : new Catalog(this.files) }
 
   /** The end of each history that none of the others goes on, for a writer to link: also of an unfinished state. */
   get heads (): Point[] {

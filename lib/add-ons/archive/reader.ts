@@ -3,6 +3,7 @@ import { Catalog } from './catalog.ts'
 import type { Content } from './content.ts'
 import { readContent } from './content.ts'
 import type { Folder } from './folder.ts'
+import { withImpliedLinks } from './implied-links.ts'
 import type { ArchiveFile } from './names.ts'
 import { damagedError, formatOf, isEncrypted, KeyError, unseal } from './seal.ts'
 
@@ -51,8 +52,12 @@ export class Reader {
     this.#key = key
   }
 
+  /** The files that restores use, with the links that their content implies. */
   async catalog (): Promise<Catalog> {
-    return (await this.listing()).catalog
+    return await withImpliedLinks((await this.listing()).catalog, async log => {
+      const content = await this.tryRead(log)
+      return content instanceof Fault ? null : content.writes.map(({ number }) => number)
+    })
   }
 
   async listing (): Promise<Listing> {

@@ -38,7 +38,8 @@ export function sharedUntil (a: Timeline, b: Timeline): number {
 }
 
 /** The ends of the current histories that a database replaces if it is restored from `branch`, and goes on. */
-export function replacedBy (catalog: Catalog, branch: string): Point[] {
+export function replacedBy (linked: Catalog, branch: string): Point[] {
+  const catalog = linked.withoutImpliedLinks
   const timelines = timelinesOf(catalog)
   const origins = new Map<string, ArchiveFile[]>()
   for (const file of catalog.files) if (file.kind === 'origin') put(origins, file.end.line, file)

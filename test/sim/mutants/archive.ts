@@ -85,6 +85,14 @@ export const archiveMutants: readonly Mutant[] = [
     test: stops
   },
   {
+    name: 'a loose end that only the writer links',
+    slow: true,
+    file: 'lib/add-ons/archive/rounds.ts',
+    find: 'await this.#writer.storeLinks(ending)\n        return isStored',
+    replace: 'return isStored',
+    test: stops
+  },
+  {
     name: 'a new member that stores no log before its snapshot',
     slow: true,
     file: 'lib/add-ons/archive/rounds.ts',
