@@ -15,7 +15,10 @@ import type { Restarter } from './life/restarter.ts'
 import type { RestarterHost } from './life/shortage-restarter.ts'
 import { ShortageRestarter } from './life/shortage-restarter.ts'
 import { MoveCheck } from './move-check.ts'
+import { sharedMemoryTickets } from './shared-memory-tickets.ts'
 import { HeapBudget } from './transactions/heap-budget.ts'
+import type { HandoverHost } from './writer-handover.ts'
+import { WriterHandover } from './writer-handover.ts'
 
 /** The `Internals` that need an operating system, or V8. */
 export interface SystemInternals {
@@ -31,6 +34,8 @@ export interface SystemInternals {
   readonly restarter?: (host: RestarterHost) => Restarter
   /** One for each run of a transaction. Default: the heap is not watched. */
   readonly heapBudget?: () => HeapBudget
+  /** One for each run of an exchange. Null, and the default: its writer ends with the process. */
+  readonly handover?: (db: AnyLevel, host: HandoverHost) => WriterHandover | null
   /** One for each node, also in a simulator. In a browser, a node always dials its stored addresses. */
   readonly links?: typeof linkExtensions
 }
@@ -53,5 +58,10 @@ export const systemInternals: SystemInternals = {
   },
   restarter: host => new ShortageRestarter(host),
   heapBudget: () => new HeapBudget(),
-  links: linkExtensions
+  links: linkExtensions,
+  handover (db, host) {
+    const { location } = db as { readonly location?: unknown }
+    const tickets = typeof location === 'string' ? sharedMemoryTickets(location) : null
+    return tickets && new WriterHandover(tickets, host)
+  }
 }

@@ -58,6 +58,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/archive/each-start',
   'unit/add-ons/archive/other-clusters',
   'unit/add-ons/archive/safe',
+  'unit/add-ons/exchange/handover',
   'unit/replicator/autopilot/stores',
   'unit/browser/duplex',
   'unit/check/random-histories',

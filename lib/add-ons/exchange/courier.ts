@@ -124,6 +124,11 @@ export interface Courier {
    * allow. Waits through errors that a retry may fix, and rejects with the others, or when `signal` aborts.
    */
   flush (vector: Vector, signal: AbortSignal): Promise<void>
+  /**
+   * The highest counter of a writer at the other sides, without the help of the replica. Rejects if one of them cannot
+   * be asked.
+   */
+  highestCounter (writer: string, signal: AbortSignal): Promise<number>
   /** Resolves when it uses the replica no more, and holds no timer, socket or `Outgoing`. Idempotent. */
   close (): Promise<void>
 }

@@ -67,6 +67,8 @@ export class ExchangeRun {
       onHead: host.onHead,
       onRollback: error => { host.errors.report(error) }
     })
+    const { name, env } = scope
+    this.site.steps.handover = kernel.internals.handover?.(kernel.db, { name, env, couriers: this.couriers }) ?? null
     this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
     this.#courierHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
@@ -140,7 +142,7 @@ export class ExchangeRun {
     const closing = this.couriers.map(courier => courier.close())
     this.#over.abort(closedError('replicator'))
     await Promise.all(closing)
-    await this.site.steps.alone(async () => { this.site.steps.handOverWriter() })
+    await this.site.steps.alone(() => this.site.steps.handOverWriter())
   }
 
   /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */

@@ -1,6 +1,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import type { WriterHandover } from '../../replicator/writer-handover.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { compareBytes, WireError } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
@@ -18,7 +19,7 @@ import { union, WRITER_BYTES } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 import type { Verdict, Writer } from './writer.ts'
-import { judge, leaveWriter, newWriter, onCommitted, onObserved, takeWriter } from './writer.ts'
+import { judge, leaveWriter, newWriter, onCommitted, onObserved, resumedWriter, takeWriter } from './writer.ts'
 
 /** The records of all exchanges begin with this. */
 export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
@@ -45,6 +46,8 @@ export class Steps {
   readonly heads: Heads
   latest: Latest | null = null
   writer: Writer
+  /** Null where no writer outlives the process. */
+  handover: WriterHandover | null = null
   readonly #kernel: Kernel
   readonly #scope: Scope
   readonly #signal: AbortSignal
@@ -84,7 +87,10 @@ export class Steps {
     return this.alone(async () => {
       for (let attempt = 0; ; attempt++) {
         this.#signal.throwIfAborted()
-        const draft = await this.read(async snapshot => await this.#attempt(snapshot, work, attempt, wiping))
+        const once = (): Promise<Draft | 'writer' | null> =>
+          this.read(async snapshot => await this.#attempt(snapshot, work, attempt, wiping))
+        let draft = await once()
+        for (; draft === 'writer'; draft = await once()) await this.#resumeWriter()
         if (draft !== null) return draft
         if (attempt > 1) await sleep(this.#scope.env, Math.min(attempt, PAUSE_MS_MAX), this.#signal)
       }
@@ -132,10 +138,19 @@ export class Steps {
     return onObserved(this.writer, vector)
   }
 
-  /** Leaves the writer to the next run on this database object. Call it when no step can run any more. */
-  handOverWriter (): void {
-    if (this.writer.counter > 0) leaveWriter(this.#kernel.db, this.#scope.name, this.writer)
+  /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
+  async handOverWriter (): Promise<void> {
+    const { writer } = this
     this.writer = newWriter('', NOT_DRAWN)
+    if (writer.unexplained.size === 0) await this.handover?.leave(writer)
+    if (writer.counter > 0) leaveWriter(this.#kernel.db, this.#scope.name, writer)
+  }
+
+  async #resumeWriter (): Promise<void> {
+    const next = await this.handover?.resume(this.writer, this.#signal) ?? null
+    if (next === null) this.#drawWriter()
+    else if (next !== this.writer) this.writer = resumedWriter(next)
+    this.#signal.throwIfAborted()
   }
 
   /** Draws a new writer unless the next dots of this one are unused, as far as the node knows. */
@@ -149,8 +164,10 @@ export class Steps {
     this.#events.onRetired(writer, verdict)
   }
 
-  /** Null after a conflict. */
-  async #attempt (snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']): Promise<Draft | null> {
+  /** Null after a conflict. `'writer'`: it has the first dots of this run, so the writer has to be chosen before. */
+  async #attempt (
+    snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']
+  ): Promise<Draft | 'writer' | null> {
     const { env, keys } = this.#scope
     const began = env.now()
     const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
@@ -161,6 +178,7 @@ export class Steps {
     // There is nothing left to purge.
     if (wiping === 'purge' && head.wiping === null) return draft
     const isErased = await work(draft, attempt) === 'erase'
+    if (last.counter > this.writer.counter && this.handover?.isPending === true) return 'writer'
     if (stored === null && wiping !== 'purge') await register(draft)
     if (!draft.isDirty && stored !== null) {
       this.#keep({ ...stored, head }, snapshot, snapshot.position)

@@ -32,6 +32,11 @@ export function newWriter (id: string, counter = 0): Writer {
   return { id, counter, steps: new Map(), forgotten: 0, confirmed: 0, unexplained: new Set(), isShared: false }
 }
 
+/** A writer of an earlier process, whose counter another side has confirmed. */
+export function resumedWriter ({ id, counter, isShared }: Pick<Writer, 'id' | 'counter' | 'isShared'>): Writer {
+  return { ...newWriter(id, counter), forgotten: counter, confirmed: counter, isShared }
+}
+
 /** A step has committed dots up to this counter. */
 export function onCommitted (writer: Writer, counter: number): void {
   if (counter === writer.counter) return

@@ -1,6 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const [MODEL, SIMULATOR, RULES, ROLLBACKS] = ['property/exchange-model', 'sim/exchange', 'unit/add-ons/exchange/rules', 'sim/exchange-rollbacks']
+const HANDOVER = 'unit/add-ons/exchange/handover'
 
 /** The rule in `spec/exchange.md`, what is wrong, the test that notices, and the edit in `lib/add-ons/exchange`. */
 const bugs: Array<[rule: number, name: string, test: string, file: string, find: string, replace: string]> = [
@@ -20,6 +21,8 @@ const bugs: Array<[rule: number, name: string, test: string, file: string, find:
       else this.writer = newWriter(...own)
       return
     }`],
+  [6, 'a ticket is enough', HANDOVER, '../../replicator/writer-handover.ts', ' || await this.#highestCounter(id, signal) !== counter', ''],
+  [6, 'a reopened database ignores who has its ticket', HANDOVER, '../../replicator/writer-handover.ts', 'isUnused ? current : null', 'current'],
   [19, 'a rolled-back site goes on with its writer', ROLLBACKS, 'steps.ts', 'if (verdict === null) return', 'if (verdict !== undefined) return writer.unexplained.clear()'],
   [19, 'reused dots stay in the vector', ROLLBACKS, 'rollback.ts', 'head.vector = lowered(head.vector, writer, confirmed)', ''],
   [19, 'vectors on a stream are not observed', ROLLBACKS, 'stream/conversation.ts', 'this.#parts.replica.observe?.(line.theirs.vector)', ''],

@@ -10,6 +10,7 @@ import { EncryptedFolder } from './encrypted-folder.ts'
 import { topicOf } from './entry.ts'
 import type { Outcome } from './rounds.ts'
 import { Rounds } from './rounds.ts'
+import { highestCounterIn } from './survey.ts'
 
 /** After rounds that fail, the pause doubles up to this many intervals. */
 const PAUSE_INTERVALS_MAX = 8
@@ -23,6 +24,7 @@ const FLUSH_INTERVAL_MS = 4000
 const CLOSE_MS = 2000
 
 export class FolderCourier implements Courier {
+  readonly highestCounter: Courier['highestCounter']
   readonly #host: FolderHost
   readonly #intervalMs: number
   readonly #folder: EncryptedFolder
@@ -45,6 +47,7 @@ export class FolderCourier implements Courier {
     const [to, sends] = [String(folder), host.direction !== 'pull']
     this.#host = host
     this.#intervalMs = intervalMs
+    this.highestCounter = (writer, signal) => highestCounterIn(folder, key, writer, signal)
     this.#folder = new EncryptedFolder(folder, { key, env, intervalMs, stop, abandon, onHang })
     this.#rounds = new Rounds(host, this.#folder, intervalMs, stop)
     this.#errors = new ErrorReporter(env, host.onError, Infinity)

@@ -3,8 +3,9 @@ import { ErrorReporter } from '../../../base/error-reporter.ts'
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { abortError } from '../../../base/abort-error.ts'
+import type { Environment } from '../../../base/env.ts'
 import { closedError } from '../../../base/errors.ts'
-import { Conditions, withSignal } from '../../../base/wait.ts'
+import { Conditions, sleep, withSignal } from '../../../base/wait.ts'
 import type { Internals, ServedNetwork } from '../../../replicator/internals.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import { keyOf } from '../../../net/links/dial-set.ts'
@@ -30,7 +31,11 @@ export type { StreamEvents }
 export type StreamOptions =
   Pick<ReplicatorOptions, 'peers' | 'transport' | 'secret' | 'host' | 'port' | 'failAfter' | 'failureTimeoutMs'>
 
+/** How often `highestCounter()` looks whether all other sides have sent their vectors. */
+const POLL_MS = 5
+
 export class StreamCourier implements Courier {
+  readonly #env: Environment
   readonly #network: ServedNetwork
   readonly #site: SiteState
   readonly #shelf: Shelf
@@ -52,6 +57,7 @@ export class StreamCourier implements Courier {
     const settings =
       readOptions({ peers, transport, secret, host: options.host, port, failAfter, failureTimeoutMs }, warn)
     this.#readAddress = peer => readAddress(peer, '', settings.transport === null, warn)
+    this.#env = env
     this.#network = internals.network(settings, env)
     this.#waits = new Conditions(env)
     const sends = direction !== 'pull'
@@ -121,6 +127,16 @@ export class StreamCourier implements Courier {
       await Promise.all([...[...this.#conversations].map(flush), this.#flushPeers(flush, signal)])
     })
     if (this.#closing !== null) throw closedError('replicator')
+  }
+
+  async highestCounter (writer: string, signal: AbortSignal): Promise<number> {
+    for (;;) {
+      const { links } = this
+      const counters = links.flatMap(({ connected, vector }) => connected && vector ? vector.get(writer) ?? 0 : [])
+      if (counters.length === links.length) return counters.reduce((a, b) => Math.max(a, b), 0)
+      for (const { connected, error } of links) if (!connected && error !== null) throw error
+      await sleep(this.#env, POLL_MS, signal)
+    }
   }
 
   async close (): Promise<void> {

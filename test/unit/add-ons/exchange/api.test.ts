@@ -270,7 +270,7 @@ test('versioned() values survive an upgrade of one site after the other', { time
   t.same(await b.users.values().all(), [{ name: 'Ann' }, { name: 'Bob' }])
 })
 
-test('a reopened database keeps its writer, and any other start gets another', { timeout }, async t => {
+test('a clean restart keeps its writer, and a restored copy gets another', { timeout }, async t => {
   const { start, path } = await setUp(t)
   const hub = exchange(start('hub').replicator, { folder: path('folder') })
   const session = async (db: any = new ClassicLevel(path('db'))) => {
@@ -287,15 +287,16 @@ test('a reopened database keeps its writer, and any other start gets another', {
   const memory = new MemoryLevel()
   await session(memory)
   t.same(await session(memory), [2, 1], 'within a process')
+  if (process.platform !== 'linux') return
   await session()
   await cp(path('db'), path('backup'), { recursive: true })
-  t.same(await session(), [4, 3], 'a new start in a directory')
-  t.same(await session(new ClassicLevel(path('backup'))), [5, 4], 'a clone')
+  t.same(await session(), [4, 2], 'for a directory')
+  t.same(await session(new ClassicLevel(path('backup'))), [5, 3], 'a clone')
   await cp(path('db'), path('later backup'), { recursive: true })
   await session()
   await rm(path('db'), { recursive: true })
   await cp(path('later backup'), path('db'), { recursive: true })
-  t.same(await session(), [7, 6], 'a restore in place')
+  t.same(await session(), [7, 4], 'a restore in place')
 })
 
 test('many writers bring a warning and do not stop the exchange, and the manual has a way to begin anew', { timeout }, async t => {

@@ -1,0 +1,74 @@
+import { createHash, randomUUID } from 'node:crypto'
+import { lstat, readdir, readlink, rename, symlink, unlink } from 'node:fs/promises'
+import { resolve } from 'node:path'
+
+/** A note for the next opening of a database. No backup or copy holds it, and it may be lost at any time. */
+export interface Ticket {
+  readonly text: string
+  /** It is recent, and neither the clocks nor its storage show that the machine was suspended or restored since. */
+  readonly isFresh: boolean
+}
+
+export interface Tickets {
+  /** Replaces the ticket of this name. Resolves with false if nothing was stored. */
+  issue (name: string, text: string): Promise<boolean>
+  /** Removes the ticket, so that only one caller gets it. */
+  redeem (name: string): Promise<Ticket | null>
+}
+
+/** Nobody redeems the tickets of deleted databases, so a user keeps only this many: the newest. */
+const TICKETS_MAX = 1000
+/** Not the names of 0.4.0, which would use a ticket without asking other sites. */
+const TICKET_NAME = /^quorum-level-ticket-[0-9a-f]{32}(-[0-9a-f-]{36})?$/
+const FRESH_MS = 2 * 3_600_000
+/** By so much, the wall clock may differ from the monotonic one, and the time of the link from both. */
+const TOLERANCE_MS = 1000
+
+/** The time since the machine has started, without the time in which it was suspended. */
+const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n)
+
+/**
+ * Tickets for the database in this directory that last until the machine restarts: symbolic links in `/dev/shm`, which
+ * no disk snapshot or container image holds. Null on other systems than Linux.
+ */
+export function sharedMemoryTickets (directory: string, store = '/dev/shm'): Tickets | null {
+  if (process.platform !== 'linux') return null
+  const absolute = resolve(directory)
+  const pathOf = (name: string): string =>
+    `${store}/quorum-level-ticket-${createHash('sha256').update(`${absolute}\0${name}`).digest('hex').slice(0, 32)}`
+  // Where /dev/shm is missing, full or forbidden, the ticket is lost, which its user allows for.
+  return {
+    async issue (name, text) {
+      await Promise.allSettled([dropOldest(store), unlink(pathOf(name))])
+      return await symlink(`${Date.now()} ${monotonicMs()} ${text}`, pathOf(name)).then(() => true, () => false)
+    },
+    redeem: name => take(pathOf(name)).catch(() => null)
+  }
+}
+
+async function take (path: string): Promise<Ticket | null> {
+  // Renaming changes this time.
+  const { ctimeMs, ino } = await lstat(path)
+  // Of several processes, only one can rename it.
+  const own = `${path}-${randomUUID()}`
+  await rename(path, own)
+  const [link, content] = await Promise.all([lstat(own), readlink(own)]).finally(() => unlink(own))
+  if (link.uid !== process.geteuid?.() || link.ino !== ino) return null
+  const [wall, monotonic, ...words] = content.split(' ')
+  const ageMs = monotonicMs() - Number(monotonic)
+  const differences = [Date.now() - ageMs - Number(wall), ctimeMs - Number(wall)]
+  const isFresh = ageMs >= 0 && ageMs <= FRESH_MS && differences.every(ms => Math.abs(ms) <= TOLERANCE_MS)
+  return { text: words.join(' '), isFresh }
+}
+
+async function dropOldest (store: string): Promise<void> {
+  const paths = (await readdir(store)).filter(name => TICKET_NAME.test(name)).map(name => `${store}/${name}`)
+  if (paths.length < TICKETS_MAX) return
+  // Other processes may redeem or drop a ticket meanwhile.
+  const found = await Promise.allSettled(paths.map(async path => ({ path, link: await lstat(path) })))
+  const own = found
+    .flatMap(result => result.status === 'fulfilled' ? [result.value] : [])
+    .filter(({ link }) => link.isSymbolicLink() && link.uid === process.geteuid?.())
+    .sort((a, b) => b.link.mtimeMs - a.link.mtimeMs)
+  await Promise.allSettled(own.slice(TICKETS_MAX - 1).map(({ path }) => unlink(path)))
+}
