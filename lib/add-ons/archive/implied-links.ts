@@ -34,7 +34,7 @@ async function findLink (timelines: readonly Timeline[], read: ReadPositions): P
     const { branch, newest, history } = short
     for (const long of new Set([...history.keys()].flatMap(line => byLine.get(line) ?? []))) {
       // A link counts for each history that has its line.
-      const reaches = (other: Timeline): boolean => Math.min(other.newest, other.history.get(long.branch) ?? 0) >= newest
+      const reaches = (one: Timeline): boolean => Math.min(one.newest, one.history.get(long.branch) ?? 0) >= newest
       if (long.history.has(branch) || byLine.get(long.branch)?.every(reaches) !== true) continue
       const shared = sharedUntil(short, long)
       if (!await hasNoWrites(short, shared, newest, read) || !await hasNoWrites(long, shared, newest, read)) continue

@@ -184,11 +184,9 @@ export class Rounds {
       const isStored = wanted !== null && this.#safe.number >= wanted
       // For a caller, it stores a few writes rather than wait; a second snapshot only if there is no later.
       const helps = wanted !== null && !isStored && (lacks !== 'state' || ending.aborted)
-      if (!this.#running && !helps) {
-        // The writer would see a loose end only at its next check, and until then older releases see a fork.
-        await this.#writer.storeLinks(ending)
-        return isStored
-      }
+      // The writer would see a loose end only at its next check, and until then older releases see a fork.
+      if (!this.#running && !helps) await this.#writer.storeLinks(ending)
+      if (!this.#running && !helps) return isStored
       if (isStored && ending.aborted) return true
     }
     await this.#store(ending)

@@ -88,8 +88,8 @@ export const archiveMutants: readonly Mutant[] = [
     name: 'a loose end that only the writer links',
     slow: true,
     file: 'lib/add-ons/archive/rounds.ts',
-    find: 'await this.#writer.storeLinks(ending)\n        return isStored',
-    replace: 'return isStored',
+    find: 'if (!this.#running && !helps) await',
+    replace: 'if (false) await',
     test: stops
   },
   {

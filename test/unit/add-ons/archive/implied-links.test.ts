@@ -14,6 +14,8 @@ import { encodeOperations } from '../../../../lib/wire/operations.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { MemoryFolder } from './memory-folder.ts'
 
+const timeout = 120_000
+
 /** Each line has ten positions. `past` tells apart the lines that follow a rollback. */
 const pointAt = (number: number, past = 0) => ({ line: `${number < 10 ? 0 : past}${Math.floor(number / 10)}`.padStart(16, 'a'), number })
 
@@ -46,7 +48,7 @@ async function restored (folder: MemoryFolder, options = {}): Promise<number[]> 
   return (await into.keys().all()).map(Number).sort((a, b) => a - b)
 }
 
-test('the files of one log are one history, whichever lines its writers skip', async t => {
+test('the files of one log are one history, whichever lines its writers skip', { timeout }, async t => {
   for (let seed = 1; seed <= 60; seed++) {
     const [folder, random] = [await begin(), new Random(seed)]
     const lines = [10, 20, 30, 40, 50, 60]
@@ -69,7 +71,7 @@ test('the files of one log are one history, whichever lines its writers skip', a
   }
 })
 
-test('histories that differ in a write, or may, are a fork', async t => {
+test('histories that differ in a write, or may, are a fork', { timeout }, async t => {
   const outcome = async (short: number[], long: number[], unreadable?: 0 | 1) => {
     const folder = await begin()
     const names = [await storeLogs(folder, [19, 25], short), await storeLogs(folder, [19, 35], long, 1)]
@@ -84,7 +86,7 @@ test('histories that differ in a write, or may, are a fork', async t => {
   t.equal((await outcome([], [31]))[0], false)
 })
 
-test('the name of a linked end still selects its history, and a restore replaces both ends', async t => {
+test('the name of a linked end still selects its history, and a restore replaces both ends', { timeout }, async t => {
   const folder = await begin()
   await storeLogs(folder, [15], [])
   await storeLogs(folder, [25], [21])

@@ -12,7 +12,8 @@ import { sharedMemoryTickets } from '../../../../lib/replicator/shared-memory-ti
 import { Random } from '../../../../lib/tools/sim/index.ts'
 import { defer, tempDirectory } from '../../../support/toolkit.ts'
 
-const options = { timeout: 120_000, skip: process.platform !== 'linux' }
+const timeout = 120_000
+const isLinux = process.platform === 'linux'
 const SEEDS = Number(process.env['EXCHANGE_SEEDS'] ?? 1)
 
 /** A site that stays, and a job that writes one new key in each run. */
@@ -52,14 +53,16 @@ async function setUp (t: Test, courier: 'folder' | 'streams') {
 }
 
 for (const courier of ['folder', 'streams'] as const) {
-  test(`${courier}: a job keeps its writer while the other side confirms it`, options, async t => {
+  test(`${courier}: a job keeps its writer while the other side confirms it`, { timeout }, async t => {
+    if (!isLinux) return t.equal(sharedMemoryTickets('db'), null)
     const { run, problems } = await setUp(t, courier)
     const writers: number[] = []
     for (const how of [{}, {}, { writes: false }, {}, { isOnline: false }, {}, {}]) writers.push((await run(how)).writers)
     t.same([writers, problems], [[1, 1, 1, 1, 2, 3, 3], []])
   })
 
-  test(`${courier}: no write is lost when a stopped job's machine is rolled back`, options, async t => {
+  test(`${courier}: no write is lost when a stopped job's machine is rolled back`, { timeout }, async t => {
+    if (!isLinux) return t.equal(sharedMemoryTickets('db'), null)
     for (let seed = 1; seed <= SEEDS; seed++) {
       const { run, snapshot, written, problems, hubDb } = await setUp(t, courier)
       const random = new Random(seed)
@@ -75,7 +78,8 @@ for (const courier of ['folder', 'streams'] as const) {
   })
 }
 
-test('a database object does not keep a writer that another process has resumed', options, async t => {
+test('a database object does not keep a writer that another process has resumed', { timeout }, async t => {
+  if (!isLinux) return t.equal(sharedMemoryTickets('db'), null)
   const { run, snapshot, written, hubDb, path } = await setUp(t, 'folder')
   const db = new ClassicLevel<string, string>(path)
   await run({ db })
@@ -88,7 +92,8 @@ test('a database object does not keep a writer that another process has resumed'
   t.same([(await run({ db })).keys, await hubDb.keys().all()], [written, written])
 })
 
-test('one caller gets a ticket, which is fresh only if the clocks agree with it', options, async t => {
+test('one caller gets a ticket, which is fresh only if the clocks agree with it', { timeout }, async t => {
+  if (!isLinux) return t.equal(sharedMemoryTickets('db'), null)
   const store = await tempDirectory(t)
   const tickets = sharedMemoryTickets('db', store)!
   await tickets.issue('x', 'old')
