@@ -1,11 +1,23 @@
 import type { AbstractLevel } from 'abstract-level'
+import type { Pace } from '../store/store-guard.ts'
 import type { PrivateChainedBatch, PrivateLevel } from './private-api.ts'
+
+/** Lies between the replicators of one LevelDB and its files. See `spec/leveldb.md`, "Split keys". */
+export interface StorageGuard {
+  /** While this is set, no batch may begin. */
+  readonly heldUntil: Promise<unknown> | null
+  /** Runs a batch. */
+  write (call: () => Promise<void>): Promise<void>
+  /** Compares `get()` with iterators for the keys with this prefix, and heals those that differ. */
+  checkReads (prefix: Uint8Array, pace: Pace): Promise<void>
+}
 
 /** The state that all writers of one storage share. */
 export class Batches {
   readonly underWay = new Set<Promise<void>>()
   /** Of the first write that failed since the storage was opened. */
   failure: { readonly error: unknown } | null = null
+  guard: StorageGuard | null = null
   readonly #root: PrivateLevel
 
   constructor (root: PrivateLevel) {

@@ -9,6 +9,7 @@ import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
 import type { PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { Store } from '../store/store.ts'
+import type { Pace } from '../store/store-guard.ts'
 import { RESERVED } from '../store/keys.ts'
 import type { Batches } from './batches.ts'
 import { batchesOf } from './batches.ts'
@@ -132,11 +133,12 @@ export class RawStore implements Store {
     }
     // Some stores cannot take an empty batch; none syncs for one.
     if (batch.count === 0) return
+    const { underWay, guard } = this.#batches
+    while (guard?.heldUntil) await guard.heldUntil
     this.assertUsable()
     this.#assertSound()
 
-    const { underWay } = this.#batches
-    const write = batch.write(sync)
+    const write = guard?.write(() => batch.write(sync)) ?? batch.write(sync)
     underWay.add(write)
     try {
       await write
@@ -196,6 +198,10 @@ export class RawStore implements Store {
     const options = snapshot === null ? this.#formats : { ...this.#formats, snapshot }
     const values = await this.#watch(this.#raw._getMany(keys.map(key => this.#rootKey(key)), options))
     return assertWhole(values) as Array<Uint8Array | undefined>
+  }
+
+  async checkReads (pace: Pace): Promise<void> {
+    await this.#batches.guard?.checkReads(this.#prefix, pace)
   }
 
   async sizeAfter (key: Uint8Array): Promise<number> {

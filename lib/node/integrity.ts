@@ -40,10 +40,11 @@ export class Integrity {
     this.#guard = guard
   }
 
-  /** The local part of a scrub: all tables, and the node's log files. Null if the store has no known tables. */
+  /** The local part of a scrub: all tables, what `get()` finds in them, and the log files. Null for unknown tables. */
   checkTables (options: CheckOptions = {}): Promise<TableCheck | null> {
     return this.#check(options, async (guard, pace) => {
       const result = await guard.checkTables(this.#store, null, pace)
+      await this.#store.checkReads?.(pace)
       await this.#checkLog(pace)
       return result
     })

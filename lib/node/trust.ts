@@ -13,6 +13,7 @@ import type { Node } from './node.ts'
  */
 export class Trust {
   readonly #hasRecord: (key: Uint8Array) => boolean
+  readonly #markedError: () => ReplicatorError | null | undefined
   #node: Node | null = null
   /** The verdict while no node has recovered from the present store. */
   #inherited: ReplicatorError | null = needsCopyError()
@@ -21,8 +22,9 @@ export class Trust {
   /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
   #wasEmptied = false
 
-  /** `hasRecord` reads the store synchronously. */
-  constructor (hasRecord: (key: Uint8Array) => boolean) {
+  /** `hasRecord` reads the store synchronously, and `markedError` its mark of damage. */
+  constructor (hasRecord: (key: Uint8Array) => boolean, markedError: () => ReplicatorError | null | undefined) {
+    this.#markedError = markedError
     this.#hasRecord = hasRecord
   }
 
@@ -35,7 +37,10 @@ export class Trust {
     if (standing.isWitness) return witnessError()
     if (node.isRestarting && isShortage(failure)) return failure
     if (node.isRestarting || standing.lacksCopy) return needsCopyError()
-    if (core === null || core === this.#revoked) return failure ?? this.#inherited ?? this.#storedRefusal
+    if (core === null || core === this.#revoked) {
+      // The mark comes first, since LevelDB may abort the process on a damaged block.
+      return failure ?? this.#inherited ?? this.#markedError() ?? this.#storedRefusal
+    }
     if (failure?.code === codes.corruption) return failure
     if (this.#wasEmptied && core.knownView === null) return needsCopyError()
     if (core.isDamaged) return repairingError()

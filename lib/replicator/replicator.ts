@@ -513,9 +513,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     }
     if (state !== 'no') return state
     if (purged) await this.#runner.purge(force)
+    await this.#runner.readGuard?.stop()
     this.#transactionsCache?.end(closedError('replicator', 'aborted'))
     this.#runner.interception.uninstall()
-    this.#runner.uninstallRestarters()
+    this.#runner.uninstallGuards()
     kernelParts.delete(this.#level)
     return purged ? 'purged' : 'released'
   }

@@ -24,6 +24,7 @@ import { NodeGate } from './node-gate.ts'
 import { Notices } from './notices.ts'
 import type { Program } from './reporter.ts'
 import { Reporter } from './reporter.ts'
+import type { ReadGuard } from './split-keys/read-guard.ts'
 import type { Settings } from '../config/options.ts'
 import type { Directory } from '../store/files.ts'
 import { fileLog } from '../store/open-log.ts'
@@ -49,13 +50,16 @@ export class Runner {
   readonly notices: Notices
   readonly gate: NodeGate
   readonly lifecycle: Lifecycle
-  readonly trust = new Trust(key => this.interception.store.peek(key) !== undefined)
+  readonly trust =
+    new Trust(key => this.interception.store.peek(key) !== undefined, () => this.directory?.guard?.markedError)
+
   readonly reporter: Reporter
   /** One trace for all nodes, so that it still shows what happened before the database was reopened. */
   readonly trace: Trace
   readonly interception: Interception
   readonly directory: Directory | null
   readonly autopilot: Autopilot | null
+  readonly readGuard: ReadGuard | null | undefined
   /** The hooks registered with `beforeClose()`. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
   /** Set by `serve()`. */
@@ -105,8 +109,9 @@ export class Runner {
       isOpening: () => db.status === 'opening',
       log: text => { this.notices.log(text) }
     })
-    this.#makeImages =
-      internals.images?.(db, settings, () => this.interception, message => { this.notices.log(message, 'warn') })
+    const warn = (message: string): void => { this.notices.log(message, 'warn') }
+    this.#makeImages = internals.images?.(db, settings, () => this.interception, warn)
+    this.readGuard = internals.readGuard?.(db, { warn, onReadError })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
     this.#settings = this.autopilot?.settings ?? settings
     this.#restarter = internals.restarter?.({
@@ -115,7 +120,7 @@ export class Runner {
       settings,
       autopilot: this.autopilot,
       interception: () => this.interception,
-      warn: message => { this.notices.log(message, 'warn') }
+      warn
     }) ?? this.autopilot
     this.gate = new NodeGate({
       settings: this.#settings,
@@ -130,9 +135,10 @@ export class Runner {
       this.interception =
         intercept(db, this.gate, { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
     } catch (error) {
-      this.uninstallRestarters()
+      this.uninstallGuards()
       throw error
     }
+    this.readGuard?.start(this.interception)
     this.directory = internals.directory?.(
       this.interception.directory,
       error => { this.reporter.emitError(error) },
@@ -229,14 +235,18 @@ export class Runner {
       const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
       await this.directory?.guard?.forget()
       await purge(this.interception.store, log, force)
+      await this.readGuard?.stop(true)
       await this.autopilot?.forget()
     } finally {
       await this.directory?.release()
     }
   }
 
-  /** Restores the methods of the database that they have wrapped, below the interception. */
-  uninstallRestarters (): void { this.#restarter?.uninstall() }
+  /** Restores the methods of the database that are wrapped below the interception. */
+  uninstallGuards (): void {
+    this.#restarter?.uninstall()
+    this.readGuard?.uninstall()
+  }
 
   /** Opens the storage. Resolves with false if it is damaged, and autopilot will replace it. */
   #openStore (attempt: () => Promise<void>): Promise<boolean> {

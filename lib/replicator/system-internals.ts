@@ -16,6 +16,8 @@ import type { RestarterHost } from './life/shortage-restarter.ts'
 import { ShortageRestarter } from './life/shortage-restarter.ts'
 import { MoveCheck } from './move-check.ts'
 import { sharedMemoryTickets } from './shared-memory-tickets.ts'
+import type { ReadGuard, ReadGuardHost } from './split-keys/read-guard.ts'
+import { readGuardOf } from './split-keys/read-guard.ts'
 import { HeapBudget } from './transactions/heap-budget.ts'
 import type { HandoverHost } from './writer-handover.ts'
 import { WriterHandover } from './writer-handover.ts'
@@ -30,6 +32,8 @@ export interface SystemInternals {
   readonly images?: (
     db: AnyLevel, settings: Settings, interception: () => Interception, warn: (message: string) => void
   ) => ((host: ImageHost) => Images) | undefined
+  /** Called after `images`, before anything wraps `db`. Default: the store's reads are taken as they are. */
+  readonly readGuard?: (db: AnyLevel, host: ReadGuardHost) => ReadGuard | null
   /** Default: a shortage of the system is a failure like any other. */
   readonly restarter?: (host: RestarterHost) => Restarter
   /** One for each run of a transaction. Default: the heap is not watched. */
@@ -56,6 +60,7 @@ export const systemInternals: SystemInternals = {
     const database = LevelDbImageStore.of(db, interception)
     return database === null ? undefined : host => new ImageTransfers(host, database, settings, warn)
   },
+  readGuard: readGuardOf,
   restarter: host => new ShortageRestarter(host),
   heapBudget: () => new HeapBudget(),
   links: linkExtensions,

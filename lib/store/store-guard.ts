@@ -1,3 +1,4 @@
+import type { ReplicatorError } from '../base/errors.ts'
 import type { Persist } from '../core/model/effects.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { DataChunk } from './copy.ts'
@@ -34,6 +35,8 @@ export interface StoreGuard {
   checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null>
   /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
+  /** The damage that an earlier run has marked, read synchronously. For reads that cannot wait for `inspect()`. */
+  readonly markedError: ReplicatorError | null
   /** Makes every later start fail too, even if a compaction hides the damage. */
   markDamaged (error: Error): void
   /** Resolves when the files of the guard are written. */

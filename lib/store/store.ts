@@ -28,6 +28,8 @@ export interface Store {
   readonly isShared?: boolean
   /** What precedes each key in the storage, if this is a sublevel. */
   readonly prefix?: Uint8Array
+  /** Heals the keys for which `get()` and iterators disagree, in a storage where they can. Awaits `pace` on its way. */
+  checkReads? (pace: (bytes: number) => Promise<void> | void): Promise<void>
   /** About how many bytes the user's entries after a key take; 0 if the store cannot tell. */
   sizeAfter (key: Uint8Array): Promise<number>
   /** In key order, in chunks of at most `size` entries, from one snapshot where the store has them. */

@@ -101,6 +101,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/replicator/notices',
   'unit/replicator/observer',
   'unit/replicator/one-node',
+  'unit/replicator/split-keys',
   'unit/store/file-log',
   'unit/store/going',
   'unit/store/system-files',

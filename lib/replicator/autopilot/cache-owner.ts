@@ -3,6 +3,7 @@ import vm from 'node:vm'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { OwnProperties } from '../../database/own-properties.ts'
 import { privateApi } from '../../database/private-api.ts'
+import { withoutGuard } from '../split-keys/guard.ts'
 
 /** Garbage collections to try, each with a turn of the event loop for the finalizers. */
 const COLLECTIONS_MAX = 10
@@ -24,7 +25,8 @@ export class CacheOwner {
     const [open, close] = [properties.original('_open'), properties.original('_close')]
     properties.wrap('_open', async (options: { multithreading?: boolean }) => {
       // A subclass or a patch may have work to do before LevelDB opens.
-      const needsOwner = options.multithreading === true && open() === Reflect.get(Store.prototype as object, '_open')
+      const isPlain = withoutGuard(open()) === Reflect.get(Store.prototype as object, '_open')
+      const needsOwner = options.multithreading === true && isPlain
       if (needsOwner) this.#owner ??= await openCollectable(new Store(location), options)
       try {
         await open().call(db, options)

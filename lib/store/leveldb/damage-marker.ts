@@ -1,6 +1,10 @@
-import { readdir, readFile, stat, unlink } from 'node:fs/promises'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { readdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { syncDirectory, unless, writeSynced } from '../system-files.ts'
+import { syncDirectory, unless, untilFree, writeSynced } from '../system-files.ts'
+
+/** The MANIFEST of a database that this opening has created. */
+export const FIRST_MANIFEST = 'MANIFEST-000002'
 
 /**
  * The file `damaged`, which says that damage was found in the database beside it. A compaction can hide that damage,
@@ -29,20 +33,35 @@ export class DamageMarker {
    * opening has created the database, in a directory without tables.
    */
   async read (isCreated: () => Promise<boolean>): Promise<string | null> {
-    const marked = await unless(['ENOENT'], stat(this.path))
-    if (marked === undefined) return null
-    const text = await readFile(this.path, 'utf8')
-    const [, reason = text, log = 0] = /^(.*)\nwrite-ahead log: (\d+)\s*$/s.exec(text) ?? []
-    // LevelDB creates LOCK with the database, so an older one proves that it is the same. A newer one proves nothing.
-    const lock = await unless(['ENOENT'], stat(join(this.#location, 'LOCK')))
-    if (lock !== undefined && lock.mtimeMs <= marked.mtimeMs) return reason.trim()
-    const names = await readdir(this.#location)
-    const last = Math.max(highest(names, /^(\d+)\.(?:log|ldb|sst)$/), highest(names, /^MANIFEST-(\d+)$/))
-    // The file numbers of a database only rise. `destroy()` leaves none.
-    if (last > 0 && last >= Number(log) && !await isCreated()) return reason.trim()
+    const finding = await untilFree(async () => this.#find())
+    if (finding === null) return null
+    if (finding.applies === 'yes' || (finding.applies === 'unless created' && !await isCreated())) return finding.reason
     await unlink(this.path)
     await syncDirectory(dirname(this.path))
     return null
+  }
+
+  /** Like `read()` for an open database, but synchronous, and deletes nothing. */
+  peek (): string | null {
+    const finding = this.#find()
+    if (finding === null || finding.applies === 'no') return null
+    return finding.applies === 'yes' || !existsSync(join(this.#location, FIRST_MANIFEST)) ? finding.reason : null
+  }
+
+  /** The marker, and whether it is about the database that is there now. */
+  #find (): { reason: string, applies: 'yes' | 'no' | 'unless created' } | null {
+    const marked = statSync(this.path, { throwIfNoEntry: false })
+    if (marked === undefined) return null
+    const text = readFileSync(this.path, 'utf8')
+    const [, line = text, log = 0] = /^(.*)\nwrite-ahead log: (\d+)\s*$/s.exec(text) ?? []
+    const reason = line.trim()
+    // LevelDB creates LOCK with the database, so an older one proves that it is the same. A newer one proves nothing.
+    const lock = statSync(join(this.#location, 'LOCK'), { throwIfNoEntry: false })
+    if (lock !== undefined && lock.mtimeMs <= marked.mtimeMs) return { reason, applies: 'yes' }
+    const names = readdirSync(this.#location)
+    const last = Math.max(highest(names, /^(\d+)\.(?:log|ldb|sst)$/), highest(names, /^MANIFEST-(\d+)$/))
+    // The file numbers of a database only rise. `destroy()` leaves none.
+    return { reason, applies: last > 0 && last >= Number(log) ? 'unless created' : 'no' }
   }
 }
 

@@ -6,7 +6,7 @@ import type { Store } from '../store.ts'
 import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
 import type { KeptRecords, Pace, StoreGuard, TableCheck } from '../store-guard.ts'
 import { TableChecker } from './checker.ts'
-import { DamageMarker } from './damage-marker.ts'
+import { DamageMarker, FIRST_MANIFEST } from './damage-marker.ts'
 import { Damage } from './format.ts'
 import type { Opening } from './info-log.ts'
 import { readOpening } from './info-log.ts'
@@ -18,11 +18,9 @@ import { Watermark } from './watermark.ts'
 const START_BYTES = 32 * 1024 * 1024
 /** A start after an early crash goes on for this long, which is well within a supervisor's timeout. */
 const AFTER_CRASH_MS = 5000
-/** The MANIFEST of a database that this opening has created. */
-const FIRST_MANIFEST = 'MANIFEST-000002'
 
-/** The guard's files in the node's directory. */
-export const GUARD_FILES: readonly string[] = ['damaged', 'watermark']
+/** The files in the node's directory that are about LevelDB's. */
+export const GUARD_FILES: readonly string[] = ['checked', 'damaged', 'watermark']
 
 export interface GuardHost {
   /** Whether the last node on this database died soon after its start. */
@@ -116,6 +114,11 @@ export class LevelDbGuard implements StoreGuard {
     return this.#judge(() => this.#transfers.readChunk(store, peer, after, bytesMax))
   }
 
+  get markedError (): ReplicatorError | null {
+    const reason = this.#marker.peek()
+    return reason === null ? null : corruptionError(this.#markedDamage(reason))
+  }
+
   markDamaged (error: Error): void {
     const reason = error.cause instanceof Error ? error.cause.message : error.message
     this.#write('The damage of the store could not be noted', () => this.#marker.write(reason))
@@ -136,7 +139,11 @@ export class LevelDbGuard implements StoreGuard {
       const opening = isOpen ? await this.#readOpening() : null
       return opening !== null && opening.isNew && !opening.deletedOlderTables
     })
-    if (reason !== null) throw new Damage(`${reason} (found earlier, and noted in ${this.#marker.path})`)
+    if (reason !== null) throw this.#markedDamage(reason)
+  }
+
+  #markedDamage (reason: string): Damage {
+    return new Damage(`${reason} (found earlier, and noted in ${this.#marker.path})`)
   }
 
   async #readOpening (): Promise<Opening & { readonly isNew: boolean }> {

@@ -3,11 +3,10 @@ import fs from 'node:fs/promises'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Pace } from '../store-guard.ts'
 import { Cursor, Damage } from './format.ts'
+import { sequenceOf, SUFFIX_BYTES } from './internal-key.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
 import { dataBlocks, entriesOf } from './table.ts'
 
-/** An internal key is the user's key, a type, and a sequence number of seven bytes. */
-const SUFFIX_BYTES = 8
 /** The check has all tables of level 0 open at once. LevelDB stops writes at 12. */
 const LEVEL_0_TABLES_MAX = 64
 
@@ -50,7 +49,7 @@ function sortedRuns (tables: readonly TableFile[]): TableFile[][] {
   return runs
 }
 
-/** Merges the runs. Where two have the same key, the one that is searched first must have the newer versions. */
+/** Merges the runs. Where two have the same key, the one that is searched first must have its newest version. */
 async function checkVersionOrder (runs: readonly SortedRun[]): Promise<void> {
   const queue: SortedRun[] = []
   const enqueue = (run: SortedRun): void => {
@@ -63,11 +62,18 @@ async function checkVersionOrder (runs: readonly SortedRun[]): Promise<void> {
     queue[at] = run
   }
   for (const run of runs) if (await run.nextBlock()) enqueue(run)
+  /** The last key that several runs have, with the sequence number of the version that `get()` finds. */
+  let found: { key: Uint8Array, sequence: number } | null = null
   // The queue is in descending order, so its last run has the smallest key.
   for (let run = queue.pop(); run !== undefined; run = queue.pop()) {
     const second = queue.at(-1)
-    if (second !== undefined && run.sequence < second.sequence && run.compareKey(second) === 0) {
-      throw new Damage('the levels of the offer put an older version of a key above a newer one')
+    if (second !== undefined && run.compareKey(second) === 0) {
+      if (found === null || compareBytes(found.key, run.key) !== 0) {
+        found = { key: run.key.slice(), sequence: run.sequence }
+      }
+      if (found.sequence < second.sequence) {
+        throw new Damage('the levels of the offer put an older version of a key above a newer one')
+      }
     }
     if (run.nextInBlock() || await run.nextBlock()) enqueue(run)
   }
@@ -90,6 +96,9 @@ class SortedRun {
     this.rank = rank
     this.#blocks = this.#read(tables, pace)
   }
+
+  /** The user's key of the current entry. Valid until the next move. */
+  get key (): Uint8Array { return this.#key.subarray(0, this.#keyLength - SUFFIX_BYTES) }
 
   /** Moves to the next entry. False at the end of the block. */
   nextInBlock (): boolean {
@@ -161,11 +170,4 @@ class SortedRun {
 function compareInternal (a: Uint8Array, b: Uint8Array): number {
   return compareBytes(a.subarray(0, -SUFFIX_BYTES), b.subarray(0, -SUFFIX_BYTES)) ||
     sequenceOf(b, b.length) - sequenceOf(a, a.length)
-}
-
-/** `length`: that of the internal key with which `bytes` begin. */
-function sequenceOf (bytes: Uint8Array, length: number): number {
-  let sequence = 0
-  for (let at = length - 1; at > length - SUFFIX_BYTES; at--) sequence = sequence * 256 + (bytes[at] as number)
-  return sequence
 }

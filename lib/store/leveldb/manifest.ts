@@ -1,20 +1,19 @@
-import type { FileHandle } from 'node:fs/promises'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
 import { unless, untilFree } from '../system-files.ts'
 import { Cursor, Damage, isChecksum, readAt } from './format.ts'
+import { userKeyOf } from './internal-key.ts'
 
 export const BLOCK_BYTES = 32 * 1024
 export const HEADER_BYTES = 7
-const READ_BYTES = 4 * BLOCK_BYTES
+/** One read takes this much, or more if a record is longer. */
+export const READ_BYTES = 4 * BLOCK_BYTES
 export const COMPARATOR = 'leveldb.BytewiseComparator'
 export const fragments = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const
 export const tags = {
   comparator: 1, log: 2, nextFile: 3, lastSequence: 4, compactPointer: 5, deletedTable: 6, newTable: 7, previousLog: 9
 } as const
-/** A key in a table ends with its sequence number and type. */
-const KEY_SUFFIX_BYTES = 8
 
 /** A table that belongs to the database. LevelDB lists one only when it is complete, and never changes it. */
 export interface Table {
@@ -25,6 +24,15 @@ export interface Table {
   readonly largest: Uint8Array
   /** The same two keys, each with its sequence number and type. */
   readonly bounds: readonly [Uint8Array, Uint8Array]
+}
+
+/** One record of the MANIFEST. A table that moves to another level is both deleted and added. */
+export interface Edit {
+  readonly added: Table[]
+  /** The numbers of tables. */
+  readonly deleted: number[]
+  log?: number
+  sequence?: number
 }
 
 /** Follows a database's MANIFEST, in which LevelDB records each table that it adds or removes. Only reads. */
@@ -70,9 +78,20 @@ export class Manifest {
       throw new Damage(`${name} is missing`)
     }
     try {
-      for await (const { record, end } of readRecords(file, this.#end)) {
-        if (!(this.isKnown = this.#apply(new Cursor(record)))) return
-        this.#end = end
+      for (let size = READ_BYTES, isLast = false; !isLast;) {
+        const start = this.#end
+        const bytes = await readAt(file, new Uint8Array(size), start)
+        for (const { record, end } of recordsIn(bytes, start)) {
+          const edit = readEdit(record)
+          this.isKnown = edit !== null
+          if (edit === null) return
+          applyEdit(this.tables, edit)
+          this.log = edit.log ?? this.log
+          this.sequence = edit.sequence ?? this.sequence
+          this.#end = end
+        }
+        isLast = bytes.length < size
+        if (this.#end === start) size *= 2
       }
       if (this.#end === 0) throw new Damage('it has no complete record')
     } catch (error) {
@@ -87,83 +106,83 @@ export class Manifest {
     if (current !== undefined && !/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT names no MANIFEST')
     return current?.trimEnd() ?? ''
   }
+}
 
-  /** Returns false if the record has something that LevelDB does not write. */
-  #apply (edit: Cursor): boolean {
-    const text = (): Uint8Array => edit.bytes(edit.varint())
-    const key = (bound: Uint8Array): Uint8Array => bound.subarray(0, -KEY_SUFFIX_BYTES)
-    while (!edit.isAtEnd) {
-      switch (edit.varint()) {
-        case tags.comparator:
-          if (new TextDecoder().decode(text()) !== COMPARATOR) return false
-          break
-        case tags.log:
-          this.log = edit.varint()
-          break
-        case tags.lastSequence:
-          this.sequence = edit.varint()
-          break
-        case tags.nextFile:
-        case tags.previousLog:
-          edit.varint()
-          break
-        case tags.compactPointer:
-          edit.varint()
-          text()
-          break
-        case tags.deletedTable:
-          // A table that moves to another level is deleted first, and then added.
-          edit.varint()
-          this.tables.delete(edit.varint())
-          break
-        case tags.newTable: {
-          const [level, number, size] = [edit.varint(), edit.varint(), edit.varint()]
-          const bounds = [text().slice(), text().slice()] as const
-          this.tables.set(number, { number, level, size, bounds, smallest: key(bounds[0]), largest: key(bounds[1]) })
-          break
-        }
-        default:
-          return false
+/** Null if the record has something that LevelDB does not write. */
+export function readEdit (record: Uint8Array): Edit | null {
+  const cursor = new Cursor(record)
+  const edit: Edit = { added: [], deleted: [] }
+  const text = (): Uint8Array => cursor.bytes(cursor.varint())
+  while (!cursor.isAtEnd) {
+    switch (cursor.varint()) {
+      case tags.comparator:
+        if (new TextDecoder().decode(text()) !== COMPARATOR) return null
+        break
+      case tags.log:
+        edit.log = cursor.varint()
+        break
+      case tags.lastSequence:
+        edit.sequence = cursor.varint()
+        break
+      case tags.nextFile:
+      case tags.previousLog:
+        cursor.varint()
+        break
+      case tags.compactPointer:
+        cursor.varint()
+        text()
+        break
+      case tags.deletedTable:
+        cursor.varint()
+        edit.deleted.push(cursor.varint())
+        break
+      case tags.newTable: {
+        const [level, number, size] = [cursor.varint(), cursor.varint(), cursor.varint()]
+        const bounds = [text().slice(), text().slice()] as const
+        edit.added.push({ number, level, size, bounds, smallest: userKeyOf(bounds[0]), largest: userKeyOf(bounds[1]) })
+        break
       }
+      default:
+        return null
     }
-    return true
   }
+  return edit
+}
+
+export function applyEdit (tables: Map<number, Table>, { added, deleted }: Edit): void {
+  for (const number of deleted) tables.delete(number)
+  for (const table of added) tables.set(table.number, table)
 }
 
 /**
- * The records from a position on. A record consists of fragments, none of which crosses the end of a block. An
- * incomplete record at the end, or zeros there, are no damage: LevelDB is writing it, or was when it crashed.
+ * The complete records in `bytes`, which were read from the position `start` of the file, where a record ends. A record
+ * consists of fragments, none of which crosses the end of a block. An incomplete record at the end, or zeros there, are
+ * no damage: LevelDB is writing it, or was when it crashed.
  */
-async function * readRecords (file: FileHandle, from: number): AsyncGenerator<{ record: Uint8Array, end: number }> {
+export function * recordsIn (bytes: Uint8Array, start: number): Generator<{ record: Uint8Array, end: number }> {
   let parts: Uint8Array[] = []
   let hasZeros = false
-  for (let start = from, isLast = false; !isLast;) {
-    const buffer = new Uint8Array(READ_BYTES - start % BLOCK_BYTES)
-    const bytes = await readAt(file, buffer, start)
-    isLast = bytes.length < buffer.length
-    for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
-      const room = BLOCK_BYTES - (start + at) % BLOCK_BYTES
-      const header = new Cursor(bytes.subarray(at + 4))
-      const [length, type] = [HEADER_BYTES + header.fixed(2), header.byte()]
-      if (room < HEADER_BYTES || (type === fragments.zero && length === HEADER_BYTES)) {
-        hasZeros ||= room >= HEADER_BYTES
-        at += room
-        continue
-      }
-      if (length <= room && at + length > bytes.length) return
-      const fragment = bytes.subarray(at, at + length)
-      const isFirst = type === fragments.full || type === fragments.first
-      const isInPlace = length <= room && !hasZeros && isFirst === (parts.length === 0)
-      if (!isInPlace || !isChecksum(fragment, crc32c(fragment, 0, HEADER_BYTES - 1))) {
-        throw new Damage(`its record at byte ${start + at} is damaged`)
-      }
-      parts.push(fragment.subarray(HEADER_BYTES))
-      at += length
-      if (type !== fragments.full && type !== fragments.last) continue
-      // A copy that is no Buffer, whose slice() would keep all of it in memory.
-      yield { record: new Uint8Array(Buffer.concat(parts)), end: start + at }
-      parts = []
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
+    const room = BLOCK_BYTES - (start + at) % BLOCK_BYTES
+    const header = new Cursor(bytes.subarray(at + 4))
+    const [length, type] = [HEADER_BYTES + header.fixed(2), header.byte()]
+    if (room < HEADER_BYTES || (type === fragments.zero && length === HEADER_BYTES)) {
+      hasZeros ||= room >= HEADER_BYTES
+      at += room
+      continue
     }
-    start += bytes.length
+    if (length <= room && at + length > bytes.length) return
+    const fragment = bytes.subarray(at, at + length)
+    const isFirst = type === fragments.full || type === fragments.first
+    const isInPlace = length <= room && !hasZeros && isFirst === (parts.length === 0)
+    if (!isInPlace || !isChecksum(fragment, crc32c(fragment, 0, HEADER_BYTES - 1))) {
+      throw new Damage(`its record at byte ${start + at} is damaged`)
+    }
+    parts.push(fragment.subarray(HEADER_BYTES))
+    at += length
+    if (type !== fragments.full && type !== fragments.last) continue
+    // A copy that is no Buffer, whose slice() would keep all of it in memory.
+    yield { record: new Uint8Array(Buffer.concat(parts)), end: start + at }
+    parts = []
   }
 }

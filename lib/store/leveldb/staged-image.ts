@@ -8,10 +8,12 @@ import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
 import { appliedKey, copyKey, decodeApplied, encodeCopy, goingStart, partKey, repairKey, soonRange } from '../layout.ts'
 import type { Pace } from '../store-guard.ts'
 import { syncDirectory, writeSynced } from '../system-files.ts'
+import { CheckedMarker } from './checked-marker.ts'
 import { nameOf } from './checker.ts'
 import { highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests } from './image-files.ts'
 import { checkLayout } from './image-layout.ts'
 import { Manifest } from './manifest.ts'
+import { ManifestTail, summaryOf } from './manifest-tail.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
 import { bytesOf, manifestOf } from './manifest-writer.ts'
 import { checkTable } from './table.ts'
@@ -42,6 +44,8 @@ export class StagedImage {
   readonly #layout: ImageLayout
   #db: Database | null = null
   #hasMovedFiles = false
+  /** Whether the image had a split key while it was open, which a compaction may have displaced since its check. */
+  #hadSplits = false
 
   /** `location`: that of the store. Rejects if its disk has no room for the image. */
   static async create (location: string, Store: LevelDbClass, layout: ImageLayout): Promise<StagedImage> {
@@ -131,6 +135,8 @@ export class StagedImage {
       const { name, bytes } = manifestOf({ tables, sequence: manifest.sequence }, first)
       await writeSynced(this.#at('next-manifest'), [bytes])
       await writeSynced(this.#at('next-current'), [`${name}\n`])
+      const installed = summaryOf(tables.map((table, i) => ({ ...table, number: first + i })))
+      if (!this.#hadSplits) new CheckedMarker(join(this.#location, 'quorum-level')).write(installed)
       this.#hasMovedFiles = true
       await syncDirectory(this.#location, async () => {
         for (const [i, { number }] of tables.entries()) await this.#move(nameOf(number), nameOf(first + i))
@@ -160,8 +166,15 @@ export class StagedImage {
   }
 
   async #close (): Promise<void> {
-    await this.#db?.close()
+    if (this.#db === null) return
+    await this.#db.close()
     this.#db = null
+    const tail = ManifestTail.open(this.#directory)
+    try {
+      this.#hadSplits ||= tail?.read()?.splits.length !== 0
+    } finally {
+      tail?.close()
+    }
   }
 
   #move (from: string, to: string): Promise<void> { return fs.rename(this.#at(from), join(this.#location, to)) }

@@ -1,8 +1,11 @@
+import { readSync } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
+import { compareBytes } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Pace } from '../store-guard.ts'
 import { Cursor, Damage, isChecksum, readAt } from './format.ts'
+import { userKeyOf } from './internal-key.ts'
 import { uncompress } from './snappy.ts'
 
 const FOOTER_BYTES = 48
@@ -41,10 +44,6 @@ export async function checkTable (file: FileHandle, size: number, pace: Pace): P
  */
 export async function * dataBlocks (file: FileHandle, size: number, pace: Pace): AsyncGenerator<Uint8Array, void> {
   const reader = new TableReader(file, size, pace)
-  const known = (contents: Uint8Array | null): Uint8Array => {
-    if (contents === null) throw new Error('a table has an unknown compression')
-    return contents
-  }
   const { index } = await readFooter(reader, size)
   for (const block of blocksIn(known(await reader.contents(index)))) {
     const isSmall = block.size < READ_BYTES
@@ -52,8 +51,48 @@ export async function * dataBlocks (file: FileHandle, size: number, pace: Pace):
   }
 }
 
+/**
+ * The internal keys and values of all versions of the user's keys from `first` to `last`, block by block. It reads
+ * synchronously. Throws a `Damage` if one of those blocks fails its checksum.
+ */
+export function * entriesBetween (
+  fd: number, size: number, first: Uint8Array, last: Uint8Array
+): Generator<Array<[key: Uint8Array, value: Uint8Array]>, void> {
+  const read = (position: number, length: number): Uint8Array => {
+    const bytes = new Uint8Array(length)
+    if (readSync(fd, bytes, 0, length, position) < length) throw new Damage('it is truncated')
+    return bytes
+  }
+  const contents = (block: Block): Uint8Array => {
+    const bytes = read(block.offset, block.size + TRAILER_BYTES)
+    const stored = bytes.subarray(0, block.size + 1)
+    if (!isChecksum(bytes.subarray(block.size + 1), crc32c(stored))) throw checksumDamage(block.offset)
+    return known(decompressed(stored))
+  }
+  const { index } = parseFooter(read(size - FOOTER_BYTES, FOOTER_BYTES), size)
+  // A key of the index is at least the last key of its block, and less than the first of the next.
+  for (const [bound, handle] of pairsIn(contents(index))) {
+    if (compareBytes(userKeyOf(bound), first) < 0) continue
+    yield [...pairsIn(contents(blockAt(new Cursor(handle))))]
+      .filter(([key]) => compareBytes(userKeyOf(key), first) >= 0 && compareBytes(userKeyOf(key), last) <= 0)
+    if (compareBytes(userKeyOf(bound), last) > 0) return
+  }
+}
+
+function checksumDamage (offset: number): Damage {
+  return new Damage(`its block at byte ${offset} fails its checksum`)
+}
+
+function known (contents: Uint8Array | null): Uint8Array {
+  if (contents === null) throw new Error('a table has an unknown compression')
+  return contents
+}
+
 async function readFooter (reader: TableReader, size: number): Promise<{ metaIndex: Block, index: Block }> {
-  const footer = await reader.read(size - FOOTER_BYTES, FOOTER_BYTES)
+  return parseFooter(await reader.read(size - FOOTER_BYTES, FOOTER_BYTES), size)
+}
+
+function parseFooter (footer: Uint8Array, size: number): { metaIndex: Block, index: Block } {
   if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
   const cursor = new Cursor(footer)
   const metaIndex = blockAt(cursor)
@@ -87,13 +126,16 @@ function endOf ({ offset, size }: Block): number {
 
 /** The blocks that an index lists. */
 function * blocksIn (index: Uint8Array): Generator<Block> {
-  const entries = new Cursor(entriesOf(index))
-  while (!entries.isAtEnd) {
-    entries.varint() // How much of the key is shared with the one before.
-    const keyLength = entries.varint()
-    const valueLength = entries.varint()
-    entries.bytes(keyLength)
-    yield blockAt(new Cursor(entries.bytes(valueLength)))
+  for (const [, handle] of pairsIn(index)) yield blockAt(new Cursor(handle))
+}
+
+/** The keys and values of a block. A key is stored as what it adds to a prefix of the one before. */
+function * pairsIn (block: Uint8Array): Generator<[key: Uint8Array, value: Uint8Array]> {
+  const entries = new Cursor(entriesOf(block))
+  for (let key: Uint8Array = new Uint8Array(0); !entries.isAtEnd;) {
+    const [shared, added, valueLength] = [entries.varint(), entries.varint(), entries.varint()]
+    key = shared === 0 ? entries.bytes(added) : Buffer.concat([key.subarray(0, shared), entries.bytes(added)])
+    yield [key, entries.bytes(valueLength)]
   }
 }
 
@@ -131,9 +173,7 @@ class TableReader {
       crc = crc32c(piece, crc)
       copy?.set(piece, done)
     }
-    if (!isChecksum(await this.read(offset + length, 4), crc)) {
-      throw new Damage(`its block at byte ${offset} fails its checksum`)
-    }
+    if (!isChecksum(await this.read(offset + length, 4), crc)) throw checksumDamage(offset)
   }
 
   /** The checked and decompressed block; null if its compression is unknown. */

@@ -1,0 +1,213 @@
+import { resolve } from 'node:path'
+import { AbstractLevel } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { StorageGuard } from '../../database/batches.ts'
+import { batchesOf } from '../../database/batches.ts'
+import { OwnProperties } from '../../database/own-properties.ts'
+import type { Data, PrivateLevel, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
+import { privateApi, rootOf } from '../../database/private-api.ts'
+import type { Split, TablesSummary } from '../../store/leveldb/manifest-tail.ts'
+import { ManifestTail, summaryOf } from '../../store/leveldb/manifest-tail.ts'
+import type { Pace } from '../../store/store-guard.ts'
+import { GuardedReads } from './guarded-reads.ts'
+import { NativeStore } from './native-store.ts'
+import { hasPrefix } from './read-check.ts'
+import type { CheckedPart } from './store-check.ts'
+import { StoreCheck } from './store-check.ts'
+import { StoreWatch } from './store-watch.ts'
+
+/** An opening waits this long for the check of the store, so that a small one is checked before any `getSync()`. */
+const OPENING_WAIT_MS = 1000
+
+/** By root: several sublevels of one can be replicated. */
+const guards = new WeakMap<PrivateLevel, SplitKeyGuard>()
+
+const originals = new WeakMap<object, () => object>()
+
+/** The method that a guard has replaced by this one; this one if it is not a guard's. */
+export function withoutGuard (method: object): object {
+  return originals.get(method)?.() ?? method
+}
+
+/** What the MANIFEST of the opening before says. */
+interface History {
+  readonly atOpening: TablesSummary | null
+  readonly splits: readonly Split[]
+}
+
+/**
+ * Keeps LevelDB 1.20's compaction bug from the reads of a root database, and from the keys that replicators have in it.
+ * It lies below all other wrappers of that database. See `spec/leveldb.md`, "Split keys".
+ */
+export class SplitKeyGuard implements StorageGuard {
+  readonly #root: PrivateLevel
+  readonly #given: string
+  readonly #properties: OwnProperties
+  readonly #native: NativeStore
+  /** Each has its check while the database is watched. */
+  readonly #parts = new Map<CheckedPart, StoreCheck | null>()
+  #location: string
+  /** Undefined until the first use of an opening. Null if its files are not LevelDB's. */
+  #watch: StoreWatch | null | undefined
+  /** The MANIFEST of the opening before, until this one is watched. */
+  #previous: ManifestTail | null = null
+  #history: History | null = null
+  #isMultithreaded = false
+
+  /** Null for any other store than one like classic-level. Call it before anything else wraps the database. */
+  static of (db: AnyLevel): SplitKeyGuard | null {
+    if (!(db instanceof AbstractLevel)) return null
+    const root = rootOf(privateApi(db))
+    const { location, supports } = root as unknown as AnyLevel & { readonly location?: unknown }
+    const isLevelDb = supports.additionalMethods['compactRange'] === true && supports.explicitSnapshots
+    if (!isLevelDb || typeof location !== 'string' || location === '') return null
+    return guards.get(root) ?? new SplitKeyGuard(root, location)
+  }
+
+  private constructor (root: PrivateLevel, location: string) {
+    this.#root = root
+    this.#given = location
+    this.#location = resolve(location)
+    const properties = this.#properties = new OwnProperties(root)
+    const native = this.#native = new NativeStore(root, properties)
+    const reads = new GuardedReads(native, () => this.#watch === undefined ? this.#begin() : this.#watch)
+    const methods = {
+      _get: (key: Data, options: PrivateOptions) => reads.get(key, options),
+      _getSync: (key: Data, options: PrivateOptions) => reads.getSync(key, options),
+      _getMany: (keys: Data[], options: PrivateOptions) => reads.getMany(keys, options),
+      _has: (key: Data, options: PrivateOptions) => reads.has(key, options),
+      _hasMany: (keys: Data[], options: PrivateOptions) => reads.hasMany(keys, options),
+      _iterator: (options: PrivateRangeOptions) => reads.iterator(options),
+      _snapshot: (options: object) => reads.snapshot(options),
+      _open: (options: object) => this.#open(options),
+      _close: () => this.#close(),
+      compactRange: (...args: Parameters<typeof native.call.compactRange>) =>
+        this.#watch?.write(() => native.call.compactRange(...args)) ?? native.call.compactRange(...args)
+    }
+    for (const [name, method] of Object.entries(methods)) {
+      originals.set(method, properties.original(name))
+      properties.wrap(name, method)
+    }
+    guards.set(root, this)
+    batchesOf(root).guard = this
+  }
+
+  get heldUntil (): Promise<unknown> | null { return this.#watch?.healer.holdsWrites ?? null }
+
+  /** A replicator takes charge of a part of the database. */
+  add (part: CheckedPart): void {
+    this.#parts.set(part, null)
+    if (this.#watch != null) this.#watchPart(this.#watch, part, this.#splitsSoFar())
+  }
+
+  /** With the last part, or with none, the database gets its own methods back. Call `stop()` before. */
+  remove (part: CheckedPart | null): void {
+    if (part !== null) this.#parts.delete(part)
+    if (this.#parts.size > 0) return
+    this.#watch?.tail.close()
+    this.#watch = null
+    this.#properties.restore()
+    guards.delete(this.#root)
+    batchesOf(this.#root).guard = null
+  }
+
+  /** Resolves when nothing uses the database, or the node's directory, for this part any more. */
+  async stop (part: CheckedPart): Promise<void> {
+    await this.#parts.get(part)?.stop()
+    this.#parts.set(part, null)
+    if (this.#parts.size === 1) await this.#watch?.stop()
+  }
+
+  write (call: () => Promise<void>): Promise<void> {
+    const watch = this.#watch === undefined ? this.#begin() : this.#watch
+    return watch === null ? call() : watch.write(call)
+  }
+
+  async checkReads (prefix: Uint8Array, pace: Pace): Promise<void> {
+    for (const [part, check] of this.#parts) if (hasPrefix(prefix, part.prefix)) await check?.compare(pace)
+  }
+
+  async #open (options: { multithreading?: boolean }): Promise<void> {
+    this.#location = resolve(this.#given)
+    this.#isMultithreaded = options.multithreading === true
+    // The opening deletes the MANIFEST, and with it the splits that a crash has left unhealed.
+    this.#previous ??= ManifestTail.open(this.#location)
+    try {
+      await this.#native.call._open(options)
+      try {
+        if (this.#watch === undefined) this.#begin()
+      } catch (error) {
+        await this.#native.call._close()
+        throw error
+      }
+    } finally {
+      this.#previous?.close()
+      this.#previous = null
+    }
+    let timer: NodeJS.Timeout | undefined
+    const checks = Promise.all([...this.#parts.values()].map(check => check?.ended))
+    await Promise.race([checks, new Promise(resolve => { timer = setTimeout(resolve, OPENING_WAIT_MS) })])
+    clearTimeout(timer)
+  }
+
+  async #close (): Promise<void> {
+    const watch = this.#watch
+    const checks = [...this.#parts.values()]
+    await Promise.all(checks.map(check => check?.stop()))
+    await watch?.close()
+    try {
+      await this.#native.call._close()
+      watch?.look()
+      if (watch?.tail.isReadable !== true || watch.healer.pending.size > 0) return
+      for (const check of checks) check?.mark(summaryOf(watch.tail.tables.values()))
+    } finally {
+      watch?.tail.close()
+      if (this.#parts.size > 0) this.#watch = undefined
+      for (const part of this.#parts.keys()) this.#parts.set(part, null)
+    }
+  }
+
+  /** The database is open, perhaps since before it was wrapped. */
+  #begin (): StoreWatch | null {
+    const tail = ManifestTail.open(this.#location)
+    const splits = tail?.read()?.splits ?? []
+    if (tail?.isReadable !== true) {
+      tail?.close()
+      return (this.#watch = null)
+    }
+    const previous = this.#previous
+    const earlier = previous?.read()?.splits ?? []
+    const isContinued = previous?.isReadable === true &&
+      summaryOf(previous.tables.values()).fingerprint === tail.atOpening?.fingerprint
+    this.#history = isContinued ? { atOpening: previous.atOpening, splits: earlier } : null
+
+    const watch = this.#watch = new StoreWatch({
+      location: this.#location,
+      native: this.#native,
+      batches: batchesOf(this.#root),
+      covers: key => [...this.#parts.keys()].some(({ prefix }) => hasPrefix(key, prefix)),
+      onError: error => { for (const part of this.#parts.keys()) part.onError(error) }
+    }, tail)
+    if (this.#isMultithreaded) watch.ages.assumeUnknown()
+    for (const part of this.#parts.keys()) this.#watchPart(watch, part, splits)
+    return watch
+  }
+
+  /** `splits`: those of the present MANIFEST. */
+  #watchPart (watch: StoreWatch, part: CheckedPart, splits: readonly Split[]): void {
+    // The program's own writes to the rest of the database are not counted.
+    if (part.prefix.length > 0) watch.ages.assumeUnknown()
+    watch.heal([...this.#history?.splits ?? [], ...splits].filter(({ key }) => hasPrefix(key, part.prefix)))
+    const earlier = this.#history?.atOpening ?? null
+    this.#parts.set(part, new StoreCheck(part, watch, this.#native, this.#location, earlier))
+  }
+
+  #splitsSoFar (): Split[] {
+    const tail = ManifestTail.open(this.#location)
+    try {
+      return tail?.read()?.splits ?? []
+    } finally {
+      tail?.close()
+    }
+  }
+}

@@ -1,0 +1,224 @@
+import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
+import type { ByteRange } from '../../store/keys.ts'
+import { rangeFilter } from '../../store/keys.ts'
+import { crc32c } from '../../wire/crc32c.ts'
+import { FilteredIterator } from './filtered-iterator.ts'
+import type { Finding } from './healer.ts'
+import type { NativeIterator, NativeSnapshot, NativeStore } from './native-store.ts'
+import { bufferOf, idOf, keyOf } from './native-store.ts'
+import type { Answer, SnapshotView } from './snapshot-view.ts'
+import { unanswerableError } from './snapshot-view.ts'
+import type { StoreWatch } from './store-watch.ts'
+
+type Value = Data | undefined
+
+/** One kind of point read. */
+interface PointRead<Result> {
+  readonly many: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
+  /** The same through iterators. */
+  readonly seek: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
+  readonly of: (value: Uint8Array | undefined, options: PrivateOptions) => Result
+}
+
+/** The shortest text whose UTF-8 can overflow classic-level's buffer for the key of `getSync()`. */
+const OVERFLOW_LENGTH_MIN = 21
+
+/**
+ * The reads of a LevelDB database, with right answers for split keys. A read asks LevelDB first, and the MANIFEST
+ * afterwards, so it learns of every split that can have misled it. It asks only while LevelDB may be splitting keys.
+ */
+export class GuardedReads {
+  readonly #native: NativeStore
+  readonly #watch: () => StoreWatch | null
+  readonly #values: PointRead<Value>
+  readonly #presence: PointRead<boolean>
+
+  /** `watch` gives null for a store whose files are unknown. */
+  constructor (native: NativeStore, watch: () => StoreWatch | null) {
+    const { _getMany, _hasMany } = native.call
+    this.#native = native
+    this.#watch = watch
+    this.#values = { many: _getMany, seek: (keys, options) => native.seekMany(keys, options), of: valueOf }
+    this.#presence = { many: _hasMany, seek: _hasMany, of: value => value !== undefined }
+  }
+
+  get (key: Data, options: PrivateOptions): Promise<Value> {
+    return this.#one(this.#values, this.#native.call._get, key, options)
+  }
+
+  has (key: Data, options: PrivateOptions): Promise<boolean> {
+    return this.#one(this.#presence, this.#native.call._has, key, options)
+  }
+
+  getMany (keys: Data[], options: PrivateOptions): Promise<Value[]> {
+    return this.#many(this.#values, keys, options)
+  }
+
+  hasMany (keys: Data[], options: PrivateOptions): Promise<boolean[]> {
+    return this.#many(this.#presence, keys, options)
+  }
+
+  getSync (key: Data, options: PrivateOptions): Value {
+    // classic-level reads a prefix of the key if its buffer ends within a character.
+    if (typeof key === 'string' && key.length >= OVERFLOW_LENGTH_MIN && Buffer.byteLength(key) > key.length) {
+      return this.getSync(bufferOf(key), { ...options, keyEncoding: 'buffer' })
+    }
+    const watch = this.#watch()
+    const value = this.#native.call._getSync(key, options)
+    if (watch === null) return value
+    watch.lookIfNeeded()
+    const answers = watch.viewOf(options)?.answers
+    if (answers == null && watch.healer.pending.size === 0) return value
+
+    const id = idOf(key)
+    const answer = answers?.get(id)
+    if (answer === undefined && !watch.healer.isDisplaced(id)) return value
+    if (options.snapshot == null) return valueOf(watch.healer.valueOf(id), options)
+    if (answer === 'absent') return undefined
+    if (answer === undefined || answer === 'unknown') throw unanswerableError()
+    if ('value' in answer) return valueOf(answer.value, options)
+    const bytes = this.#native.call._getSync(key, { ...options, valueEncoding: 'buffer' }) as Uint8Array | undefined
+    if (bytes === undefined || crc32c(bytes) !== answer.checksum) throw unanswerableError()
+    return valueOf(bytes, options)
+  }
+
+  snapshot (options: object): NativeSnapshot {
+    const watch = this.#watch()
+    const snapshot = this.#native.call._snapshot(options)
+    if (watch !== null) {
+      const view = watch.track(snapshot)
+      snapshot._close = () => view.close()
+    }
+    return snapshot
+  }
+
+  /**
+   * An iterator of LevelDB pins its tables and its sequence number by itself. classic-level also holds a snapshot for
+   * it, which would only make compactions split keys. So it gets one of ours, which is released at once.
+   */
+  iterator (options: PrivateRangeOptions): NativeIterator {
+    const native = this.#native
+    const watch = this.#watch()
+    if (watch === null) return native.call._iterator(options)
+    const view = options.snapshot == null ? watch.track(native.snapshot()) : watch.viewOf(options)?.retain()
+    if (view === undefined) return native.call._iterator(options)
+    const { snapshot } = view
+    try {
+      const iterator = native.call._iterator(options.snapshot == null ? { ...options, snapshot } : options)
+      if (iterator.cached === undefined) return holdUntilClosed(iterator, view)
+      watch.lookIfNeeded()
+      if (!this.#mayShowDeleted(watch, view, options)) return iterator
+      native.root.detachResource(iterator)
+      void iterator._close()
+      view.retain()
+      const answers = watch.healer.heal().then(() => view.answers).finally(() => { view.release() })
+      return new FilteredIterator(native, options, snapshot, answers)
+    } finally {
+      view.release()
+    }
+  }
+
+  #one<Result> (
+    read: PointRead<Result>, one: (key: Data, options: PrivateOptions) => Promise<Result>, key: Data,
+    options: PrivateOptions
+  ): Promise<Result> {
+    const watch = this.#watch()
+    if (watch === null) return one(key, options)
+    const careful = (): Promise<Result> =>
+      this.#careful(watch, read, [key], options).then(results => results[0] as Result)
+    if (!watch.isPlain(options)) return careful()
+    return this.#plain(watch, [key], options, one(key, options), careful)
+  }
+
+  #many<Result> (read: PointRead<Result>, keys: Data[], options: PrivateOptions): Promise<Result[]> {
+    const watch = this.#watch()
+    if (watch === null) return read.many(keys, options)
+    const careful = (): Promise<Result[]> => this.#careful(watch, read, keys, options)
+    // A repeated read would see a later state. With its own snapshot, it need not be repeated.
+    if (!watch.isPlain(options) || (watch.ages.maySplit && options.snapshot == null)) return careful()
+    return this.#plain(watch, keys, options, read.many(keys, options), careful)
+  }
+
+  /** Gives LevelDB's result, unless one of the keys was found to be split meanwhile. */
+  #plain<Result> (
+    watch: StoreWatch, keys: Data[], options: PrivateOptions, read: Promise<Result>, careful: () => Promise<Result>
+  ): Promise<Result> {
+    const since = watch.healer.lastFinding
+    // Without an explicit snapshot, classic-level takes one for this read.
+    const generation = options.snapshot == null ? watch.ages.open() : null
+    return read.then(result => {
+      watch.onReleased(generation)
+      return since.next === null || !isFound(keys, since) ? result : careful()
+    }, (error: unknown) => {
+      watch.onReleased(generation)
+      throw error
+    })
+  }
+
+  async #careful<Result> (
+    watch: StoreWatch, read: PointRead<Result>, keys: Data[], given: PrivateOptions
+  ): Promise<Result[]> {
+    watch.assertOpen()
+    const view = given.snapshot == null ? watch.track(this.#native.snapshot()) : watch.viewOf(given)?.retain()
+    // That snapshot is older than the guard.
+    if (view === undefined) return await read.seek(keys, given)
+    try {
+      const options = given.snapshot == null ? { ...given, snapshot: view.snapshot } : given
+      // The caller may reuse the memory of its keys.
+      const copies = keys.map(key => typeof key === 'string' ? key : Buffer.from(key))
+      const results = await (view.isChecked ? read.many : read.seek)(copies, options)
+      watch.lookIfNeeded()
+      if (view.answers === null && watch.healer.pending.size === 0) return results
+
+      const ids = copies.map(idOf)
+      if (ids.some(id => watch.healer.isDisplaced(id))) await watch.healer.heal()
+      for (const [i, id] of ids.entries()) {
+        const answer = view.answers?.get(id)
+        if (answer === undefined) continue
+        if (answer === 'unknown') throw unanswerableError()
+        if (answer === 'absent' || 'value' in answer) results[i] = read.of(bytesOf(answer), options)
+        else [results[i] as Result | undefined] = await read.seek([copies[i] as Data], options)
+      }
+      return results
+    } finally {
+      view.release()
+    }
+  }
+
+  #mayShowDeleted ({ healer }: StoreWatch, { answers }: SnapshotView, options: PrivateRangeOptions): boolean {
+    if (answers === null && healer.pending.size === 0) return false
+    const isInRange = rangeFilter(rangeOf(options))
+    for (const id of healer.pending.keys()) if (healer.isDisplaced(id) && isInRange(keyOf(id))) return true
+    for (const [id, answer] of answers ?? []) if (typeof answer === 'string' && isInRange(keyOf(id))) return true
+    return false
+  }
+}
+
+function bytesOf (answer: Extract<Answer, 'absent' | { value: Uint8Array }>): Uint8Array | undefined {
+  return answer === 'absent' ? undefined : answer.value
+}
+
+function valueOf (value: Uint8Array | undefined, { valueEncoding }: PrivateOptions): Value {
+  if (value === undefined) return undefined
+  return valueEncoding === 'utf8' ? bufferOf(value).toString() : Buffer.from(value)
+}
+
+function isFound (keys: readonly Data[], since: Finding): boolean {
+  const ids = new Set(keys.map(idOf))
+  for (let finding = since.next; finding !== null; finding = finding.next) if (ids.has(finding.id)) return true
+  return false
+}
+
+/** In classic-level, `gte` and `lte` override `gt` and `lt`. */
+function rangeOf ({ gte, gt, lte, lt }: PrivateRangeOptions): ByteRange {
+  const [from, to] = [gte ?? gt, lte ?? lt]
+  return { ...from != null && { gte: bufferOf(from) }, ...to != null && { lte: bufferOf(to) } }
+}
+
+/** For the iterator of a subclass, which may use its snapshot later. */
+function holdUntilClosed (iterator: NativeIterator, view: SnapshotView): NativeIterator {
+  const { _close } = iterator
+  view.retain()
+  iterator._close = () => _close.call(iterator).finally(() => { view.release() })
+  return iterator
+}

@@ -1,0 +1,101 @@
+import type { Data } from '../../database/private-api.ts'
+import type { Table } from '../../store/leveldb/manifest.ts'
+import type { Version } from '../../store/leveldb/versions.ts'
+import { tableVersions } from '../../store/leveldb/versions.ts'
+import type { Pace } from '../../store/store-guard.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { NativeSnapshot, NativeStore } from './native-store.ts'
+import { bufferOf, BYTES } from './native-store.ts'
+
+const CHUNK_KEYS = 1000
+/** Tables are read synchronously, so much in one turn of the event loop. */
+const CHUNK_BYTES = 128 * 1024
+
+export interface ReadCheckHost {
+  readonly location: string
+  readonly native: NativeStore
+  /** The tables as of now. */
+  tables (): Iterable<Table>
+  withSnapshot<Result> (read: (snapshot: NativeSnapshot) => Promise<Result>): Promise<Result>
+}
+
+/** Gives the keys with this prefix for which LevelDB's `get()` and its iterators disagree. */
+export async function * misreadKeys (
+  host: ReadCheckHost, prefix: Uint8Array, pace: Pace
+): AsyncGenerator<Uint8Array[]> {
+  yield * compareDeleted(host, prefix, pace)
+  yield * compareEntries(host, prefix, pace)
+}
+
+/** The keys that iterators show. */
+async function * compareEntries (host: ReadCheckHost, prefix: Uint8Array, pace: Pace): AsyncGenerator<Uint8Array[]> {
+  const { native } = host
+  for (let from = prefix; ;) {
+    const { entries, values } = await host.withSnapshot(async snapshot => {
+      const options = { ...BYTES, snapshot }
+      const read = await native.entries({ gte: from }, CHUNK_KEYS, options) as Array<[Uint8Array, Uint8Array]>
+      const entries = read.filter(([key]) => hasPrefix(key, prefix))
+      return { entries, values: await native.call._getMany(entries.map(([key]) => key), options) }
+    })
+    const last = entries.at(-1)
+    if (last === undefined) return
+    yield entries.filter(([, value], i) => !isEqual(value, values[i])).map(([key]) => key)
+    from = Buffer.concat([last[0], Uint8Array.of(0)])
+    await pace(entries.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0))
+  }
+}
+
+/**
+ * The keys that iterators do not show. `get()` finds one only in a table above that of its deletion, so those tables
+ * give the candidates. It goes by keys, not by tables, because compactions move them meanwhile.
+ */
+async function * compareDeleted (host: ReadCheckHost, prefix: Uint8Array, pace: Pace): AsyncGenerator<Uint8Array[]> {
+  const { native } = host
+  const upper = (): Table[] => {
+    const tables = [...host.tables()]
+    const deepest = tables.reduce((max, { level }) => Math.max(max, level), 0)
+    return tables.filter(({ level }) => level > 0 && level < deepest)
+  }
+  for (let from = prefix; hasPrefix(from, prefix);) {
+    const ends = upper().map(({ largest }) => largest).filter(end => compareBytes(end, from) >= 0)
+    if (ends.length === 0) return
+    const last = ends.reduce((a, b) => compareBytes(a, b) <= 0 ? a : b)
+    for (const { keys, bytes } of candidatesIn(tableVersions(host.location, upper, from, last), prefix)) {
+      yield await host.withSnapshot(async snapshot => {
+        const options = { ...BYTES, snapshot }
+        // classic-level answers this with an iterator.
+        const exists = await native.call._hasMany(keys, options)
+        const deleted = keys.filter((_, i) => !exists[i])
+        const values = await native.call._getMany(deleted, options)
+        return deleted.filter((_, i) => values[i] !== undefined)
+      })
+      await pace(bytes)
+    }
+    from = Buffer.concat([last, Uint8Array.of(0)])
+  }
+}
+
+/** The keys that have a value, in chunks, with the size of what was read for each. */
+function * candidatesIn (
+  blocks: Iterable<Version[]>, prefix: Uint8Array
+): Generator<{ keys: Buffer[], bytes: number }> {
+  let chunk = { keys: [] as Buffer[], bytes: 0 }
+  for (const versions of blocks) {
+    for (const { key, value } of versions) {
+      if (value !== null && hasPrefix(key, prefix)) chunk.keys.push(bufferOf(key))
+      chunk.bytes += key.length + (value?.length ?? 0)
+    }
+    if (chunk.keys.length < CHUNK_KEYS && chunk.bytes < CHUNK_BYTES) continue
+    yield chunk
+    chunk = { keys: [], bytes: 0 }
+  }
+  yield chunk
+}
+
+export function hasPrefix (key: Uint8Array, prefix: Uint8Array): boolean {
+  return compareBytes(key.subarray(0, prefix.length), prefix) === 0
+}
+
+function isEqual (value: Uint8Array, other: Data | undefined): boolean {
+  return other !== undefined && bufferOf(other).equals(value)
+}

@@ -1,0 +1,44 @@
+import { resolve } from 'node:path'
+import type { AnyLevel } from '../../base/any-level.ts'
+import type { Interception } from '../../database/intercept.ts'
+import { CheckedMarker } from '../../store/leveldb/checked-marker.ts'
+import { corruptionIn } from '../../store/store-error.ts'
+import { SplitKeyGuard } from './guard.ts'
+import type { CheckedPart } from './store-check.ts'
+
+export interface ReadGuardHost {
+  warn (message: string): void
+  /** Fails the node if the error says that the store is damaged. */
+  onReadError (error: unknown): void
+}
+
+/** One replicator's use of the `SplitKeyGuard` of its root database. */
+export interface ReadGuard {
+  start (interception: Interception): void
+  /** Resolves when it may be uninstalled. `purges`: also deletes its file. */
+  stop (purges?: boolean): Promise<void>
+  uninstall (): void
+}
+
+/** Null for a store that needs none. */
+export function readGuardOf (db: AnyLevel, { warn, onReadError }: ReadGuardHost): ReadGuard | null {
+  const guard = SplitKeyGuard.of(db)
+  if (guard === null) return null
+  let part: CheckedPart | null = null
+  const onError = (error: unknown): void => {
+    if (corruptionIn(error) !== null) onReadError(error)
+    else warn(`LevelDB's keys could not be checked or healed, and will be later: ${(error as Error).message}`)
+  }
+  return {
+    start ({ store, directory }) {
+      part = { prefix: store.prefix, directory: resolve(directory as string), warn, onError }
+      guard.add(part)
+    },
+    async stop (purges = false) {
+      if (part === null) return
+      await guard.stop(part)
+      if (purges) new CheckedMarker(part.directory).remove()
+    },
+    uninstall () { guard.remove(part) }
+  }
+}

@@ -1,0 +1,80 @@
+/** The snapshots that were taken after the same number of writes had ended. */
+export interface Generation {
+  readonly writes: number
+  open: number
+}
+
+/**
+ * Tells from the open snapshots of LevelDB, those of reads in progress included, whether it can be splitting keys.
+ *
+ * A split needs a write that is newer than an open snapshot, and that has reached a table. Only a second write moves a
+ * memtable there, so a snapshot is *old* once it has overlapped two. It is *exposed* if the MANIFEST grows while it is
+ * old: then a compaction may have begun under it, and that one can outlast it.
+ */
+export class SnapshotAges {
+  /** Whether a split may be in the MANIFEST at any moment. */
+  maySplit = false
+  #begun = 0
+  #ended = 0
+  #newest: Generation = { writes: 0, open: 0 }
+  /** Oldest first: the newest, and all that have an open snapshot. */
+  readonly #generations = new Set([this.#newest])
+  /** The generations up to this one are exposed; null if none is. */
+  #exposed: { readonly writes: number } | null = null
+  #hasUnknown = false
+
+  /** Set while an exposed snapshot has been closed, and a compaction that began under it may still run. */
+  get exposure (): object | null {
+    return this.#exposed !== null && this.#oldest > this.#exposed.writes ? this.#exposed : null
+  }
+
+  open (): Generation {
+    this.#newest.open++
+    return this.#newest
+  }
+
+  /** Call it after LevelDB has released the snapshot, and, if `maySplit`, after the MANIFEST was read. */
+  close (generation: Generation): void {
+    if (--generation.open > 0) return
+    if (generation !== this.#newest) this.#generations.delete(generation)
+    if (this.maySplit) this.#update()
+  }
+
+  /** There are snapshots that nobody reports. */
+  assumeUnknown (): void {
+    this.#hasUnknown = this.maySplit = true
+  }
+
+  onWriteBegun (): void {
+    this.#begun++
+    this.#update()
+  }
+
+  onWriteEnded (): void {
+    if (this.#newest.open === 0) this.#generations.delete(this.#newest)
+    this.#newest = { writes: ++this.#ended, open: 0 }
+    this.#generations.add(this.#newest)
+  }
+
+  /** The MANIFEST has grown. LevelDB runs one compaction at a time, so the end of any ends an exposure. */
+  onRecord (isCompaction: boolean): void {
+    if (isCompaction) this.onCompactionEnded(this.exposure)
+    if (this.#oldest <= this.#begun - 2) this.#exposed = { writes: this.#begun - 2 }
+    this.#update()
+  }
+
+  /** No compaction still runs that had begun when `exposure` was read, and the MANIFEST was read since. */
+  onCompactionEnded (exposure: object | null): void {
+    if (this.#exposed === exposure) this.#exposed = null
+    this.#update()
+  }
+
+  get #oldest (): number {
+    for (const { writes, open } of this.#generations) if (open > 0) return writes
+    return Infinity
+  }
+
+  #update (): void {
+    this.maySplit = this.#hasUnknown || this.#exposed !== null || this.#oldest <= this.#begun - 2
+  }
+}

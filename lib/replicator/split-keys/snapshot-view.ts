@@ -1,0 +1,63 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { crc32c } from '../../wire/crc32c.ts'
+import type { NativeSnapshot } from './native-store.ts'
+
+/** A longer value is not kept in memory, since a snapshot can meet any number of split keys. */
+const VALUE_BYTES_MAX = 16 * 1024
+
+/**
+ * What a split key is in one snapshot: its value, or the checksum of a long one, which an iterator still finds.
+ * `'unknown'`: LevelDB has lost what would tell.
+ */
+export type Answer = { readonly value: Uint8Array } | { readonly checksum: number } | 'absent' | 'unknown'
+
+export function answerOf (value: Uint8Array | undefined): Answer {
+  if (value === undefined) return 'absent'
+  return value.length > VALUE_BYTES_MAX ? { checksum: crc32c(value) } : { value }
+}
+
+export function unanswerableError (): ReplicatorError {
+  return new ReplicatorError(
+    codes.incomplete,
+    'A compaction of LevelDB has mixed up the versions of this key, so this snapshot cannot answer for it. ' +
+      'Read it from a new snapshot, or without one'
+  )
+}
+
+/** An open snapshot, with what it needs to read split keys: rewriting such a key helps only later snapshots. */
+export class SnapshotView {
+  readonly snapshot: NativeSnapshot
+  /** False if the snapshot was taken before the store had been checked, so that any `get()` may be wrong. */
+  readonly isChecked: boolean
+  /** By `idOf()` the key. */
+  answers: Map<string, Answer> | null = null
+  readonly #close: () => void
+  #users = 1
+  #onClosed: (() => void) | null = null
+
+  /** Its maker is its first user. `close` is called when the last has released it. */
+  constructor (snapshot: NativeSnapshot, isChecked: boolean, close: () => void) {
+    this.snapshot = snapshot
+    this.isChecked = isChecked
+    this.#close = close
+  }
+
+  retain (): this {
+    this.#users++
+    return this
+  }
+
+  release (): void {
+    if (--this.#users > 0) return
+    this.#close()
+    this.#onClosed?.()
+  }
+
+  /** Releases it for its maker, and resolves when it is closed. */
+  close (): Promise<void> {
+    return new Promise(resolve => {
+      this.#onClosed = resolve
+      this.release()
+    })
+  }
+}

@@ -1,0 +1,171 @@
+import { closedError } from '../../base/errors.ts'
+import type { Batches } from '../../database/batches.ts'
+import type { PrivateOptions } from '../../database/private-api.ts'
+import type { ManifestTail, Split } from '../../store/leveldb/manifest-tail.ts'
+import { Healer } from './healer.ts'
+import type { NativeSnapshot, NativeStore } from './native-store.ts'
+import type { Generation } from './snapshot-ages.ts'
+import { SnapshotAges } from './snapshot-ages.ts'
+import { SnapshotView } from './snapshot-view.ts'
+
+/** While LevelDB may be splitting keys, the MANIFEST is read this often even if nothing else happens. */
+const TICK_MS = 2000
+
+export interface WatchHost {
+  readonly location: string
+  readonly native: NativeStore
+  readonly batches: Batches
+  /** Whether a replicator is in charge of this key. Others may be written by threads that no heal can hold back. */
+  covers (key: Uint8Array): boolean
+  onError (error: unknown): void
+}
+
+/** Follows the snapshots, the writes and the MANIFEST of one opening of a LevelDB database, and heals what is split. */
+export class StoreWatch {
+  readonly tail: ManifestTail
+  readonly ages = new SnapshotAges()
+  readonly healer: Healer
+  /** How many replicated parts of the database may still have an old version above a newer one. */
+  unchecked = 0
+  readonly #host: WatchHost
+  readonly #views = new Map<object, SnapshotView>()
+  /** Once stopped, it begins nothing by itself. Once closed, it refuses to. */
+  #state: 'watching' | 'stopped' | 'closed' = 'watching'
+  #onIdle: (() => void) | null = null
+  #timer: NodeJS.Timeout | null = null
+  #settling: Promise<void> | null = null
+
+  constructor (host: WatchHost, tail: ManifestTail) {
+    const { location, native, batches } = host
+    this.#host = host
+    this.tail = tail
+    this.healer = new Healer({
+      location,
+      native,
+      batches,
+      tail,
+      views: () => this.#views.values(),
+      look: () => { this.look() },
+      write: call => this.write(call)
+    })
+  }
+
+  /** Whether LevelDB's own answer will do, as far as is known before the read. */
+  isPlain (options: PrivateOptions): boolean {
+    if (this.healer.pending.size > 0) return false
+    if (options.snapshot == null) return this.unchecked === 0
+    const view = this.#views.get(options.snapshot)
+    return view !== undefined && view.isChecked && view.answers === null
+  }
+
+  viewOf ({ snapshot }: PrivateOptions): SnapshotView | undefined {
+    return snapshot == null ? undefined : this.#views.get(snapshot)
+  }
+
+  /** This snapshot was taken in this turn. The view releases it. */
+  track (snapshot: NativeSnapshot): SnapshotView {
+    const { _close } = snapshot
+    const generation = this.ages.open()
+    const view = new SnapshotView(snapshot, this.unchecked === 0, () => {
+      this.#views.delete(snapshot)
+      void _close.call(snapshot)
+      this.onReleased(generation)
+      if (this.#views.size === 0) this.#onIdle?.()
+    })
+    this.#views.set(snapshot, view)
+    return view
+  }
+
+  async withSnapshot<Result> (read: (snapshot: NativeSnapshot) => Promise<Result>): Promise<Result> {
+    this.assertOpen()
+    const view = this.track(this.#host.native.snapshot())
+    try {
+      return await read(view.snapshot)
+    } finally {
+      view.release()
+    }
+  }
+
+  /** A read has ended, or LevelDB has released a snapshot. `generation`: that of the snapshot, if any is gone. */
+  onReleased (generation: Generation | null): void {
+    this.lookIfNeeded()
+    if (generation !== null) this.ages.close(generation)
+  }
+
+  /** Runs a call that can move the memtable to a table. */
+  async write (call: () => Promise<void>): Promise<void> {
+    this.ages.onWriteBegun()
+    try {
+      await call()
+    } finally {
+      this.ages.onWriteEnded()
+      this.look()
+    }
+  }
+
+  lookIfNeeded (): void {
+    if (this.ages.maySplit) this.look()
+  }
+
+  /** Reads the MANIFEST's new records, and begins to heal their splits. */
+  look (): void {
+    const news = this.tail.read()
+    if (news !== null) {
+      // Only a snapshot from before the guard, or of another handle, explains this.
+      if (news.splits.length > 0 && !this.ages.maySplit) this.ages.assumeUnknown()
+      this.ages.onRecord(news.hasCompaction)
+      this.heal(news.splits)
+    }
+    if (this.ages.maySplit) this.#startTimer()
+  }
+
+  /** Begins to heal these keys, and all that are pending. */
+  heal (splits: readonly Split[]): void {
+    for (const split of splits) if (this.#host.covers(split.key)) this.healer.add(split.key, [split])
+    if (this.healer.pending.size === 0 || this.#state !== 'watching') return
+    this.healer.heal().catch((error: unknown) => {
+      this.#host.onError(error)
+      this.#startTimer()
+    })
+  }
+
+  assertOpen (): void {
+    if (this.#state === 'closed') throw closedError('database')
+  }
+
+  /** Resolves when nothing of this watch uses LevelDB any more. The program has closed its own snapshots. */
+  async close (): Promise<void> {
+    await this.stop()
+    this.#state = 'closed'
+    if (this.#views.size > 0) await new Promise<void>(resolve => { this.#onIdle = resolve })
+    await Promise.allSettled([this.healer.running])
+  }
+
+  /** Heals what is known by now, and begins nothing after that. */
+  async stop (): Promise<void> {
+    this.look()
+    this.#state = 'stopped'
+    clearTimeout(this.#timer ?? undefined)
+    await Promise.allSettled([this.#settling, this.healer.running])
+  }
+
+  #startTimer (): void {
+    if (this.#timer !== null || this.#state !== 'watching') return
+    this.#timer = setTimeout(() => {
+      this.#settling = this.#settle().catch((error: unknown) => { this.#host.onError(error) }).finally(() => {
+        this.#timer = null
+        if (this.ages.maySplit || this.healer.pending.size > 0) this.#startTimer()
+      })
+    }, TICK_MS).unref()
+  }
+
+  /** At rest, no record tells that the last compaction has ended, and reads would ask the MANIFEST for ever. */
+  async #settle (): Promise<void> {
+    this.look()
+    this.heal([])
+    const { exposure } = this.ages
+    if (exposure === null || this.#host.native.root.status !== 'open' || this.#host.batches.failure !== null) return
+    await this.write(() => this.#host.native.compactNothing())
+    this.ages.onCompactionEnded(exposure)
+  }
+}

@@ -1,0 +1,79 @@
+// Reads the versions of keys from LevelDB's files, synchronously. Its API shows only the one that a read picks.
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { compareBytes } from '../../wire/bytes.ts'
+import { nameOf } from './checker.ts'
+import { Cursor, Damage } from './format.ts'
+import { isDeletion, sequenceOf, userKeyOf } from './internal-key.ts'
+import type { Table } from './manifest.ts'
+import { recordsIn } from './manifest.ts'
+import { entriesBetween } from './table.ts'
+
+/** One write of a key. */
+export interface Version {
+  readonly key: Uint8Array
+  readonly sequence: number
+  /** Null for a deletion. */
+  readonly value: Uint8Array | null
+}
+
+/**
+ * All versions of the keys from `first` to `last` in the tables that `list` gives, block by block. It is called again
+ * if a compaction deletes one of them before it is open.
+ */
+export function * tableVersions (
+  location: string, list: () => Iterable<Table>, first: Uint8Array, last: Uint8Array
+): Generator<Version[], void> {
+  const open = (name: string): number | null => unlessMissing(() => openSync(join(location, name), 'r'))
+  const opened: Array<[fd: number, table: Table]> = []
+  try {
+    for (const table of [...list()]) {
+      if (compareBytes(table.largest, first) < 0 || compareBytes(table.smallest, last) > 0) continue
+      const name = nameOf(table.number)
+      const fd = open(name) ?? open(name.replace('.ldb', '.sst'))
+      if (fd !== null) {
+        opened.push([fd, table])
+        continue
+      }
+      if ([...list()].some(({ number }) => number === table.number)) throw new Damage(`${name} is missing`)
+      return yield * tableVersions(location, list, first, last)
+    }
+    for (const [fd, { size }] of opened) {
+      for (const entries of entriesBetween(fd, size, first, last)) {
+        yield entries.map(([key, value]) =>
+          ({ key: userKeyOf(key), sequence: sequenceOf(key), value: isDeletion(key) ? null : value }))
+      }
+    }
+  } finally {
+    for (const [fd] of opened) closeSync(fd)
+  }
+}
+
+/**
+ * The versions of a key in the write-ahead logs from the number `oldest` on, which hold what the memtables do. A log
+ * has the framing of a MANIFEST, and each record is a batch: its first sequence number, a count, and its operations.
+ */
+export function * logVersions (location: string, oldest: number, key: Uint8Array): Generator<Version, void> {
+  for (const name of readdirSync(location).filter(name => Number(/^(\d+)\.log$/.exec(name)?.[1]) >= oldest)) {
+    const bytes = unlessMissing(() => readFileSync(join(location, name)))
+    for (const { record } of recordsIn(bytes ?? new Uint8Array(0), 0)) {
+      const batch = new Cursor(record)
+      let sequence = batch.fixed(8)
+      for (batch.skip(4); !batch.isAtEnd; sequence++) {
+        const isPut = batch.byte() === 1
+        const found = batch.bytes(batch.varint())
+        const value = isPut ? batch.bytes(batch.varint()) : null
+        if (compareBytes(found, key) === 0) yield { key, sequence, value }
+      }
+    }
+  }
+}
+
+function unlessMissing<Result> (read: () => Result): Result | null {
+  try {
+    return read()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}

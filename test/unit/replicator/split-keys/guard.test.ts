@@ -1,0 +1,274 @@
+/** Each way in which a split key can mislead a read, on a store whose tables the test arranges. */
+import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import test from 'tape'
+import type { Test } from 'tape'
+import { Replicator } from '../../../../index.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+import type { Level } from './support.ts'
+import { displace, labelOf, smallTables, split, splitsIn, unguarded, valueOf } from './support.ts'
+
+const timeout = 60_000
+const kinds = ['put', 'del'] as const
+const expected = { put: 'new', del: undefined }
+
+/** What each kind of read says of the key `m`. */
+async function readsOf (db: Pick<Level, 'get' | 'getMany' | 'has' | 'hasMany' | 'iterator' | 'values'>, options = {}) {
+  const range = { gte: 'b', lte: 'z', ...options }
+  const [get, [many], has, [hasMany], entries, reversed, [first]] = await Promise.all([
+    db.get('m', options),
+    db.getMany(['m', 'a'], options),
+    db.has('m', options),
+    db.hasMany(['m'], options),
+    db.iterator(range).all(),
+    db.iterator({ ...range, reverse: true }).all(),
+    db.values({ ...range, limit: 1 }).all()
+  ])
+  const found = [entries, reversed].map(list => labelOf(list.find(([key]) => key === 'm')?.[1]))
+  return { values: [labelOf(get), labelOf(many), ...found], exists: [has, hasMany], first: labelOf(first) }
+}
+
+const all = (label: string | undefined) =>
+  ({ values: Array(4).fill(label), exists: Array(2).fill(label !== undefined), first: label ?? 'z' })
+
+async function start (t: Test, location: string, storeOptions = {}, opensFirst = false) {
+  const isNew = !existsSync(join(location, 'CURRENT'))
+  const db: Level = new ClassicLevel(location, { ...smallTables, ...storeOptions })
+  defer(t, () => db.close())
+  if (opensFirst) await db.open()
+  const warnings: string[] = []
+  const logger = { debug () {}, info () {}, warn: (text: string) => warnings.push(text), error: t.fail }
+  const replicator = Replicator(db, { logger, scrubIntervalMs: Infinity })
+  await replicator.ready()
+  // The start's own records are stored by then, and do not get into the tables of `split()`.
+  if (isNew) await db.del('zz')
+  return { db, replicator, warnings }
+}
+
+/** A closed plain database in which `m` is split, and displaced if `then` does that. */
+async function faultyStore (t: Test, kind: 'put' | 'del', then: (db: Level, release: () => Promise<void>) => Promise<void>) {
+  const location = await tempDirectory(t)
+  const db: Level = new ClassicLevel(location, smallTables)
+  await db.open()
+  const snapshot = db.snapshot()
+  await split(db, kind)
+  await then(db, () => snapshot.close())
+  const seen = labelOf(await db.get('m'))
+  await db.close()
+  return { location, seen }
+}
+
+/** An opening replaces the MANIFEST, and with it all that was known of earlier splits. */
+async function forget (location: string): Promise<void> {
+  const db = new ClassicLevel(location, smallTables)
+  await db.open()
+  await db.close()
+}
+
+test('an iterator splits no key, and keeps the state of its start', { timeout }, async t => {
+  const { db } = await start(t, await tempDirectory(t))
+  await db.put('before', 'value')
+  const iterators = [db.iterator(), db.keys(), db.sublevel('none').values()]
+  await split(db, 'put')
+  t.deepEqual(splitsIn(db.location), [])
+  t.deepEqual(await Promise.all(iterators.map(iterator => iterator.all())), [[['before', 'value']], ['before'], []])
+})
+
+for (const kind of kinds) {
+  for (const length of [100, 100_000]) {
+    test(`a ${kind} that a snapshot has split is healed, also for later snapshots (${length} bytes)`, { timeout }, async t => {
+      const { db, replicator, warnings } = await start(t, await tempDirectory(t))
+      const [first, native] = [db.snapshot(), unguarded(db)]
+      let early = first
+      let late = first
+      await split({
+        compactRange: native.compactRange,
+        async batch (operations) {
+          if (operations.length === 2 && operations[0]?.key === 'm') {
+            await db.batch(operations.slice(0, 1))
+            early = db.snapshot()
+            await db.batch(operations.slice(1))
+          } else if (operations[0]?.key === 'm') {
+            await db.batch(operations)
+            late = db.snapshot()
+          } else {
+            // Without the node's own records, which would make each table reach to the end of the keys.
+            await native.batch(operations)
+          }
+        }
+      }, kind, length)
+      t.equal(splitsIn(db.location).length, 1)
+      t.deepEqual(await readsOf(db), all(expected[kind]))
+      await db.put('zz', 'the heal is over when this is written')
+      await first.close()
+      t.deepEqual(await readsOf(db, { snapshot: early }), all('old'))
+      t.equal(labelOf(db.getSync('m', { snapshot: early })), 'old')
+      await early.close()
+
+      await displace(native)
+      const unguardedValue = await (ClassicLevel.prototype as any)._get.call(db, 'm', { snapshot: late, keyEncoding: 'utf8', valueEncoding: 'utf8' })
+      t.equal(labelOf(unguardedValue), 'old', 'LevelDB is wrong')
+      t.deepEqual(await readsOf(db, { snapshot: late }), all(expected[kind]))
+      t.equal(labelOf(db.getSync('m', { snapshot: late })), expected[kind])
+      t.deepEqual(await readsOf(db), all(expected[kind]))
+      t.equal(labelOf(db.getSync('m')), expected[kind])
+      t.equal(await replicator.transaction(async tx => labelOf(await tx.get('m'))), expected[kind])
+      t.deepEqual(warnings, [])
+    })
+  }
+
+  for (const firstRead of ['get', 'iterator', 'getSync'] as const) {
+    test(`a ${kind} that is displaced before the MANIFEST is read does not mislead ${firstRead}()`, { timeout }, async function run (t, attempt = 1): Promise<void> {
+      // Another handle's snapshot, so that nothing tells the guard of it.
+      const { db } = await start(t, await tempDirectory(t), { multithreading: true })
+      const other: Level = new ClassicLevel(db.location, { multithreading: true })
+      defer(t, () => other.close())
+      await other.open()
+      const foreign = other.snapshot()
+      await split(other, kind)
+      const own = db.snapshot()
+      await foreign.close()
+      await displace(other)
+      // On a slow machine, the guard's timer may have read the MANIFEST meanwhile.
+      if (labelOf(other.getSync('m')) !== 'old' && attempt < 10) return await run(t, attempt + 1)
+      t.equal(labelOf(other.getSync('m')), 'old', 'LevelDB is wrong')
+
+      if (firstRead === 'getSync') {
+        t.equal(labelOf(db.getSync('m')), expected[kind])
+        t.equal(await errorCode(() => db.getSync('m', { snapshot: own })), 'LEVEL_INCOMPLETE')
+      }
+      if (firstRead === 'get') t.equal(labelOf(await db.get('m')), expected[kind])
+      if (firstRead === 'iterator') t.deepEqual(await db.keys({ gte: 'b', limit: 1 }).all(), [kind === 'put' ? 'm' : 'z'])
+      t.deepEqual(await readsOf(db), all(expected[kind]))
+      t.deepEqual(await readsOf(db, { snapshot: own }), all(expected[kind]))
+      t.equal(labelOf(await other.get('m')), expected[kind], 'it is healed')
+    })
+  }
+
+  test(`a start heals a ${kind} that the run before has displaced`, { timeout }, async t => {
+    const { location, seen } = await faultyStore(t, kind, (db, release) => release().then(() => displace(db)))
+    t.equal(seen, 'old')
+    const { db } = await start(t, location)
+    t.equal(labelOf(db.getSync('m')), expected[kind])
+    t.deepEqual(await readsOf(db), all(expected[kind]))
+  })
+
+  test(`a start heals a ${kind} that is split, before it is displaced`, { timeout }, async t => {
+    const { location } = await faultyStore(t, kind, async () => {})
+    await forget(location)
+    const { db } = await start(t, location, {}, true)
+    await displace(db)
+    t.deepEqual(await readsOf(db), all(expected[kind]))
+  })
+
+  for (const opensFirst of [false, true]) {
+    test(`a start finds a ${kind} that was displaced long ago${opensFirst ? ', in an open database' : ''}`, { timeout }, async t => {
+      const { location, seen } = await faultyStore(t, kind, displace)
+      t.equal(seen, 'old')
+      await forget(location)
+      const { db, warnings } = await start(t, location, {}, opensFirst)
+      t.deepEqual(await readsOf(db), all(expected[kind]))
+      t.match(await eventually(() => warnings[0]), /wrong value for 1 of its keys/)
+      t.equal(labelOf(db.getSync('m')), expected[kind])
+    })
+  }
+
+  test(`a scrub finds a ${kind} that get() and iterators disagree on`, { timeout }, async t => {
+    const { location } = await faultyStore(t, kind, displace)
+    await forget(location)
+    // The marker of a copy that has been checked says that these tables are right.
+    const copy = await tempDirectory(t)
+    cpSync(location, copy, { recursive: true })
+    await start(t, copy)
+    cpSync(await eventually(() => existsSync(markerOf(copy)) && markerOf(copy)), markerOf(location))
+
+    const { db, replicator, warnings } = await start(t, location)
+    t.equal(labelOf(await db.get('m')), 'old', 'the start has relied on the marker')
+    await replicator.scrub()
+    t.deepEqual(await readsOf(db), all(expected[kind]))
+    t.equal(warnings.length, 1)
+  })
+}
+
+const markerOf = (location: string): string => join(location, 'quorum-level', 'checked')
+
+test('a dropped deletion does not delete the same value if that was written again', { timeout }, async t => {
+  const { location } = await faultyStore(t, 'del', async (db, release) => {
+    await release()
+    await displace(db)
+    await db.put('m', valueOf('old', 100))
+  })
+  const { db } = await start(t, location)
+  t.deepEqual(await readsOf(db), all('old'))
+})
+
+test('a replicated sublevel is guarded, and the rest of its database is not written', { timeout }, async t => {
+  for (const name of ['replicated', 'other']) {
+    const root: Level = new ClassicLevel(await tempDirectory(t), smallTables)
+    defer(t, () => root.close())
+    const [replicated, target] = [root.sublevel('replicated'), root.sublevel(name)]
+    const replicator = Replicator(replicated, { scrubIntervalMs: Infinity })
+    await replicator.ready()
+    await replicated.del('zz')
+    const native = unguarded(root)
+    const writer = {
+      batch: (operations: any[]) => native.batch(operations.map(op => ({ ...op, key: target.prefixKey(op.key, 'utf8') }))),
+      compactRange: (key: string) => native.compactRange(target.prefixKey(key, 'utf8'), target.prefixKey(key, 'utf8'))
+    }
+    const snapshot = root.snapshot()
+    await split(writer, 'put')
+    await snapshot.close()
+    const splits = splitsIn(root.location).length
+    await displace(writer)
+    t.equal(splits, 1)
+    t.equal(labelOf(await target.get('m')), name === 'replicated' ? 'new' : 'old')
+    await replicator.release()
+    t.notOk(Object.hasOwn(root, '_get'), 'the database has its own methods again')
+  }
+})
+
+test('a checked store is not checked again, after a close or a crash, until another program has changed it', { timeout }, async t => {
+  const { location } = await faultyStore(t, 'put', displace)
+  const { _hasMany } = ClassicLevel.prototype as any
+  let checks = 0
+  defer(t, () => Object.assign(ClassicLevel.prototype, { _hasMany }))
+  Object.assign(ClassicLevel.prototype, { _hasMany (...args: unknown[]) { checks++; return _hasMany.apply(this, args) } })
+  const isChecked = async (directory: string, opensFirst = false): Promise<boolean> => {
+    checks = 0
+    const { db } = await start(t, directory, {}, opensFirst)
+    await eventually(() => existsSync(markerOf(directory)))
+    cpSync(directory, crashed, { recursive: true })
+    await db.close()
+    return checks > 0
+  }
+  let crashed = await tempDirectory(t)
+  await forget(location)
+  t.equal(await isChecked(location), true)
+  const afterCrash = crashed
+  crashed = await tempDirectory(t)
+  t.equal(await isChecked(afterCrash), false)
+  t.equal(await isChecked(location), false)
+  t.equal(await isChecked(location, true), false)
+
+  const marker = readFileSync(markerOf(location), 'utf8')
+  const plain: Level = new ClassicLevel(location, smallTables)
+  await plain.put('b', 'by another program')
+  await plain.close()
+  await forget(location)
+  await forget(location)
+  t.equal(readFileSync(markerOf(location), 'utf8'), marker)
+  t.equal(await isChecked(location), true)
+
+  const { replicator } = await start(t, location)
+  await replicator.release({ purge: true })
+  t.notOk(existsSync(join(location, 'quorum-level')), 'a purge removes the marker')
+  rmSync(crashed, { recursive: true })
+})
+
+test('getSync() reads the whole of a long key that is not ASCII', { timeout }, async t => {
+  const { db } = await start(t, await tempDirectory(t))
+  const keys = Array.from({ length: 60 }, (_, i) => `${'k'.repeat(i % 3)}${'€'.repeat(i + 1)}`)
+  await db.batch(keys.map(key => ({ type: 'put', key, value: key })))
+  t.deepEqual(keys.map(key => db.getSync(key)), keys)
+})
