@@ -46,6 +46,8 @@ export interface InterceptOptions extends Partial<WriteLimits> {
   readonly settle?: Settle
   /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
   readonly onReadError?: (error: unknown) => void
+  /** Called before each attempt to open the storage, once no other node of this process has it. */
+  readonly makeRoom?: (() => Promise<void>) | undefined
   /** Opens the storage with `attempt`, perhaps several times. Resolves with false if it is to stay detached for now. */
   readonly open?: (attempt: () => Promise<void>) => Promise<boolean>
 }
@@ -140,6 +142,7 @@ export function intercept (
   }
   const onClosing = (): void => { gate.onClosing() }
 
+  const { makeRoom } = options
   const openStorage = options.open ?? (attempt => attempt().then(() => true))
   let openOptions: object | null = null
   let isDetached = false
@@ -152,6 +155,7 @@ export function intercept (
       try {
         isDetached = !await openStorage(async () => {
           await (opening ??= gate.onStoreOpening())
+          if (makeRoom !== undefined) await makeRoom()
           await original._open.call(level, options)
         })
         if (isOrphan()) {

@@ -7,6 +7,8 @@ import { privateApi } from '../database/private-api.ts'
 import type { RawStore } from '../database/raw-store.ts'
 import type { ImageStore } from '../node/images/context.ts'
 import type { ByteRange } from '../store/keys.ts'
+import { removeLeftoverTables } from '../store/leveldb/image-files.ts'
+import type { Destroyer } from '../store/leveldb/lock.ts'
 import type { LevelDbClass } from '../store/leveldb/staged-image.ts'
 import { StoreGuard } from './life/store-guard.ts'
 
@@ -54,6 +56,12 @@ export class LevelDbImageStore implements ImageStore {
     // A relative location means another directory once the program has changed its own.
     return this.#interception().isOpenedHere && !this.store.isShared && this.#db.status === 'open' &&
       StoreGuard.of(this.#db)?.hasResources === false && resolve(this.#given) === this.location
+  }
+
+  /** Before the storage opens. A failure is left to the node's start, which tries again and reports it. */
+  async makeRoom (): Promise<void> {
+    // With `multithreading`, another thread may have the lock.
+    if (!this.store.isShared) await Promise.allSettled([removeLeftoverTables(this.location, this.Store as Destroyer)])
   }
 
   hold (released: Promise<void>): boolean { return this.store.hold(released) }

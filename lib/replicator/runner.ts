@@ -16,7 +16,6 @@ import { Run } from './life/run.ts'
 import type { ClientAcceptor } from '../net/client-acceptor.ts'
 import type { Address } from '../net/network.ts'
 import type { Listener } from '../net/stream-network.ts'
-import type { ImageHost, Images } from '../node/image-host.ts'
 import { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
 import { fitRemedy } from '../node/remedy.ts'
@@ -30,6 +29,7 @@ import type { Directory } from '../store/files.ts'
 import { fileLog } from '../store/open-log.ts'
 import { purge } from '../store/survey.ts'
 import { systemInternals } from './system-internals.ts'
+import type { ImageSupport } from './system-internals.ts'
 import { Trace } from '../node/trace.ts'
 import { Trust } from '../node/trust.ts'
 import { sameAddress } from '../wire/identity.ts'
@@ -72,7 +72,7 @@ export class Runner {
   readonly #addedPeers: Address[] = []
   readonly #ports = new Ports()
   readonly #busy: BusyWait
-  readonly #makeImages: ((host: ImageHost) => Images) | undefined
+  readonly #images: ImageSupport | undefined
   /** Replaces a node that has failed, if that can help. */
   readonly #restarter: Restarter | null
 
@@ -110,7 +110,7 @@ export class Runner {
       log: text => { this.notices.log(text) }
     })
     const warn = (message: string): void => { this.notices.log(message, 'warn') }
-    this.#makeImages = internals.images?.(db, settings, () => this.interception, warn)
+    this.#images = internals.images?.(db, settings, () => this.interception, warn)
     this.readGuard = internals.readGuard?.(db, { warn, onReadError })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
     this.#settings = this.autopilot?.settings ?? settings
@@ -132,8 +132,9 @@ export class Runner {
       warn: message => { this.notices.warn(message) }
     })
     try {
-      this.interception =
-        intercept(db, this.gate, { keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open })
+      this.interception = intercept(db, this.gate, {
+        keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open, makeRoom: this.#images?.makeRoom
+      })
     } catch (error) {
       this.uninstallGuards()
       throw error
@@ -308,7 +309,7 @@ export class Runner {
         network.clients = () => this.clients
         const events = this.reporter.nodeEvents()
         const node = new Node(
-          store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#makeImages
+          store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#images?.forNode
         )
         node.links.extend(host => systemInternals.links?.({ ...host, settings: this.#settings }, this.#internals))
         for (const address of this.#addedPeers) node.addPeer(address)

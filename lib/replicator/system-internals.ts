@@ -22,16 +22,22 @@ import { HeapBudget } from './transactions/heap-budget.ts'
 import type { HandoverHost } from './writer-handover.ts'
 import { WriterHandover } from './writer-handover.ts'
 
+export interface ImageSupport {
+  /** Before the storage opens: deletes what a crash has left of images. */
+  readonly makeRoom: () => Promise<void>
+  readonly forNode: (host: ImageHost) => Images
+}
+
 /** The `Internals` that need an operating system, or V8. */
 export interface SystemInternals {
   /** Where the log of this database can be, if not in itself. Null, and the default: nowhere. */
   readonly directory?: (
     path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
   ) => Directory | null
-  /** Called before anything wraps `db`. The result serves each node. Default: snapshots go by entries. */
+  /** Called before anything wraps `db`. Default: snapshots go by entries. */
   readonly images?: (
     db: AnyLevel, settings: Settings, interception: () => Interception, warn: (message: string) => void
-  ) => ((host: ImageHost) => Images) | undefined
+  ) => ImageSupport | undefined
   /** Called after `images`, before anything wraps `db`. Default: the store's reads are taken as they are. */
   readonly readGuard?: (db: AnyLevel, host: ReadGuardHost) => ReadGuard | null
   /** Default: a shortage of the system is a failure like any other. */
@@ -58,7 +64,8 @@ export const systemInternals: SystemInternals = {
   directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
   images (db, settings, interception, warn) {
     const database = LevelDbImageStore.of(db, interception)
-    return database === null ? undefined : host => new ImageTransfers(host, database, settings, warn)
+    if (database === null) return undefined
+    return { makeRoom: () => database.makeRoom(), forNode: host => new ImageTransfers(host, database, settings, warn) }
   },
   readGuard: readGuardOf,
   restarter: host => new ShortageRestarter(host),

@@ -1,5 +1,5 @@
 /** How full the file system of a database is. */
-import { statfs } from 'node:fs/promises'
+import { diskSpaceOf } from '../../store/disk-space.ts'
 
 /** How long a disk may take to tell its size: less than other monitors wait for an answer. */
 const DISK_MS = 500
@@ -33,9 +33,6 @@ export async function diskOf (db: object): Promise<Disk> {
 }
 
 async function askDisk (path: string): Promise<Disk> {
-  const disk = await statfs(path).catch(() => null)
-  if (disk === null) return unknownDisk
-  // Blocks are counted in `frsize`, which only newer versions of Node.js report. On most file systems it is `bsize`.
-  const unit = (disk as { frsize?: number }).frsize || disk.bsize
-  return { diskFree: disk.bavail * unit, diskSize: disk.blocks * unit }
+  const disk = await diskSpaceOf(path).catch(() => null)
+  return disk === null ? unknownDisk : { diskFree: disk.free, diskSize: disk.size }
 }

@@ -44,6 +44,9 @@ export class ImageReceiver {
     if (this.#call?.peer === from && this.#call.id === answer.id) this.#call.answer = answer
   }
 
+  /** An earlier start has left a copy unfinished. Only entries resume after a restart, which may come again. */
+  onInterrupted (): void { this.#attempts = ATTEMPTS_MAX }
+
   onReady (): void { this.#attempts = 0 }
 
   async #take (source: MemberId, applied: number, transfer: number): Promise<void> {

@@ -1,6 +1,7 @@
 import type { MemberId } from '../../core/model/entry.ts'
 import { isUnreadable } from '../../store/leveldb/checker.ts'
 import { Damage } from '../../store/leveldb/format.ts'
+import { hasRoom } from '../../store/leveldb/image-files.ts'
 import { LinkedImage } from '../../store/leveldb/linked-image.ts'
 import { bytesOf } from '../../store/leveldb/manifest-writer.ts'
 import { corruptionError, storeError } from '../../store/store-error.ts'
@@ -16,6 +17,8 @@ const OFFER_BYTES_MAX = 16 * 1024 * 1024
 const RECEIVERS_MAX = 8
 /** A transfer without a request for this long has stalled. */
 const IDLE_MS = 60_000
+/** While an image is kept, the free space of the disk is checked this often. */
+const ROOM_CHECK_MS = 100
 
 /** What this node holds for one receiver. */
 interface Transfer {
@@ -29,6 +32,8 @@ interface Transfer {
   bytes: number
   /** The log after this position is kept. */
   applied: number
+  /** The disk needs the room that the links and the log take. */
+  lacksRoom: boolean
 }
 
 /** Gives images of this node's store, and keeps the log that their receivers need afterwards. */
@@ -46,9 +51,10 @@ export class ImageSource {
       known.request = request
       known.start = start
     } else if (request.type === 'open' && this.#transfers.size < RECEIVERS_MAX) {
-      const transfer = { request, start, image: null, offer: null, bytes: 0, applied: Infinity }
+      const transfer = { request, start, image: null, offer: null, bytes: 0, applied: Infinity, lacksRoom: false }
       this.#transfers.set(peer, transfer)
       this.#context.track(this.#serve(peer, transfer))
+      this.#context.track(this.#watchRoom(peer, transfer))
     } else if ('id' in request) {
       this.#context.send(peer, { type: 'refused', id: request.id })
     }
@@ -58,7 +64,8 @@ export class ImageSource {
   async #serve (peer: MemberId, transfer: Transfer): Promise<void> {
     const context = this.#context
     const core = context.core()
-    const isOver = (): boolean => this.#isLogTooLong(transfer) || (core.isUp(peer) && !core.isUp(peer, transfer.start))
+    const isOver = (): boolean =>
+      transfer.lacksRoom || this.#isLogTooLong(transfer) || (core.isUp(peer) && !core.isUp(peer, transfer.start))
     const isDue = (): boolean => transfer.request !== null || isOver()
     try {
       while (await context.changed.until(isDue, { timeoutMs: IDLE_MS }) && !isOver()) {
@@ -83,6 +90,19 @@ export class ImageSource {
     }
   }
 
+  /** Links keep the tables that compactions have replaced, so an image can grow to the size of the database. */
+  async #watchRoom (peer: MemberId, transfer: Transfer): Promise<void> {
+    const { database, changed, warn } = this.#context
+    const hasEnded = (): boolean => this.#transfers.get(peer) !== transfer
+    while (!await changed.until(hasEnded, { timeoutMs: ROOM_CHECK_MS })) {
+      // A disk that does not answer now is asked again.
+      if (await hasRoom(database.location, 0).catch(() => true) || hasEnded()) continue
+      warn('This node has given up the image of a snapshot transfer', 'its disk is filling up')
+      transfer.lacksRoom = true
+      return changed.check()
+    }
+  }
+
   /** Null: the request is refused. */
   async #answer (transfer: Transfer, request: Request & { type: 'open' | 'read' }): Promise<Answer | null> {
     const { host } = this.#context
@@ -104,6 +124,7 @@ export class ImageSource {
     // A request that is repeated in a new session may cross its answer, and one id must name one image.
     if (transfer.offer?.id === id) return transfer.offer
     await this.#unlink(transfer)
+    if (!await hasRoom(database.location, 0)) return null
     if (!this.#isTrusted || database.store.isShared === true || core.base.position > applied) return null
     this.#pin(transfer, applied)
     if (!await changed.until(() => core.applied >= applied, { timeoutMs: settings.failureTimeoutMs })) return null

@@ -51,6 +51,7 @@ export class ImageTransfers implements Images {
   }
 
   start (): void {
+    if (!this.#context.core().complete) this.#receiver.onInterrupted()
     this.#tidied = removeLeftoverImages(this.#context.database.location).catch((error: unknown) => {
       this.#context.warn('The files of an earlier image could not be deleted', error)
     })

@@ -6,6 +6,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { isShortage } from '../../base/shortage.ts'
 import { EXPULSIONS_MAX } from '../../core/model/autopilot.ts'
 import { readCause, readRecords } from '../../store/damage.ts'
+import { diskSpaceOf } from '../../store/disk-space.ts'
 import { GUARD_FILES } from '../../store/leveldb/guard.ts'
 import { restoreInfoLog } from '../../store/leveldb/lock.ts'
 import { parseName } from '../../store/segment.ts'
@@ -134,10 +135,8 @@ export class DirectoryVolume implements Volume {
   async hasRoomForCopy (): Promise<boolean> {
     const files = await this.#removedFiles()
     const sizes = await Promise.all(files.map(async file => (await fs.promises.lstat(file)).size))
-    const disk = await unless(['ENOSYS', 'ENOTSUP'], fs.promises.statfs(this.#location))
-    // Some network file systems report no size.
-    if (disk === undefined || disk.blocks === 0) return true
-    return disk.bavail * disk.bsize >= sizes.reduce((sum, size) => sum + size, 0)
+    const disk = await diskSpaceOf(this.#location)
+    return disk === null || disk.free >= sizes.reduce((sum, size) => sum + size, 0)
   }
 
   async deleteRemoved (): Promise<void> {

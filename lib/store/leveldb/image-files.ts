@@ -1,11 +1,21 @@
 // The directory in which images are while they are transferred. See `spec/images.md`, "Files".
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
+import { diskSpaceOf } from '../disk-space.ts'
 import { removeIfEmpty, unless } from '../system-files.ts'
+import type { Destroyer } from './lock.ts'
+import { isLocked } from './lock.ts'
 
 /** Beside LevelDB's files, and not in the node's directory, which may be another file system. */
 const DIRECTORY = 'quorum-level-images'
 const NUMBERED = /^(?:MANIFEST-(\d+)|(\d+)\.(?:log|ldb|sst|dbtmp))$/
+/** An image must leave this much of either disk free, for the node's own writes and LevelDB's compactions. */
+const SPARE_BYTES = 128 * 1024 * 1024
+
+/** Whether the disk of the database can spare so many more bytes for an image. True if it does not tell. */
+export async function hasRoom (location: string, bytes: number): Promise<boolean> {
+  return ((await diskSpaceOf(location))?.free ?? Infinity) >= bytes + SPARE_BYTES
+}
 
 /** Makes an empty directory for one image of the database in `location`. */
 export async function makeImageDirectory (location: string): Promise<string> {
@@ -17,6 +27,17 @@ export async function makeImageDirectory (location: string): Promise<string> {
 export async function removeImageDirectory (directory: string): Promise<void> {
   await fs.rm(directory, { recursive: true, force: true, maxRetries: 3 })
   await removeIfEmpty(join(directory, '..'))
+}
+
+/**
+ * Deletes the tables that a crash has left of images, since an opening needs room. It leaves those of another process
+ * that has the database. This process must not have it: the probe would drop its lock.
+ */
+export async function removeLeftoverTables (location: string, Store: Destroyer): Promise<void> {
+  const images = await unless(['ENOENT', 'ENOTDIR'], fs.readdir(join(location, DIRECTORY))) ?? []
+  if (images.length === 0 || await isLocked(join(location, 'LOCK'), Store)) return
+  // The directory itself stays, as the sign that `removeLeftoverImages()` has work.
+  for (const name of images) await fs.rm(join(location, DIRECTORY, name), { recursive: true, force: true })
 }
 
 /** Deletes what a crash has left of images. The database must be open, and no transfer under way. */

@@ -10,7 +10,9 @@ import type { Pace } from '../store-guard.ts'
 import { syncDirectory, writeSynced } from '../system-files.ts'
 import { CheckedMarker } from './checked-marker.ts'
 import { nameOf } from './checker.ts'
-import { highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests } from './image-files.ts'
+import {
+  hasRoom, highestNumber, makeImageDirectory, removeImageDirectory, removeUnusedManifests
+} from './image-files.ts'
 import { checkLayout } from './image-layout.ts'
 import { Manifest } from './manifest.ts'
 import { ManifestTail, summaryOf } from './manifest-tail.ts'
@@ -23,9 +25,6 @@ type Database = AbstractLevel<Uint8Array, Uint8Array, Uint8Array>
 
 /** classic-level's class. */
 export type LevelDbClass = new (location: string, options: object) => Database
-
-/** An image must leave this much of the disk free, for the node's own writes and LevelDB's compactions. */
-const SPARE_BYTES = 128 * 1024 * 1024
 
 /** The records that belong to one node: all of the reserved space but the data, and the expiry index made of them. */
 const LOCAL: readonly ByteRange[] =
@@ -49,8 +48,8 @@ export class StagedImage {
 
   /** `location`: that of the store. Rejects if its disk has no room for the image. */
   static async create (location: string, Store: LevelDbClass, layout: ImageLayout): Promise<StagedImage> {
-    const [{ bavail, bsize }, bytes] = [await fs.statfs(location), bytesOf(layout.tables)]
-    if (bavail * bsize < bytes + SPARE_BYTES) throw new Error(`the disk has no room for ${bytes} more bytes`)
+    const bytes = bytesOf(layout.tables)
+    if (!await hasRoom(location, bytes)) throw new Error(`the disk has no room for ${bytes} more bytes`)
     return new StagedImage(location, await makeImageDirectory(location), Store, layout)
   }
 

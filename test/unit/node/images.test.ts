@@ -1,5 +1,7 @@
 /** When a snapshot transfer sends an image, and what the program sees of it. `cluster/images` has the crashes. */
+import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
@@ -215,8 +217,12 @@ test('where an image is not safe, the copy goes by entries', { timeout }, async 
   const restore = before(t, 'link', () => { throw Object.assign(new Error('no links'), { code: 'EPERM' }) })
   await observe('a source without hard links', new ClassicLevel(join(root, 'links')))
   restore()
-  const statfs = mock.method(fs, 'statfs', async () => ({ bavail: 1000, bsize: 4096 }))
+  // As on virtiofs, where `bsize` is not the unit of the counts.
+  const disk = (bavail: number) => ({ bavail, blocks: 1e6, bsize: 2 ** 20, frsize: 4096 })
+  const statfs = mock.method(fs, 'statfs', async (path: string) => disk(path.endsWith('room') ? 1000 : 1e6))
   await observe('a disk without room for a second copy', new ClassicLevel(join(root, 'room')))
+  statfs.mock.mockImplementation(async (path: string) => disk(path.endsWith('source') ? 1e6 : 1000))
+  await observe('a source whose disk is nearly full', new ClassicLevel(join(root, 'source')))
   statfs.mock.restore()
 
   const snapshot = levelOf(c).snapshot()
@@ -255,6 +261,62 @@ test('a transfer resumes after a lost connection, and the source keeps its log f
   t.ok(await isEqual(d, a), 'the data are equal')
   t.deepEqual([images.size, installs.count], [1, 1], 'one image was enough')
   t.equal(new Set(opened).size, opened.length, 'no table came twice')
+})
+
+test('a source gives up its image when its disk fills, while its receiver is stalled', { timeout }, async t => {
+  const { a, nodes, start } = await filled(t)
+  const installs = countInstalls(t)
+  let free = 2 ** 30
+  const statfs = mock.method(fs, 'statfs', async () => ({ bavail: free, blocks: 2 ** 30, bsize: 1 }))
+  defer(t, () => { statfs.mock.restore() })
+  before(t, 'open', async (_, [, flags]) => {
+    if (flags !== 'a+' || free < 2 ** 30) return
+    t.ok(hasLeftovers(nodes), 'the source has links')
+    free = 100 * 2 ** 20
+    await eventually(() => !hasLeftovers(nodes))
+  })
+  t.deepEqual([await isEqual(start('d', observer), a), installs.count, free < 2 ** 30], [true, 0, true])
+})
+
+test('a receiver that was restarted deletes the image before LevelDB opens, and takes entries', { timeout }, async t => {
+  const { a, start } = await filled(t)
+  const installs = countInstalls(t)
+  let closed: Promise<void> | undefined
+  const restore = before(t, 'open', (_, [, flags]) => { if (flags === 'a+') closed ??= first.db.close() })
+  const first = start('d', observer)
+  await eventually(() => closed !== undefined)
+  await closed
+  restore()
+  const leftover = join(first.directory!, 'quorum-level-images', 'left')
+  await fs.mkdir(leftover, { recursive: true })
+  writeFileSync(join(leftover, '000001.ldb'), 'of a process that was killed')
+
+  const native = ClassicLevel.prototype as any
+  const { _open } = native
+  const wasThere: boolean[] = []
+  const opening = mock.method(native, '_open', function (this: unknown, options: object) {
+    wasThere.push(existsSync(leftover))
+    return _open.call(this, options)
+  })
+  defer(t, () => { opening.mock.restore() })
+  const second = start('d', observer)
+  t.deepEqual([await isEqual(second, a), installs.count, wasThere], [true, 0, [false]])
+  t.notOk(hasLeftovers([second]))
+})
+
+test('a start leaves the image of another process that has the database', { timeout }, async t => {
+  const location = await tempDirectory(t)
+  const program = `const db = new (require('classic-level').ClassicLevel)(process.argv[1])
+    db.open().then(() => { console.log('open'); process.stdin.resume() })`
+  const other = spawn(process.execPath, ['-e', program, location])
+  defer(t, () => Promise.all([once(other, 'exit'), other.kill()]))
+  await once(other.stdout, 'data')
+  const image = join(location, 'quorum-level-images', 'in use')
+  await fs.mkdir(image, { recursive: true })
+  const db = new ClassicLevel(location)
+  Replicator(db, { logger }).on('error', () => {})
+  t.equal(await errorCode(db.open()), 'LEVEL_DATABASE_NOT_OPEN')
+  t.ok(existsSync(image))
 })
 
 test('a damaged table stops its source, and one that is damaged on its way is not installed', { timeout }, async t => {
