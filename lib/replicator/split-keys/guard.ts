@@ -46,6 +46,8 @@ export class SplitKeyGuard implements StorageGuard {
   readonly #native: NativeStore
   /** Each has its check while the database is watched. */
   readonly #parts = new Map<CheckedPart, StoreCheck | null>()
+  /** The parts that were stopped and not removed yet. No more of their keys are healed. */
+  readonly #stopped = new WeakSet<CheckedPart>()
   #location: string
   /** Undefined until the first use of an opening. Null if its files are not LevelDB's. */
   #watch: StoreWatch | null | undefined
@@ -104,7 +106,7 @@ export class SplitKeyGuard implements StorageGuard {
   remove (part: CheckedPart | null): void {
     if (part !== null) this.#parts.delete(part)
     if (this.#parts.size > 0) return
-    this.#watch?.tail.close()
+    this.#watch?.abandon()
     this.#watch = null
     this.#properties.restore()
     guards.delete(this.#root)
@@ -113,9 +115,12 @@ export class SplitKeyGuard implements StorageGuard {
 
   /** Resolves when nothing uses the database, or the node's directory, for this part any more. */
   async stop (part: CheckedPart): Promise<void> {
-    await this.#parts.get(part)?.stop()
+    const check = this.#parts.get(part)
+    this.#watch?.look()
+    this.#stopped.add(part)
+    await check?.stop()
     this.#parts.set(part, null)
-    if (this.#parts.size === 1) await this.#watch?.stop()
+    await Promise.allSettled([this.#watch?.healer.running])
   }
 
   write (call: () => Promise<void>): Promise<void> {
@@ -185,7 +190,7 @@ export class SplitKeyGuard implements StorageGuard {
       location: this.#location,
       native: this.#native,
       batches: batchesOf(this.#root),
-      covers: key => [...this.#parts.keys()].some(({ prefix }) => hasPrefix(key, prefix)),
+      covers: key => [...this.#parts.keys()].some(part => !this.#stopped.has(part) && hasPrefix(key, part.prefix)),
       onError: error => { for (const part of this.#parts.keys()) part.onError(error) }
     }, tail)
     if (this.#isMultithreaded) watch.ages.assumeUnknown()
@@ -195,6 +200,7 @@ export class SplitKeyGuard implements StorageGuard {
 
   /** `splits`: those of the present MANIFEST. */
   #watchPart (watch: StoreWatch, part: CheckedPart, splits: readonly Split[]): void {
+    if (this.#stopped.has(part)) return
     // The program's own writes to the rest of the database are not counted.
     if (part.prefix.length > 0) watch.ages.assumeUnknown()
     watch.heal([...this.#history?.splits ?? [], ...splits].filter(({ key }) => hasPrefix(key, part.prefix)))

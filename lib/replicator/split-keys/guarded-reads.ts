@@ -155,7 +155,22 @@ export class GuardedReads {
     })
   }
 
+  /** A closing database waits for this read, also after `release()`: LevelDB aborts if a snapshot is still open. */
   async #careful<Result> (
+    watch: StoreWatch, read: PointRead<Result>, keys: Data[], options: PrivateOptions
+  ): Promise<Result[]> {
+    const { root } = this.#native
+    const results = this.#corrected(watch, read, keys, options)
+    const resource = { close: () => Promise.allSettled([results]) }
+    root.attachResource(resource)
+    try {
+      return await results
+    } finally {
+      root.detachResource(resource)
+    }
+  }
+
+  async #corrected<Result> (
     watch: StoreWatch, read: PointRead<Result>, keys: Data[], given: PrivateOptions
   ): Promise<Result[]> {
     watch.assertOpen()

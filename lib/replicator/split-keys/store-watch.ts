@@ -135,18 +135,20 @@ export class StoreWatch {
 
   /** Resolves when nothing of this watch uses LevelDB any more. The program has closed its own snapshots. */
   async close (): Promise<void> {
-    await this.stop()
+    this.look()
+    this.#state = 'stopped'
+    clearTimeout(this.#timer ?? undefined)
+    await Promise.allSettled([this.#settling, this.healer.running])
     this.#state = 'closed'
     if (this.#views.size > 0) await new Promise<void>(resolve => { this.#onIdle = resolve })
     await Promise.allSettled([this.healer.running])
   }
 
-  /** Heals what is known by now, and begins nothing after that. */
-  async stop (): Promise<void> {
-    this.look()
-    this.#state = 'stopped'
+  /** The database goes on without a guard. Reads in progress still end. */
+  abandon (): void {
+    this.#state = 'closed'
     clearTimeout(this.#timer ?? undefined)
-    await Promise.allSettled([this.#settling, this.healer.running])
+    this.tail.close()
   }
 
   #startTimer (): void {

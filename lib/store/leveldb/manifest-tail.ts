@@ -50,6 +50,7 @@ export class ManifestTail {
   /** False for a damaged file, which the table check reports, for another store's dialect, and after `close()`. */
   isReadable = true
   readonly #fd: number
+  #isOpen = true
   /** The end of the last complete record. */
   #end = 0
 
@@ -100,8 +101,10 @@ export class ManifestTail {
     return this.tables.get(newer.number)?.level === newer.level
   }
 
+  /** Idempotent: the descriptor's number may belong to another file by the second call. */
   close (): void {
-    this.isReadable = false
+    if (!this.#isOpen) return
+    this.#isOpen = this.isReadable = false
     fs.closeSync(this.#fd)
   }
 

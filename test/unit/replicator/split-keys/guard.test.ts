@@ -5,6 +5,7 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../../index.ts'
+import { SplitKeyGuard } from '../../../../lib/replicator/split-keys/guard.ts'
 import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
 import type { Level } from './support.ts'
 import { displace, labelOf, smallTables, split, splitsIn, unguarded, valueOf } from './support.ts'
@@ -271,4 +272,48 @@ test('getSync() reads the whole of a long key that is not ASCII', { timeout }, a
   const keys = Array.from({ length: 60 }, (_, i) => `${'k'.repeat(i % 3)}${'€'.repeat(i + 1)}`)
   await db.batch(keys.map(key => ({ type: 'put', key, value: key })))
   t.deepEqual(keys.map(key => db.getSync(key)), keys)
+})
+
+test('release() may overtake the closing of the database', { timeout }, async t => {
+  const { _close } = ClassicLevel.prototype as any
+  const { db, replicator } = await start(t, await tempDirectory(t))
+  defer(t, () => Object.assign(ClassicLevel.prototype, { _close }))
+  Object.assign(ClassicLevel.prototype, { _close () { return replicator.release().then(() => _close.call(this)) } })
+  await db.close()
+  t.equal(db.status, 'closed')
+})
+
+test('a database that is closed after release() waits for the reads that began before', { timeout }, async t => {
+  const root: Level = new ClassicLevel(await tempDirectory(t))
+  defer(t, () => root.close())
+  const replicator = Replicator(root.sublevel('replicated'))
+  await replicator.ready()
+  await root.put('key', 'value')
+  await replicator.close()
+  const values = root.getMany(['key'])
+  await replicator.release()
+  await root.close()
+  t.deepEqual(await values, ['value'])
+})
+
+test('a sublevel that is wrapped during the purge of another is healed without a read', { timeout }, async t => {
+  const root: Level = new ClassicLevel(await tempDirectory(t), smallTables)
+  defer(t, () => root.close())
+  await root.open()
+  const guard = SplitKeyGuard.of(root) as SplitKeyGuard
+  const partOf = (name: string) =>
+    ({ prefix: Buffer.from(name), directory: join(root.location, name), warn: t.fail, onError: t.error })
+  const [leaving, staying] = [partOf('other'), partOf('m')]
+  guard.add(leaving)
+  const snapshot = root.snapshot()
+  await guard.stop(leaving)
+  guard.add(staying)
+  guard.remove(leaving)
+  await guard.checkReads(staying.prefix, () => {})
+  await split(root, 'del')
+  t.equal(splitsIn(root.location).length, 1)
+  await snapshot.close()
+  await eventually(() => guard.heldUntil === null)
+  await displace(unguarded(root))
+  t.equal(await (ClassicLevel.prototype as any)._get.call(root, 'm', { keyEncoding: 'utf8' }).then(Boolean), false)
 })
