@@ -32,6 +32,7 @@ export interface HealerHost {
 }
 
 type Value = Uint8Array | undefined
+type Work = Array<[id: string, splits: readonly Split[]]>
 
 /** What a key is now, and in each snapshot. */
 interface Verdict {
@@ -41,7 +42,7 @@ interface Verdict {
 
 /**
  * Makes split keys harmless: it notes what each is in every open snapshot, and writes it again, above all its versions.
- * Other writes wait meanwhile. See `spec/leveldb.md`, "Split keys".
+ * Other writes wait during the rewriting. See `spec/leveldb.md`, "Split keys".
  */
 export class Healer {
   /** The keys to heal, by `idOf()`. One without splits was found by comparing reads. */
@@ -85,48 +86,53 @@ export class Healer {
       // Not within the caller's turn, in which it may still take a snapshot.
       await Promise.resolve()
       while (this.pending.size > 0) {
-        const round = this.#round()
-        this.holdsWrites = Promise.allSettled([round])
-        await round.finally(() => { this.holdsWrites = null })
-        // The writes that have waited go first.
-        if (this.pending.size > 0) await new Promise(resolve => setImmediate(resolve))
+        const work: Work = []
+        for (const entry of this.pending) if (work.push(entry) === ROUND_KEYS_MAX) break
+        // The snapshots that are open by now, however many, do not keep writes waiting.
+        await this.#answer(work)
+        const rewritten = this.#rewrite(work)
+        this.holdsWrites = Promise.allSettled([rewritten])
+        await rewritten.finally(() => { this.holdsWrites = null })
       }
     } finally {
       this.running = null
     }
   }
 
-  async #round (): Promise<void> {
+  /** Gives each open snapshot its answers for these keys, and resolves with their present values. */
+  async #answer (work: Work): Promise<Value[]> {
+    const values: Value[] = []
+    for (const [id, splits] of work) {
+      const views = [...this.#host.views()].filter(view => view.answers?.has(id) !== true).map(view => view.retain())
+      try {
+        const { value, answers } = await this.#judge(id, splits, views)
+        views.forEach((view, i) => { view.setAnswer(id, answers[i] as Answer) })
+        values.push(value)
+      } finally {
+        for (const view of views) view.release()
+      }
+    }
+    return values
+  }
+
+  async #rewrite (work: Work): Promise<void> {
     const { batches, native } = this.#host
     await Promise.allSettled(batches.underWay)
-    const work: Array<[id: string, splits: readonly Split[]]> = []
-    for (const entry of this.pending) if (work.push(entry) === ROUND_KEYS_MAX) break
-    const views = [...this.#host.views()].map(view => view.retain())
-    try {
-      const verdicts: Verdict[] = []
-      for (const [id, splits] of work) verdicts.push(await this.#judge(id, splits, views))
-      const operations = verdicts.map(({ value }, i) => {
-        const key = keyOf(work[i]?.[0] as string)
-        return { type: value === undefined ? 'del' : 'put', key, value, ...BYTES } as PrivateOperation
-      })
-      if (batches.failure !== null) throw batches.failure.error
-      await this.#host.write(() => native.call._batch(operations, { sync: true })).catch((error: unknown) => {
-        throw batches.fail(error)
-      })
-      const indexes = new Map(views.map((view, i) => [view, i]))
-      work.forEach(([id, splits], i) => {
-        const { value, answers } = verdicts[i] as Verdict
-        // A snapshot that was taken during this round has seen no write since the key was judged.
-        const latest = answerOf(value)
-        for (const view of this.#host.views()) {
-          view.answers ??= new Map()
-          if (!view.answers.has(id)) view.answers.set(id, answers[indexes.get(view) ?? -1] ?? latest)
-        }
-        if (this.pending.get(id) === splits) this.pending.delete(id)
-      })
-    } finally {
-      for (const view of views) view.release()
-    }
+    const values = await this.#answer(work)
+    const operations = work.map(([id], i): PrivateOperation => {
+      const [key, value] = [keyOf(id), values[i]]
+      return value === undefined ? { ...BYTES, type: 'del', key } : { ...BYTES, type: 'put', key, value }
+    })
+    if (batches.failure !== null) throw batches.failure.error
+    await this.#host.write(() => native.call._batch(operations, { sync: true })).catch((error: unknown) => {
+      throw batches.fail(error)
+    })
+    work.forEach(([id, splits], i) => {
+      // A snapshot without an answer was taken while writes waited.
+      const answer = answerOf(values[i])
+      for (const view of this.#host.views()) view.setAnswer(id, answer)
+      if (this.pending.get(id) === splits) this.pending.delete(id)
+    })
   }
 
   /** Iterators are right about a key unless a compaction has dropped its deletion, and left an older version. */

@@ -7,6 +7,8 @@ import { compareBytes } from '../../wire/bytes.ts'
 import type { NativeSnapshot, NativeStore } from './native-store.ts'
 import { bufferOf, BYTES } from './native-store.ts'
 
+/** So many tables end in one slice. */
+const SLICE_TABLES = 8
 const CHUNK_KEYS = 1000
 /** Tables are read synchronously, so much in one turn of the event loop. */
 const CHUNK_BYTES = 128 * 1024
@@ -19,59 +21,76 @@ export interface ReadCheckHost {
   withSnapshot<Result> (read: (snapshot: NativeSnapshot) => Promise<Result>): Promise<Result>
 }
 
-/** Gives the keys with this prefix for which LevelDB's `get()` and its iterators disagree. */
+/** Both bounds are included. */
+export interface Slice {
+  readonly gte: Uint8Array
+  readonly lte: Uint8Array
+}
+
+/** Divides the keys that the tables have from `from` on. A key that is in none cannot be displaced. */
+export function slicesOf (tables: Iterable<Table>, from: Uint8Array): Slice[] {
+  const ends = [...tables].map(({ largest }) => largest).filter(end => compareBytes(end, from) >= 0).sort(compareBytes)
+  const slices: Slice[] = []
+  for (const [i, lte] of ends.entries()) {
+    const isEnd = (i + 1) % SLICE_TABLES === 0 || i === ends.length - 1
+    if (!isEnd || compareBytes(lte, from) < 0) continue
+    slices.push({ gte: from, lte })
+    from = successorOf(lte)
+  }
+  return slices
+}
+
+/** Gives the keys of a slice, with this prefix, for which LevelDB's `get()` and its iterators disagree. */
 export async function * misreadKeys (
-  host: ReadCheckHost, prefix: Uint8Array, pace: Pace
+  host: ReadCheckHost, slice: Slice, prefix: Uint8Array, pace: Pace
 ): AsyncGenerator<Uint8Array[]> {
-  yield * compareDeleted(host, prefix, pace)
-  yield * compareEntries(host, prefix, pace)
+  yield * compareDeleted(host, slice, prefix, pace)
+  yield * compareEntries(host, slice, prefix, pace)
 }
 
 /** The keys that iterators show. */
-async function * compareEntries (host: ReadCheckHost, prefix: Uint8Array, pace: Pace): AsyncGenerator<Uint8Array[]> {
+async function * compareEntries (
+  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Pace
+): AsyncGenerator<Uint8Array[]> {
   const { native } = host
-  for (let from = prefix; ;) {
+  for (;;) {
     const { entries, values } = await host.withSnapshot(async snapshot => {
       const options = { ...BYTES, snapshot }
-      const read = await native.entries({ gte: from }, CHUNK_KEYS, options) as Array<[Uint8Array, Uint8Array]>
+      const read = await native.entries({ gte, lte }, CHUNK_KEYS, options) as Array<[Uint8Array, Uint8Array]>
       const entries = read.filter(([key]) => hasPrefix(key, prefix))
       return { entries, values: await native.call._getMany(entries.map(([key]) => key), options) }
     })
     const last = entries.at(-1)
     if (last === undefined) return
     yield entries.filter(([, value], i) => !isEqual(value, values[i])).map(([key]) => key)
-    from = Buffer.concat([last[0], Uint8Array.of(0)])
+    gte = successorOf(last[0])
     await pace(entries.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0))
   }
 }
 
 /**
  * The keys that iterators do not show. `get()` finds one only in a table above that of its deletion, so those tables
- * give the candidates. It goes by keys, not by tables, because compactions move them meanwhile.
+ * give the candidates.
  */
-async function * compareDeleted (host: ReadCheckHost, prefix: Uint8Array, pace: Pace): AsyncGenerator<Uint8Array[]> {
+async function * compareDeleted (
+  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Pace
+): AsyncGenerator<Uint8Array[]> {
   const { native } = host
   const upper = (): Table[] => {
     const tables = [...host.tables()]
     const deepest = tables.reduce((max, { level }) => Math.max(max, level), 0)
     return tables.filter(({ level }) => level > 0 && level < deepest)
   }
-  for (let from = prefix; hasPrefix(from, prefix);) {
-    const ends = upper().map(({ largest }) => largest).filter(end => compareBytes(end, from) >= 0)
-    if (ends.length === 0) return
-    const last = ends.reduce((a, b) => compareBytes(a, b) <= 0 ? a : b)
-    for (const { keys, bytes } of candidatesIn(tableVersions(host.location, upper, from, last), prefix)) {
-      yield await host.withSnapshot(async snapshot => {
-        const options = { ...BYTES, snapshot }
-        // classic-level answers this with an iterator.
-        const exists = await native.call._hasMany(keys, options)
-        const deleted = keys.filter((_, i) => !exists[i])
-        const values = await native.call._getMany(deleted, options)
-        return deleted.filter((_, i) => values[i] !== undefined)
-      })
-      await pace(bytes)
-    }
-    from = Buffer.concat([last, Uint8Array.of(0)])
+  for (const { keys, bytes } of candidatesIn(tableVersions(host.location, upper, gte, lte), prefix)) {
+    yield await host.withSnapshot(async snapshot => {
+      const options = { ...BYTES, snapshot }
+      // classic-level answers this with an iterator.
+      const exists = await native.call._hasMany(keys, options)
+      const deleted = keys.filter((_, i) => !exists[i])
+      const values = await native.call._getMany(deleted, options)
+      return deleted.filter((_, i) => values[i] !== undefined)
+    })
+    await pace(bytes)
   }
 }
 
@@ -89,7 +108,11 @@ function * candidatesIn (
     yield chunk
     chunk = { keys: [], bytes: 0 }
   }
-  yield chunk
+  if (chunk.bytes > 0 || chunk.keys.length > 0) yield chunk
+}
+
+export function successorOf (key: Uint8Array): Uint8Array {
+  return Buffer.concat([key, Uint8Array.of(0)])
 }
 
 export function hasPrefix (key: Uint8Array, prefix: Uint8Array): boolean {

@@ -42,6 +42,12 @@ export class SnapshotView {
     this.#close = close
   }
 
+  /** The first answer for a key stays. */
+  setAnswer (id: string, answer: Answer): void {
+    this.answers ??= new Map()
+    if (!this.answers.has(id)) this.answers.set(id, answer)
+  }
+
   retain (): this {
     this.#users++
     return this

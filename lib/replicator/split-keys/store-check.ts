@@ -5,8 +5,10 @@ import { Damage } from '../../store/leveldb/format.ts'
 import type { TablesSummary } from '../../store/leveldb/manifest-tail.ts'
 import { corruptionError } from '../../store/store-error.ts'
 import type { Pace } from '../../store/store-guard.ts'
+import { compareBytes } from '../../wire/bytes.ts'
 import type { NativeStore } from './native-store.ts'
-import { misreadKeys } from './read-check.ts'
+import type { Slice } from './read-check.ts'
+import { hasPrefix, misreadKeys, slicesOf, successorOf } from './read-check.ts'
 import type { StoreWatch } from './store-watch.ts'
 
 const RETRY_MS = { first: 1000, max: 600_000 }
@@ -33,7 +35,8 @@ export class StoreCheck {
   readonly #location: string
   readonly #marker: CheckedMarker
   readonly #stop = new AbortController()
-  #isChecked: boolean
+  /** The first key that is not checked; null if all are. */
+  #next: Uint8Array | null
 
   /** `earlier`: the tables at the opening before, if all splits since then are known. */
   constructor (
@@ -45,39 +48,15 @@ export class StoreCheck {
     this.#location = location
     this.#marker = new CheckedMarker(part.directory)
     const marked = this.#marker.read()
-    this.#isChecked =
-      [watch.tail.atOpening, earlier].some(tables => tables?.hasOverlap === false || tables?.fingerprint === marked)
+    const known = [watch.tail.atOpening, earlier]
+    const isMarked = marked !== null && known.some(tables => tables?.fingerprint === marked.fingerprint)
+    this.#next = known.some(tables => tables?.hasOverlap === false) ? null : isMarked ? marked.before : part.prefix
     this.ended = this.#run()
   }
 
-  /** Compares `get()` with iterators for all keys, and heals those that differ. */
+  /** Compares `get()` with iterators for all keys, and heals those that differ. The tables must have been checked. */
   async compare (pace: Pace): Promise<void> {
-    const watch = this.#watch
-    const host = {
-      location: this.#location,
-      native: this.#native,
-      withSnapshot: watch.withSnapshot.bind(watch),
-      tables () {
-        watch.assertOpen()
-        watch.look()
-        return watch.tail.tables.values()
-      }
-    }
-    let count = 0
-    await asCorruption(async () => {
-      for await (const keys of misreadKeys(host, this.#part.prefix, pace)) {
-        if (keys.length === 0) continue
-        watch.assertOpen()
-        for (const key of keys) watch.healer.add(key, [])
-        await watch.healer.heal()
-        count += keys.length
-      }
-    })
-    if (count === 0) return
-    this.#part.warn(
-      `LevelDB's get() had a wrong value for ${count} of its keys in ${this.#location}. They are healed, ` +
-        'but earlier reads of them may have been wrong: see "Split keys" in docs/guarantees.md'
-    )
+    await this.#compareFrom(this.#part.prefix, async (_, compare) => { await compare(pace) })
   }
 
   stop (): Promise<void> {
@@ -85,11 +64,10 @@ export class StoreCheck {
     return this.ended
   }
 
-  /** These tables have no split that is not healed. Saves the next opening its check. */
+  /** These tables have no split that is not healed. Saves the next opening as much of its check as is done. */
   mark (tables: TablesSummary | null): void {
-    if (!this.#isChecked || tables === null) return
     try {
-      this.#marker.write(tables)
+      if (tables !== null) this.#marker.write(tables, this.#next)
     } catch (error) {
       this.#part.warn(`The next start has to check the store again: ${(error as Error).message}`)
     }
@@ -98,13 +76,13 @@ export class StoreCheck {
   async #run (): Promise<void> {
     const { signal } = this.#stop
     const watch = this.#watch
-    const needsCheck = !this.#isChecked
+    const needsCheck = this.#next !== null
     if (needsCheck) watch.unchecked++
     for (let pauseMs = RETRY_MS.first; !signal.aborted; pauseMs = Math.min(2 * pauseMs, RETRY_MS.max)) {
       try {
-        if (needsCheck) await this.#check(() => { signal.throwIfAborted() })
         await watch.healer.heal()
-        this.#isChecked = true
+        if (this.#next !== null) await this.#check(this.#next, () => { signal.throwIfAborted() })
+        this.#next = null
         this.mark(watch.tail.atOpening)
         break
       } catch (error) {
@@ -116,20 +94,62 @@ export class StoreCheck {
     if (needsCheck) watch.unchecked--
   }
 
-  async #check (pace: Pace): Promise<void> {
-    // LevelDB may abort the process on a damaged block.
-    await asCorruption(async () => {
-      const checker = new TableChecker(this.#location)
-      for (const table of await checker.survey() ?? []) await checker.check(table, pace)
+  async #check (from: Uint8Array, pace: Pace): Promise<void> {
+    const checker = new TableChecker(this.#location)
+    const checked = new Set<number>()
+    await this.#compareFrom(from, async ({ gte, lte }, compare) => {
+      // LevelDB may abort the process on a damaged block.
+      for (const table of await checker.tables() ?? []) {
+        const isRead = compareBytes(table.largest, gte) >= 0 && compareBytes(table.smallest, lte) <= 0
+        if (isRead && !checked.has(table.number) && await checker.check(table, pace)) checked.add(table.number)
+      }
+      await compare(pace)
+      this.#next = successorOf(lte)
+      this.mark(this.#watch.tail.atOpening)
     })
-    await this.compare(pace)
   }
-}
 
-async function asCorruption (check: () => Promise<void>): Promise<void> {
-  try {
-    await check()
-  } catch (error) {
-    throw error instanceof Damage ? corruptionError(error) : error
+  /** Calls `step` for each slice of this part from a key on. */
+  async #compareFrom (
+    from: Uint8Array, step: (slice: Slice, compare: (pace: Pace) => Promise<void>) => Promise<void>
+  ): Promise<void> {
+    const watch = this.#watch
+    const { prefix } = this.#part
+    const host = {
+      location: this.#location,
+      native: this.#native,
+      withSnapshot: watch.withSnapshot.bind(watch),
+      tables () {
+        watch.assertOpen()
+        watch.look()
+        return watch.tail.tables.values()
+      }
+    }
+    let count = 0
+    const compare = async (slice: Slice, pace: Pace): Promise<void> => {
+      for await (const keys of misreadKeys(host, slice, prefix, pace)) {
+        if (keys.length === 0) continue
+        watch.assertOpen()
+        for (const key of keys) watch.healer.add(key, [])
+        await watch.healer.heal()
+        count += keys.length
+      }
+    }
+    try {
+      for (const slice of slicesOf(host.tables(), from)) {
+        if (hasPrefix(slice.gte, prefix)) await step(slice, pace => compare(slice, pace))
+      }
+    } catch (error) {
+      throw error instanceof Damage ? corruptionError(error) : error
+    } finally {
+      if (count > 0) this.#warnOfHealed(count)
+    }
+  }
+
+  #warnOfHealed (count: number): void {
+    this.#part.warn(
+      `LevelDB's get() had a wrong value for ${count} of its keys in ${this.#location}. They are healed, ` +
+        'but earlier reads of them may have been wrong: see "Split keys" in docs/guarantees.md'
+    )
   }
 }

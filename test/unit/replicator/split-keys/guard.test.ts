@@ -267,6 +267,39 @@ test('a checked store is not checked again, after a close or a crash, until anot
   rmSync(crashed, { recursive: true })
 })
 
+test('a check that is interrupted again and again goes on where it was', { timeout }, async t => {
+  const { location } = await faultyStore(t, 'put', async db => {
+    await displace(db)
+    // Tables before the key, for several slices.
+    for (let i = 0; i < 20; i++) {
+      await db.put(`0${String(i).padStart(2, '0')}`, 'value')
+      await db.compactRange('1', '1')
+    }
+  })
+  await forget(location)
+  const { _getMany } = ClassicLevel.prototype as any
+  defer(t, () => Object.assign(ClassicLevel.prototype, { _getMany }))
+  let compared: string[] = []
+  Object.assign(ClassicLevel.prototype, {
+    async _getMany (keys: unknown[], options: { fillCache?: boolean }) {
+      const isCheck = options.fillCache === false && keys.length > 0
+      if (isCheck && compared.push(String(keys[0])) > 2) throw new Error('This run gets no further')
+      return await _getMany.call(this, keys, options)
+    }
+  })
+  const firstKeys: string[] = []
+  for (let isHealed = false; !isHealed && firstKeys.length < 10;) {
+    compared = []
+    const { db, warnings } = await start(t, location)
+    await eventually(() => warnings.length > 0)
+    t.equal(labelOf(await db.get('m')), 'new')
+    isHealed = warnings.some(text => text.includes('wrong value'))
+    firstKeys.push(compared[0] as string)
+    await db.close()
+  }
+  t.ok(firstKeys.length > 1 && firstKeys.length < 10, `each run begins further on: ${firstKeys.join(', ')}`)
+})
+
 test('getSync() reads the whole of a long key that is not ASCII', { timeout }, async t => {
   const { db } = await start(t, await tempDirectory(t))
   const keys = Array.from({ length: 60 }, (_, i) => `${'k'.repeat(i % 3)}${'€'.repeat(i + 1)}`)
