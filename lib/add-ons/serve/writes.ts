@@ -1,8 +1,6 @@
 import { codes, notWritten, ReplicatorError } from '../../base/errors.ts'
-import { fixedLimits } from '../../config/limits.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
 import { tooLarge, tooManyOperations } from '../../database/too-large.ts'
-import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import type { TransactionView } from '../../database/transaction-view.ts'
 import type { Mark } from '../../replicator/kernel/serving.ts'
 import { incrementing } from '../../replicator/transactions/increment.ts'
@@ -10,19 +8,18 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
 import { nothingYielded } from '../../wire/client-messages.ts'
-import { crc32c } from '../../wire/crc32c.ts'
-import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX, TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
+import { Leases } from './leases.ts'
 import { Receipts } from './receipts.ts'
 import type { Rights } from './rights.ts'
 
-const LEASE_MS = fixedLimits.clientLeaseMs.value
 /** No single call waits longer, whatever its client asks for: the client calls again. */
 const TIMEOUT_MS_MAX = 60_000
 
 /** Carries out the writes of one connection, each with its receipt. */
 export class Writes {
+  readonly leases: Leases
   readonly #host: Host
   readonly #rights: Rights
   readonly #receipts: Receipts
@@ -35,6 +32,7 @@ export class Writes {
     this.#host = host
     this.#rights = rights
     this.#receipts = new Receipts(host, rights.root, clientId)
+    this.leases = new Leases(host, rights, this.#receipts, signal)
     this.#signal = signal
     this.#mark = host.serving.mark()
   }
@@ -54,9 +52,11 @@ export class Writes {
     const preparing = this.prepare()
     if (preparing !== null) await preparing
     if (operations.length >= OPERATIONS_MAX) throw tooManyOperations(operations.length + 1)
-    const yielded = this.#lease(operations)
+    const yielded = this.leases.grant(operations)
     const key = this.#rights.idempotencyKey(idempotencyKey)
-    if (key !== '' && yielded.deadline > 0) return await this.#leaseKeyed(ticket, operations, key, yielded, deadline)
+    if (key !== '' && yielded.deadline > 0) {
+      return await this.leases.writeKeyed(ticket, operations, key, yielded, deadline)
+    }
 
     const deadlines = operations.flatMap((operation, index): Deadline[] =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
@@ -92,23 +92,8 @@ export class Writes {
     return result
   }
 
-  /** Extends, or deletes, the ephemeral keys that still have the deadline and value that this client gave them. */
-  renew ({ ticket, timeoutMs, isRelease, keys: leased }: ArgsOf<'renew'>): Promise<Yielded> {
-    const keys = leased.map(({ key }) => this.#rights.writableKey(key))
-    const transacted = transactedKeysOf(this.#host.kernel.db)
-    return this.#transact(timeoutMs, async view => {
-      const [values, ttls] = await Promise.all([transacted.values(view, keys), transacted.ttls(view, keys)])
-      const [operations, lost]: [Operation[], number[]] = [[], []]
-      for (const [i, { deadline, checksum }] of leased.entries()) {
-        const [key, value, ttl] = [keys[i] as Uint8Array, values[i], ttls[i]]
-        if (value === undefined || ttl?.deadline !== deadline || crc32c(value) !== checksum) lost.push(i)
-        else operations.push(isRelease ? { type: 'del', key } : { type: 'put', key, value, lasts: 'owned' })
-      }
-      const yielded = { ...this.#lease(operations), lost }
-      view.write(operations, 0, false)
-      await this.#receipts.sign(view, ticket, yielded)
-      return yielded
-    })
+  renew (args: ArgsOf<'renew'>): Promise<Yielded> {
+    return this.#transact(args.timeoutMs, view => this.leases.renew(view, args))
   }
 
   settle ({ ticket, timeoutMs }: ArgsOf<'settle'>): Promise<ResultOf<'settle'>> {
@@ -127,22 +112,10 @@ export class Writes {
       if (!isValid) throw new WireError('a deadline of no TTL')
       operation.deadline = age
     }
-    const yielded = this.#lease(operations)
+    const yielded = this.leases.grant(operations)
     view.write(operations, 0, false)
     await this.#receipts.sign(view, ticket, yielded)
     return yielded
-  }
-
-  /** A keyed write with ephemeral keys. Its operations have a deadline, so no repetition could equal them. */
-  async #leaseKeyed (
-    ticket: Ticket, operations: Operation[], idempotencyKey: string, yielded: Yielded, deadline: number
-  ): Promise<Yielded> {
-    const result = await this.#host.replicator.transaction(async tx => {
-      Transaction.viewOf(tx).write(operations, 0, false)
-      await this.#receipts.sign(Transaction.viewOf(tx), ticket, yielded)
-      return yielded
-    }, { idempotencyKey, timeoutMs: Math.max(1, deadline - this.#host.kernel.env.now()), signal: this.#signal })
-    return result ?? nothingYielded
   }
 
   /** Reads the receipt, and resolves with a mark at which the ticket is valid. */
@@ -157,17 +130,6 @@ export class Writes {
     } catch (error) {
       throw notWritten(error)
     }
-  }
-
-  /** Turns ephemeral keys into keys with one deadline, which the client renews: they must outlast this node. */
-  #lease (operations: Operation[]): Yielded {
-    let deadline = 0
-    for (const operation of operations) {
-      if (operation.type === 'del' || operation.lasts !== 'owned') continue
-      operation.lasts = LEASE_MS
-      operation.deadline = deadline ||= this.#host.serving.age + LEASE_MS
-    }
-    return deadline === 0 ? nothingYielded : { ...nothingYielded, deadline }
   }
 
   async #transact<Result> (
