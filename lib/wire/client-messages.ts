@@ -5,6 +5,8 @@ import { bytes, decimal, flag, list, nothing, oneOf, optional, struct, text, uin
 import { KEY_BYTES_MAX } from './group.ts'
 
 export const CLIENT_VERSION = 1
+/** Counts the additions to that version. A connection uses the lower revision of its two sides; 0.5.0 has 0. */
+export const CLIENT_REVISION = 1
 export const CLIENT_ID_BYTES = 16
 /** The most keys of one read or renewal, and the most entries of one piece of an iterator. */
 export const CALL_KEYS_MAX = 4096
@@ -37,10 +39,18 @@ export const addresses = list(struct({ host: text(1024), port: uint }), 256)
 /** Precedes the answers of each frame: the age of the log, and the node's applied position. */
 export const progress = struct({ age: uint, applied: uint })
 
-/** The payload of a client's `start`. A later version may add to it. */
-export const greeting = struct({ version: uint, id: bytes })
+/** The last field of its message. 0 is left out, which gives the message of 0.5.0. */
+const revision: Codec<number> = {
+  write (writer, value) { if (value > 0) writer.varint(value) },
+  read: reader => reader.remaining === 0 ? 0 : reader.varint() || reader.fail('revision 0 is not written')
+}
 
-export const admission = struct({ cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses })
+/** The payload of a client's `start`. A later version may add to it. */
+export const greeting = struct({ version: uint, id: bytes, revision })
+
+export const admission = struct({
+  cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses, revision
+})
 export type Admission = ValueOf<typeof admission>
 
 /** The answer to `start`: one of the two. */

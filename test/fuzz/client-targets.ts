@@ -176,7 +176,7 @@ export const clientTargets: readonly Target[] = [
   anyCall('args'),
   anyCall('result'),
   targetOf('failure', failure, failureOf),
-  targetOf('greeting', greeting, generator => ({ version: generator.integer(), id: generator.bytes(16) })),
+  targetOf('greeting', greeting, generator => ({ version: generator.integer(), id: generator.bytes(16), revision: generator.integer() })),
   targetOf('welcome', welcome, generator => generator.flag()
     ? { refusal: failureOf(generator), admission: undefined }
     : {
@@ -186,7 +186,8 @@ export const clientTargets: readonly Target[] = [
           isReadOnly: generator.flag(),
           hasSnapshots: generator.flag(),
           progress: { age: generator.integer(), applied: generator.integer() },
-          members: generator.list(() => ({ host: generator.text(20), port: generator.integer() }))
+          members: generator.list(() => ({ host: generator.text(20), port: generator.integer() })),
+          revision: generator.integer()
         }
       })
 ]

@@ -14,7 +14,7 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import { isOwnedBy, isReserved, RESERVED } from '../../lib/store/keys.ts'
 import { ByteReader } from '../../lib/wire/bytes.ts'
 import type { CallName, EntriesPiece, FeedItem } from '../../lib/wire/client-messages.ts'
-import { addresses, callName, callNames, calls, CLIENT_ID_BYTES, CLIENT_VERSION, failure, greeting, progress } from '../../lib/wire/client-messages.ts'
+import { addresses, callName, callNames, calls, CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, failure, greeting, progress } from '../../lib/wire/client-messages.ts'
 import type { Codec } from '../../lib/wire/codec.ts'
 import { encode, uint } from '../../lib/wire/codec.ts'
 import { toHex } from '../../lib/wire/hex.ts'
@@ -114,7 +114,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     const [near, far] = duplexPair()
     const ignore = { onCall () {}, onDrain () {}, onClose () {} }
     const acceptor = new Serving(db).acceptor as ClientAcceptor
-    const refusal = acceptor.accept(new RpcLink(process, far, ignore, 0), 0, encode(greeting, { version: CLIENT_VERSION, id: CLIENT_ID }), () => {})
+    const refusal = acceptor.accept(new RpcLink(process, far, ignore, 0), 0, encode(greeting, { version: CLIENT_VERSION, id: CLIENT_ID, revision: CLIENT_REVISION }), () => {})
     if (refusal !== null) problems.push(`the node refuses the client with ${refusal}`)
     messages = new ClientMessages(new Generator(random))
     messages.positions.push(...positions)

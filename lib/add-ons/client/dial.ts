@@ -9,7 +9,7 @@ import type { Transport } from '../../net/transport.ts'
 import { assertStream, setNoDelay } from '../../net/transport.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../../wire/auth.ts'
 import { WireError } from '../../wire/bytes.ts'
-import { CLIENT_VERSION, decode, greeting, welcome } from '../../wire/client-messages.ts'
+import { CLIENT_REVISION, CLIENT_VERSION, decode, greeting, welcome } from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { ownVersions } from '../../wire/handshake.ts'
 import { toHex } from '../../wire/hex.ts'
@@ -109,7 +109,8 @@ async function shakeHands (
     link.seal(secret.seals('dialler', transcript))
   })
 
-  return await step('start', encode(greeting, { version: CLIENT_VERSION, id: clientId }), reply => {
+  const start = encode(greeting, { version: CLIENT_VERSION, id: clientId, revision: CLIENT_REVISION })
+  return await step('start', start, reply => {
     const { refusal, admission } = decode(welcome, reply)
     if (admission !== undefined) return new Connection(env, link, stream, admission, failureTimeoutMs)
     throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)

@@ -8,7 +8,7 @@ import type { RpcLink } from '../../net/rpc-link.ts'
 import { Secret } from '../../net/secret.ts'
 import { ByteReader } from '../../wire/bytes.ts'
 import type { Admission } from '../../wire/client-messages.ts'
-import { CLIENT_ID_BYTES, CLIENT_VERSION, greeting, welcome } from '../../wire/client-messages.ts'
+import { CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, greeting, welcome } from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Host } from './host.ts'
@@ -119,7 +119,7 @@ export class Server implements SessionOwner {
 
   #accept (link: RpcLink, grant: Grant, payload: Uint8Array, reply: (payload: Uint8Array) => void): ErrorCode | null {
     const reader = new ByteReader(payload)
-    const { version, id } = greeting.read(reader)
+    const { version, id, revision } = greeting.read(reader)
     if (id.length !== CLIENT_ID_BYTES) reader.fail('no id of a client')
     const refusal = this.#refusalOf(version, grant)
     if (refusal !== null) {
@@ -132,7 +132,8 @@ export class Server implements SessionOwner {
       isReadOnly: grant.rights.isReadOnly,
       hasSnapshots: kernel.db.supports.explicitSnapshots === true,
       progress: { age: serving.age, applied: serving.applied },
-      members: this.#members()
+      members: this.#members(),
+      revision: Math.min(revision, CLIENT_REVISION)
     }
     this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id)), grant)
     this.counts.connections++
