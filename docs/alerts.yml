@@ -125,7 +125,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Less than a tenth of the disk of {{ $labels.instance }} is free"
-          description: A node stops when its disk is full.
+          description: A node takes no part while its disk is full.
 
       - alert: QuorumLevelReplicaDamaged
         # The first scrub may repair a node before it is first scraped, which increase() would miss.

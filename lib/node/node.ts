@@ -176,7 +176,8 @@ export class Node {
     this.#effects = new Effects(this, this.standing, this.#links, verdicts, this.#tracer)
     this.#steps = new Steps(this, this.standing, env, this.#effects, this.#links, this.#tracer)
     this.#seeding = new Seeding(this, store)
-    this.scrubber = new Scrubber(scrubHostOf(this, { env, store, settings, links: this.#links, events }))
+    const room = directory?.room
+    this.scrubber = new Scrubber(scrubHostOf(this, { env, store, room, settings, links: this.#links, events }))
     this.images = makeImages?.({
       env,
       standing: this.standing,

@@ -14,7 +14,8 @@ interface ScrubbedNode {
   fail (error: ReplicatorError): void
 }
 
-type Parts = Pick<ScrubHost, 'env' | 'store' | 'settings'> & { readonly links: Links, readonly events: NodeEvents }
+type Parts =
+  Pick<ScrubHost, 'env' | 'store' | 'room' | 'settings'> & { readonly links: Links, readonly events: NodeEvents }
 
 /** Connects a scrubber with the parts of its node. */
 export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {

@@ -17,7 +17,7 @@ export class Trust {
   #node: Node | null = null
   /** The verdict while no node has recovered from the present store. */
   #inherited: ReplicatorError | null = needsCopyError()
-  /** The core of a store that was set aside: what it knows says nothing about the present one. */
+  /** The core of a node that is being replaced: what it knows says nothing about the store from now on. */
   #revoked: Core | null = null
   /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
   #wasEmptied = false
@@ -36,7 +36,8 @@ export class Trust {
     const { core } = standing
     if (standing.isWitness) return witnessError()
     if (node.isRestarting && isShortage(failure)) return failure
-    if (node.isRestarting || standing.lacksCopy) return needsCopyError()
+    // A node that waits for room keeps that code, and its data as they are, until `suspend()`.
+    if ((node.isRestarting && failure?.code !== codes.storeFailed) || standing.lacksCopy) return needsCopyError()
     if (core === null || core === this.#revoked) {
       // The mark comes first, since LevelDB may abort the process on a damaged block.
       return failure ?? this.#inherited ?? this.#markedError() ?? this.#storedRefusal
@@ -64,9 +65,14 @@ export class Trust {
 
   /** The store is damaged, or about to be emptied. Closes the state until another node has recovered from the store. */
   revoke (): void {
+    this.suspend()
+    this.#wasEmptied = true
+  }
+
+  /** The node is about to be replaced. A reopened store may lack the last applies until another has recovered. */
+  suspend (): void {
     this.#inherited = needsCopyError()
     this.#revoked = this.#node?.core ?? null
-    this.#wasEmptied = true
   }
 
   /** For a read in several steps. Returns a function that tells whether a scrub has outvoted this node since. */

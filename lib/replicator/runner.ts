@@ -119,6 +119,8 @@ export class Runner {
       env: this.#env,
       settings,
       autopilot: this.autopilot,
+      trust: this.trust,
+      directory: () => this.directory,
       interception: () => this.interception,
       warn
     }) ?? this.autopilot
@@ -249,11 +251,11 @@ export class Runner {
     this.readGuard?.uninstall()
   }
 
-  /** Opens the storage. Resolves with false if it is damaged, and autopilot will replace it. */
+  /** Opens the storage. Resolves with false if it stays closed until autopilot has replaced it, or there is room. */
   #openStore (attempt: () => Promise<void>): Promise<boolean> {
     const run = this.lifecycle.onOpenAttempt()
-    const autopilot = run.stopping ? null : this.autopilot
-    const open = (): Promise<boolean> => autopilot?.openStore(attempt) ?? attempt().then(() => true)
+    const restarter = run.stopping ? null : this.#restarter
+    const open = (): Promise<boolean> => restarter?.openStore(attempt) ?? attempt().then(() => true)
     return this.#busy.open(open, () => this.lifecycle.isCloseCalled || run.stopping).catch((error: unknown) => {
       fitRemedy(error, this.#settings)
       throw error

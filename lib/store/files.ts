@@ -33,10 +33,23 @@ export interface WritableFile {
   close (): Promise<void>
 }
 
+/** The room on the disk of a node. Only `deleteSpares()` rejects. */
+export interface DiskRoom {
+  /** In bytes; Infinity if that is not known. */
+  free (): Promise<number>
+  /** Whether next to nothing is free. This does not see a quota. */
+  isFull (): Promise<boolean>
+  /** Whether it is not full, and a trial write succeeds. */
+  takesWrites (): Promise<boolean>
+  /** Deletes the spare files of the log. No node may be running. */
+  deleteSpares (): Promise<void>
+}
+
 /** The directory of a node beside its store, where its log can be. */
 export interface Directory {
   /** Absent where the store has no files that could be checked. Use it only while the directory is taken. */
   readonly guard?: StoreGuard
+  readonly room?: DiskRoom
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
   /** Once the store is open. Null: it only keeps other nodes out. */

@@ -1,3 +1,4 @@
+import { isFullDisk } from '../base/shortage.ts'
 import type { Files } from './files.ts'
 import type { FileKind, Segment } from './segment.ts'
 import { fileName, parseName } from './segment.ts'
@@ -19,6 +20,8 @@ export class LogDirectory {
   #next = 1
   #spares: string[] = []
   #preparing = false
+  /** A spare has not fitted on the disk, so none is tried until the next segment. */
+  #lacksRoom = false
   /** Work that no caller waits for, one after the other. */
   #background: Promise<void> = Promise.resolve()
   /** Of the first thing that failed. */
@@ -54,6 +57,7 @@ export class LogDirectory {
     const spare = isUsual ? this.#spares.shift() : undefined
     if (spare !== undefined) await this.#files.rename(spare, name)
     else await this.#files.create(name, size)
+    this.#lacksRoom = false
   }
 
   /** A durable file that begins with these bytes, which is there as a whole or not at all. */
@@ -71,14 +75,11 @@ export class LogDirectory {
 
   /** So that no append waits for a file. */
   prepare (): void {
-    if (this.#spares.length > 0 || this.#preparing) return
+    if (this.#spares.length > 0 || this.#preparing || this.#lacksRoom) return
     this.#preparing = true
     this.later(async () => {
       const name = fileName(this.#next++, 'spare')
-      if (this.#spares.length === 0) {
-        await this.#files.create(name, this.#segmentBytes)
-        this.#spares.push(name)
-      }
+      if (this.#spares.length === 0) await this.#createSpare(name)
       this.#preparing = false
     })
   }
@@ -125,6 +126,18 @@ export class LogDirectory {
   /** Resolves when nothing is under way in the background. */
   settled (): Promise<void> {
     return this.#background
+  }
+
+  /** Nothing relies on a spare, so it is no failure if there is no room for one. */
+  async #createSpare (name: string): Promise<void> {
+    try {
+      await this.#files.create(name, this.#segmentBytes)
+      this.#spares.push(name)
+    } catch (error) {
+      if (!isFullDisk(error)) throw error
+      this.#lacksRoom = true
+      await this.#files.remove(name)
+    }
   }
 
   async #sync (name: string): Promise<void> {

@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { SystemDiskRoom } from './disk-room.ts'
 import type { Directory, Files } from './files.ts'
 import { LevelDbGuard } from './leveldb/guard.ts'
 import { neglectError } from './store-error.ts'
@@ -23,6 +24,7 @@ interface Held {
  */
 export class NodeDirectory implements Directory {
   readonly guard: LevelDbGuard
+  readonly room: SystemDiskRoom
   readonly #directory: string
   readonly #onError: (error: Error) => void
   #held: Held | null = null
@@ -32,6 +34,7 @@ export class NodeDirectory implements Directory {
   constructor (directory: string, onError: (error: Error) => void, onWarning: (message: string) => void) {
     this.#directory = path.resolve(directory)
     this.#onError = onError
+    this.room = new SystemDiskRoom(this.#directory)
     this.guard = new LevelDbGuard(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
   }
 

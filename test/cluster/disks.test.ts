@@ -1,7 +1,8 @@
-/** Disks that are full, read-only or damaged: the node says so and stops, the others go on, and it comes back with its data. */
+/** Disks that are full, read-only or damaged: the node says so and stops, the others go on, and it comes back with its data. After a full disk it does so by itself. */
 import { existsSync } from 'node:fs'
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -45,14 +46,13 @@ async function failureOf (call: Promise<unknown>): Promise<RemoteError> {
   })
 }
 
-/** What could not be written while the disk was full may come to light when it is not any more. */
-async function comeBack (node: ClusterNode): Promise<void> {
-  for (;;) {
-    const code = await codeOf(node.call('ready'))
-    if (code === null) return
-    if (code !== 'LEVEL_STORE_FAILED') throw new Error(`${node.name} has failed with ${code}`)
-    await node.call('reopen')
-  }
+/** Resolves when the node says that it waits for room. */
+async function whenFull (node: ClusterNode): Promise<void> {
+  await node.whenStats(({ waitingFor }) => /the disk is full/i.test(waitingFor))
+}
+
+async function sparesOf (node: ClusterNode): Promise<string[]> {
+  return (await readdir(join(node.config.location, 'quorum-level'))).filter((name) => name.endsWith('.spare'))
 }
 
 /** A node that has stopped says why, to whoever asks. */
@@ -71,39 +71,49 @@ async function assertTells (t: Test, node: ClusterNode, reason: RegExp, where: s
 for (const log of ['files', 'store'] as const) {
   test(`disks: one is full, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
     t.comment(`TEST_SEED=${random.seed}`)
-    const cluster = await createCluster(t, { replicator: { ...replicator, log } })
+    const cluster = await createCluster(t, { replicator: { ...replicator, writeTimeoutMs: 3000, log } })
     const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
     const disk = await SmallDisk.create(t, 48)
     const load = await startOn(cluster, disk, [a])
     await load.retire(a)
+    const { id } = await a.call('stats')
 
     // Something else takes most of it, and the writes of the others the rest.
     await disk.fill(3 * MEGABYTE)
     const bulks: Bulk[] = []
-    for (let first = 0; (await a.call('stats')).status !== 'failed'; first += 500) {
-      bulks.push({ first, count: 500, bytes: 1000 })
-      await b.call('fill', bulks.at(-1)!)
+    const writeUntilFull = async (): Promise<void> => {
+      while (!/the disk is full/i.test((await a.call('stats')).waitingFor)) {
+        bulks.push({ first: bulks.length * 500, count: 500, bytes: 1000 })
+        await b.call('fill', bulks.at(-1)!)
+      }
     }
+    await writeUntilFull()
     t.pass(`the others write on: ${bulks.length * 500} entries in bulk`)
-    await assertTells(t, a, /no space left on device.*The disk is full: free some space/i, a.config.location)
+    // What the node gives back is taken, too.
+    do {
+      await disk.fill(0)
+      await writeUntilFull()
+    } while ((await a.call('stats')).status !== 'failed')
+    await disk.fill(0)
+    await assertTells(t, a, /no space left on device.*The disk is full: free some space.*restarts by itself/i, a.config.location)
+    t.deepEqual(await sparesOf(a), [], 'it has given back its spare files')
     const refused = await failureOf(a.call('put', 'x', '1'))
     t.deepEqual([refused.code, refused.outcome], ['LEVEL_STORE_FAILED', 'aborted'], 'a write on it is refused')
-    const { id } = await a.call('stats')
     await b.whenStats(({ live }) => live.length === 2 && !live.includes(id))
     await load.operations(50)
 
-    // As long as the disk is full, nothing helps, and nothing is harmed.
-    await disk.fill(0)
-    for (let i = 0; i < 3; i++) {
-      await a.call('reopen').catch(() => {})
-      await assertTells(t, a, /no space left on device/i, a.config.location)
-    }
+    // As long as the disk is full, neither a program that reopens the database nor a new process helps, or harms.
+    await a.call('reopen')
+    await assertTells(t, a, /no space left on device/i, a.config.location)
+    await a.kill()
+    await a.start()
+    await whenFull(a)
     await load.perform(c, 'cx', { kind: 'put', key: 'x', value: '2' })
 
     await disk.relieve()
-    await a.call('reopen')
     await cluster.whenLive(['a'], b)
-    t.equal(await load.perform(a, 'ax', { kind: 'get', key: 'x' }), '2', 'it is back, in the same process, with what it has missed')
+    t.equal(await load.perform(a, 'ax', { kind: 'get', key: 'x' }), '2', 'it is back by itself, with what it has missed')
+    t.equal((await a.call('stats')).id, id)
     load.add(a)
     await load.operations(100)
     await load.stop()
@@ -112,9 +122,23 @@ for (const log of ['files', 'store'] as const) {
 
   test(`disks: all are full at once, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
     t.comment(`TEST_SEED=${random.seed}`)
-    const cluster = await createCluster(t, { replicator: { ...replicator, writeTimeoutMs: 5000, log } })
+    const cluster = await createCluster(t, { replicator: { ...replicator, writeTimeoutMs: 5000, scrubIntervalMs: 1000, log } })
     const disk = await SmallDisk.create(t, 96)
     const load = await startOn(cluster, disk, cluster.nodes)
+
+    // At rest, only scrubs have something to store, and they do without.
+    await Promise.all(cluster.nodes.map((node) => load.retire(node)))
+    await Promise.all(cluster.nodes.map((node) => node.whenStats(({ applied, end, scrub }) => applied === end && scrub.checkedAt !== null)))
+    await sleep(500)
+    await disk.fill(0)
+    const filledAt = Date.now()
+    for (const node of cluster.nodes) {
+      await node.whenStats(({ status, scrub }) => status !== 'ready' || (scrub.checkedAt ?? 0) > filledAt + 1000)
+      t.equal((await node.call('stats')).status, 'ready', `${node.name} goes on at rest`)
+    }
+    await disk.relieve()
+    for (const node of cluster.nodes) load.add(node)
+
     const filling = codeOf(cluster.nodes[0]!.call('fill', { first: 0, count: 1e6, bytes: 1000 }))
     await load.operations(50)
     await disk.fill(0)
@@ -128,9 +152,7 @@ for (const log of ['files', 'store'] as const) {
     t.deepEqual(load.failures.filter((failure) => !/LEVEL_(STORE_FAILED|TIMEOUT|IN_DOUBT)/.test(failure)).slice(0, 3), [], 'for a reason')
 
     await disk.relieve()
-    // A node that has not stopped yet may still do so, for a spare log file that it could not prepare.
-    await Promise.all(cluster.nodes.map((node) => node.call('reopen')))
-    await Promise.all(cluster.nodes.map(comeBack))
+    await Promise.all(cluster.nodes.map((node) => node.whenStats(({ status }) => status === 'ready')))
     await cluster.ready()
     for (const node of cluster.nodes) load.add(node)
     await load.operations(100)

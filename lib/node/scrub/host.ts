@@ -5,6 +5,7 @@ import type { MemberId } from '../../core/model/entry.ts'
 import type { Unconfirmed } from '../../core/model/unconfirmed.ts'
 import type { Settings } from '../../config/options.ts'
 import type { DamageRecord } from '../../store/damage.ts'
+import type { DiskRoom } from '../../store/files.ts'
 import type { Store } from '../../store/store.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
@@ -21,6 +22,7 @@ export type Pace = (bytes: number) => Promise<void> | void
 export interface ScrubHost {
   readonly env: Environment
   readonly store: Store
+  readonly room?: DiskRoom | undefined
   readonly settings: Pick<Settings, 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'failureTimeoutMs' | 'readTimeoutMs'>
   /** Null until the node has read its disk. */
   core (): Core | null

@@ -113,8 +113,15 @@ export class Progress {
     }
     const value = encodeProgress(record)
     this.#saving = this.#saving
-      .then(() => this.#host.store.batch([{ type: 'put', key: progressKey, value }], { sync: false }))
+      .then(() => this.#write(value))
       .catch((cause: unknown) => { this.#onSaveFailed(cause) })
+  }
+
+  /** A write that fails takes the node down, so none is tried on a full disk: an idle node goes on serving reads. */
+  async #write (value: Uint8Array): Promise<void> {
+    const { room, store } = this.#host
+    if (await room?.isFull() !== true) await store.batch([{ type: 'put', key: progressKey, value }], { sync: false })
+    else if (!this.#jobs.signal.aborted) this.#saveSoon()
   }
 
   /** A shortage has written nothing. Any other failure may have torn the store's log, which later writes rely on. */

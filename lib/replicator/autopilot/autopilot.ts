@@ -3,7 +3,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
-import { isShortage } from '../../base/shortage.ts'
+import { isFullDisk, isShortage } from '../../base/shortage.ts'
 import { backoff, nextTurnOf, retry } from '../../base/wait.ts'
 import type { AutopilotConfig, AutopilotEffect } from '../../core/model/autopilot.ts'
 import type { Interception } from '../../database/intercept.ts'
@@ -26,7 +26,7 @@ import { DirectoryVolume } from './directory-volume.ts'
 import { MemoryVolume } from './memory-volume.ts'
 import { Probe } from './probe.ts'
 import type { RejoinVerdict } from './rejoin-rules.ts'
-import { decideRejoin, isFullDisk, kindOf } from './rejoin-rules.ts'
+import { decideRejoin, kindOf } from './rejoin-rules.ts'
 import { emptyState, withSetAside } from './set-aside-records.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
@@ -176,7 +176,8 @@ export class Autopilot implements Restarter {
     }
   }
 
-  restart (run: Run, error: ReplicatorError): ReplicatorError | null {
+  /** `hasRoom`: whether a node whose disk was full can start again without deleting anything. */
+  restart (run: Run, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null {
     const { node } = run
     this.remember(node)
     const kind = this.#cureFor(error)
@@ -189,8 +190,15 @@ export class Autopilot implements Restarter {
     // If the restart fails, its error takes the place of this one.
     if (error.code === codes.corruption) this.#host.trust.revoke()
     this.#describeWait = () => 'autopilot is restarting this node'
-    this.#restarting = this.#restart(run, kind, error)
+    this.#restarting = this.#restart(run, kind, error, kind === 'full' ? hasRoom : undefined)
       .catch(async (cause: unknown) => {
+        if (isFullDisk(cause) && !this.#canMakeRoom(cause)) {
+          // The next node fails with this, and so waits for room. Its start takes up what is left undone.
+          this.#damage = storeError(FAILED, cause)
+          if (await run.replaceNetwork() && !run.stopping) run.replaceNode(this.prepare())
+          this.#damage = null
+          return
+        }
         await run.network.close()
         node.failForGood(this.#nameDamagedData(cause === error ? error : storeError(FAILED, cause)))
       })
@@ -305,7 +313,7 @@ export class Autopilot implements Restarter {
   }
 
   /** Rejects with `error` if the node is to stay out. */
-  async #restart (run: Run, kind: Cure, error: ReplicatorError): Promise<void> {
+  async #restart (run: Run, kind: Cure, error: ReplicatorError, hasRoom?: () => Promise<boolean>): Promise<void> {
     // The node ends when its failure has been reported.
     await nextTurnOf(this.#host.env)
     await run.node.ended()
@@ -315,18 +323,18 @@ export class Autopilot implements Restarter {
       const cluster = run.node.core?.knownView?.cluster ?? this.settings.cluster
       this.#state = { ...this.#state ?? emptyState, cluster, id: run.node.id }
     }
-    const verdict = await this.#awaitVerdict(run, kind, error)
+    const verdict = await this.#awaitVerdict(run, kind, error, hasRoom)
     if (verdict === 'expelled') throw error
     if (verdict === null) return
-    if (kind === 'full') await this.#makeRoom(run)
+    if (kind === 'full') await this.#reopen(run, verdict !== 'room')
     else await this.#replaceData(kind, error)
     if (await run.replaceNetwork()) run.replaceNode(kind === 'full' ? this.prepare() : undefined)
   }
 
-  /** Then opens the store as a start does: the full disk may have hidden damage, or an unfinished move. */
-  async #makeRoom (run: Run): Promise<void> {
+  /** Opens the store as a start does: the full disk may have hidden damage, or an unfinished move. */
+  async #reopen (run: Run, makesRoom: boolean): Promise<void> {
     await this.#detach()
-    await this.#outlastShortage(() => this.#deleteRemoved())
+    if (makesRoom) await this.#outlastShortage(() => this.#deleteRemoved())
     await this.#outlastShortage(() => this.openStore(async () => {
       await run.lock()
       await this.#host.interception().attach()
@@ -373,7 +381,9 @@ export class Autopilot implements Restarter {
   }
 
   /** Resolves with null if the run stops first. */
-  async #awaitVerdict (run: Run, kind: Cure, error: ReplicatorError): Promise<'set-aside' | 'expelled' | null> {
+  async #awaitVerdict (
+    run: Run, kind: Cure, error: ReplicatorError, hasRoom?: () => Promise<boolean>
+  ): Promise<'set-aside' | 'expelled' | 'room' | null> {
     if (!await run.replaceNetwork()) return null
     const { settings, settings: { name } } = this
     const { env, internals: { resolver }, addedPeers } = this.#host
@@ -393,6 +403,8 @@ export class Autopilot implements Restarter {
         hadSuccessor ||= last === 'successor' && env.now() - since > 2 * settings.failureTimeoutMs
         const verdict = decideRejoin({ ...facts, successorAway, hadSuccessor, wall: env.wall() })
         if (verdict === 'set-aside' || verdict === 'expelled') return verdict
+        // If all disks were full, no majority works until their nodes have started again.
+        if (await hasRoom?.() === true) return 'room'
         if (verdict !== last) [last, since, isReported] = [verdict, env.now(), false]
         this.#describeWait = () => describeWait(verdict, error, probe.missing, isObserver)
         if (!isReported && env.now() - since >= PATIENCE_MS) {

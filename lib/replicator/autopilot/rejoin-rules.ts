@@ -20,14 +20,6 @@ export function kindOf (error: unknown): AsideKind | null {
   return code === codes.storeFailed ? kindOf(cause) : null
 }
 
-/** Whether a full disk has refused a write. After a failed fsync, nobody knows what the disk holds. */
-export function isFullDisk (error: unknown): boolean {
-  if (!(error instanceof Error)) return false
-  const { code, syscall } = error as NodeJS.ErrnoException
-  if (syscall !== undefined) return (code === 'ENOSPC' || code === 'EDQUOT') && !syscall.endsWith('sync')
-  return /^IO error: .*(no space left|quota exceeded)/i.test(error.message) || isFullDisk(error.cause)
-}
-
 export interface RejoinFacts {
   /** `'full'`: the node needs the room of its removed data. */
   readonly kind: AsideKind | 'full'

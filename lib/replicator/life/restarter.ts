@@ -14,8 +14,10 @@ export interface RestartableRun {
   replaceNode (prepared?: Promise<void>): void
 }
 
-/** Replaces a node that has failed by another in the same run: after a shortage, or under autopilot. */
+/** Replaces a failed node by another in the same run: after a shortage or a full disk, or under autopilot. */
 export interface Restarter {
+  /** Opens the storage. Resolves with false if it stays closed for now: then `prepare()` rejects with the reason. */
+  openStore (open: () => Promise<void>): Promise<boolean>
   /** Each node starts when this has resolved, and fails with what it rejects with. */
   prepare (): Promise<void> | undefined
   /** If it begins to replace the node of this run, returns the error for the callers of that node. */

@@ -2,21 +2,27 @@ import fs from 'node:fs'
 import { devNull } from 'node:os'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
-import type { Environment } from '../../base/env.ts'
+import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { isShortage } from '../../base/shortage.ts'
+import { isFullDisk, isShortage } from '../../base/shortage.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import type { Settings } from '../../config/options.ts'
 import { batchesOf } from '../../database/batches.ts'
 import type { Interception } from '../../database/intercept.ts'
 import { privateApi, rootOf } from '../../database/private-api.ts'
 import type { Node } from '../../node/node.ts'
+import type { Trust } from '../../node/trust.ts'
+import type { Directory } from '../../store/files.ts'
 import { storeError } from '../../store/store-error.ts'
 import { HeldCalls } from './held-calls.ts'
 import type { Restarter, RestartableRun } from './restarter.ts'
+import { RoomWatcher } from './room-watcher.ts'
 import { StoreGuard } from './store-guard.ts'
 
 const PAUSE_MS = { first: 50, max: 2000 }
+const ROOM_POLL_MS = 500
+/** A node that has waited for room this long, or for `writeTimeoutMs`, reports a failure, and waits on. */
+const PATIENCE_MS = 30_000
 /** A restart waits for this many free descriptors: LevelDB skips a write-ahead log that it cannot open. */
 const SPARE_DESCRIPTORS = 32
 
@@ -24,21 +30,23 @@ const SPARE_DESCRIPTORS = 32
 interface StoreReplacer extends Restarter {
   remember (node: Node): void
   closeResources (): Promise<void>
-  openStore (open: () => Promise<void>): Promise<boolean>
+  restart (run: RestartableRun, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null
 }
 
 export interface RestarterHost {
   readonly db: AnyLevel
   readonly env: Environment
   readonly settings: Settings
-  /** Gets the failures that are no shortage. */
+  /** Gets the failures that are no shortage, and may make room on a full disk. */
   readonly autopilot: StoreReplacer | null
+  readonly trust: Trust
+  directory (): Directory | null
   interception (): Interception
   warn (message: string): void
 }
 
 /**
- * Replaces a node that has failed for a shortage, such as of file descriptors, as soon as that has passed. Every
+ * Replaces a node that has failed for a shortage of file descriptors or a full disk, as soon as that has passed. Every
  * failure of a node comes here, so no part has to resume its own work. See `spec/storage.md`, "Shortages".
  */
 export class ShortageRestarter implements Restarter {
@@ -50,12 +58,18 @@ export class ShortageRestarter implements Restarter {
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
   #pauseMs = PAUSE_MS.first
+  readonly #watcher: RoomWatcher
+  /** When the present shortage began. */
+  #since = 0
+  /** Why the store could not be opened, until the node has been told. */
+  #unopened: ReplicatorError | null = null
 
   /** Before the database is intercepted. */
   constructor (host: RestarterHost) {
     const { db, autopilot } = host
     this.#host = host
     this.#held = new HeldCalls(host.env, host.settings)
+    this.#watcher = new RoomWatcher(host.env, () => host.directory()?.room)
     // The interception refuses any other object, and says why.
     const isRoot = db instanceof AbstractLevel && privateApi(db).parent == null
     const isLevelDb = isRoot && db.supports.additionalMethods['compactRange'] === true
@@ -64,29 +78,59 @@ export class ShortageRestarter implements Restarter {
 
   uninstall (): void { (this.#guard ?? this.#host.autopilot)?.uninstall() }
 
-  prepare (): Promise<void> | undefined { return this.#host.autopilot?.prepare() }
+  async openStore (open: () => Promise<void>): Promise<boolean> {
+    try {
+      return await (this.#host.autopilot?.openStore(open) ?? open().then(() => true))
+    } catch (error) {
+      if (!isFullDisk(error) || !this.#canReopen) throw error
+      this.#unopened = storeError('The database could not be opened', error)
+      return false
+    }
+  }
+
+  prepare (): Promise<void> | undefined {
+    const error = this.#unopened
+    this.#unopened = null
+    return error === null ? this.#host.autopilot?.prepare() : Promise.reject(error)
+  }
 
   restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null {
-    if (error.code !== codes.storeFailed || !isShortage(error)) return this.#host.autopilot?.restart(run, error) ?? null
+    const { autopilot, env } = this.#host
+    if (error.code !== codes.storeFailed || !isPassing(error)) return autopilot?.restart(run, error) ?? null
+    const isFull = isFullDisk(error)
+    if (isFull) {
+      const makingRoom = autopilot?.restart(run, error, () => this.#watcher.hasRoom()) ?? null
+      this.#watcher.onFull(makingRoom !== null)
+      if (makingRoom !== null) return makingRoom
+    }
     if (this.#needsReopening && !this.#canReopen) return null
     const { node } = run
     const cause = rootCause(error)
-    const reason = `this node restarts when a shortage of the system has passed (${cause.message})`
+    const reason = isFull
+      ? `the disk is full, and this node restarts when there is room (${cause.message})${notesOf(error)}`
+      : `this node restarts when a shortage of the system has passed (${cause.message})`
     // A start that fails again belongs to the same shortage.
     if (this.#replaced === null || node.core !== null) {
       this.#pauseMs = PAUSE_MS.first
-      this.#host.warn(`${reason}. Nothing is lost. If this recurs, see ulimit -n`)
+      this.#since = env.now()
+      this.#host.warn(`${reason}. Nothing is lost. ${isFull ? 'Free some space' : 'If this recurs, see ulimit -n'}`)
     }
     this.#replaced = { node, reason }
-    this.#host.autopilot?.remember(node)
+    autopilot?.remember(node)
+    const report = isFull ? this.#reportLater(run, error) : null
     this.#restarting = this.#restart(run, node, error)
       .catch(async (cause: unknown) => {
         await run.network.close()
         this.#replaced = null
         node.failForGood(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
       })
-      .finally(() => { this.#held.check() })
-    return new ReplicatorError(codes.unreachable, `Try again, or use another node: ${reason}`, { cause })
+      .finally(() => {
+        report?.cancel()
+        this.#held.check()
+      })
+    return new ReplicatorError(
+      isFull ? codes.storeFailed : codes.unreachable, `Try again, or use another node: ${reason}`, { cause }
+    )
   }
 
   hold (run: RestartableRun, isWrite: boolean): Promise<void> | undefined {
@@ -101,6 +145,7 @@ export class ShortageRestarter implements Restarter {
 
   async release (): Promise<void> {
     await this.#restarting
+    this.#replaced = this.#unopened = null
     await this.#host.autopilot?.release()
   }
 
@@ -114,25 +159,54 @@ export class ShortageRestarter implements Restarter {
     return (this.#guard ?? this.#host.autopilot) !== null && isOpenedHere && store.flushes && !store.isShared
   }
 
+  /**
+   * Callers cannot wait for ever, and a program or its operator may make room only when it hears of a failure. So the
+   * node is `'failed'` from then on, until it is replaced.
+   */
+  #reportLater (run: RestartableRun, error: ReplicatorError): Timer {
+    const { env, settings } = this.#host
+    const { node } = run
+    return env.setTimer(() => {
+      if (run.stopping || run.node !== node || !node.isRestarting) return
+      error.message += '. Left alone, it restarts by itself when there is room'
+      node.failForGood(error)
+      this.#held.check()
+    }, Math.max(0, this.#since + Math.min(PATIENCE_MS, settings.writeTimeoutMs) - env.now()))
+  }
+
   async #restart (run: RestartableRun, node: Node, error: ReplicatorError): Promise<void> {
     // The node ends when its failure has been reported.
     await nextTurnOf(this.#host.env)
     await node.ended()
     // What was under way may have failed for another reason, such as an fsync.
-    const final = node.laterFailures.find(later => later.code !== codes.closed && !isShortage(later))
+    const final = node.laterFailures.find(later => later.code !== codes.closed && !isPassing(later))
     if (final !== undefined) throw final
     if (this.#needsReopening && !this.#canReopen) throw error
+    let isFull = [error, ...node.laterFailures].some(isFullDisk)
+    if (isFull) await this.#deleteSpares(error)
     while (!await run.changed.until(() => run.stopping, { timeoutMs: this.#pauseMs })) {
-      this.#pauseMs = Math.min(PAUSE_MS.max, 2 * this.#pauseMs)
+      this.#pauseMs = Math.min(isFull ? ROOM_POLL_MS : PAUSE_MS.max, 2 * this.#pauseMs)
+      if (isFull && (!await this.#watcher.hasRoom() || run.stopping)) continue
       try {
         assertSpareDescriptors()
+        this.#host.trust.suspend()
         if (this.#needsReopening || this.#host.interception().isDetached) await this.#reopen(run)
         if (await run.replaceNetwork() && !run.stopping) run.replaceNode(this.prepare())
         return
       } catch (cause) {
-        if (!isShortage(cause)) throw cause
+        if (!isPassing(cause)) throw cause
+        isFull = isFullDisk(cause)
+        if (isFull) this.#watcher.onFull()
       }
     }
+  }
+
+  /** Only if no other process can be using them: this one has LevelDB's lock, or had it when LevelDB gave `error`. */
+  async #deleteSpares (error: ReplicatorError): Promise<void> {
+    if (this.#host.interception().isDetached && 'syscall' in rootCause(error)) return
+    await this.#host.directory()?.room?.deleteSpares().catch((cause: Error) => {
+      this.#host.warn(`the spare files of the log could not be deleted: ${cause.message}`)
+    })
   }
 
   async #reopen (run: RestartableRun): Promise<void> {
@@ -157,6 +231,13 @@ function assertSpareDescriptors (): void {
   } finally {
     for (const fd of opened) fs.closeSync(fd)
   }
+}
+
+function isPassing (error: unknown): boolean { return isShortage(error) || isFullDisk(error) }
+
+/** What autopilot has added to the error of a full disk: the set-aside data that take room. */
+function notesOf (error: Error): string {
+  return /\. The damaged data in .*/.exec(error.message)?.[0] ?? ''
 }
 
 function rootCause (error: Error): Error {

@@ -97,7 +97,9 @@ export class DiskCalls {
   }
 
   #checkSpace (): void {
-    if (this.behaviour.full) throw ioError('No space left on device')
+    if (!this.behaviour.full) return
+    const message = 'No space left on device'
+    throw Object.assign(ioError(message), { cause: new Error(`IO error: the disk: ${message}`) })
   }
 
   #answer (resolve: () => void): void {

@@ -63,10 +63,11 @@ tape('the history of a step gives up when it has too many changes, and only thos
   t.same([touched.isValid, touched.changesUpTo(70).length, other.isValid, other.position], [false, 0, true, 70])
 })
 
-tape('a write of the progress is repeated after a shortage, and stops the node otherwise', { timeout }, async t => {
-  for (const [reason, expected] of [
-    ['Too many open files', ['write', 'report', 'write']],
-    ['No space left on device', ['write', 'fail']]
+tape('a write of the progress waits for room, is repeated after a shortage, and stops the node otherwise', { timeout }, async t => {
+  for (const [reason, fullChecks, expected] of [
+    ['Too many open files', 0, ['write', 'report', 'write']],
+    ['No space left on device', 0, ['write', 'fail']],
+    ['Too many open files', 2, ['full', 'full', 'write', 'report', 'write']]
   ] as const) {
     const calls: string[] = []
     const timers: Array<() => void> = []
@@ -74,7 +75,8 @@ tape('a write of the progress is repeated after a shortage, and stops the node o
       env: { now: () => 0, wall: () => 0 },
       settings: { scrubIntervalMs: 1000 },
       core: () => ({ knownView: { level: 4 } }),
-      store: { async batch () { if (calls.push('write') === 1) throw new Error(`IO error: 000003.log: ${reason}`) } },
+      store: { async batch () { if (calls.push('write') === fullChecks + 1) throw new Error(`IO error: 000003.log: ${reason}`) } },
+      room: { isFull: async () => calls.length < fullChecks && calls.push('full') > 0 },
       report: () => calls.push('report'),
       fail: () => calls.push('fail')
     }

@@ -10,6 +10,7 @@ import { monitor } from '../../../add-ons/monitor/index.ts'
 import type { ClientAccess } from '../../../add-ons/serve/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
 import { closedError } from '../../../base/errors.ts'
+import { isFullDisk } from '../../../base/shortage.ts'
 import { onAbort } from '../../../base/wait.ts'
 import { readOptions } from '../../../config/read-options.ts'
 import { readAge } from '../archive.ts'
@@ -90,7 +91,7 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   return { ...settings, directory, secret, token, list, clients, secretFile, backup, createDatabase }
 }
 
-/** Resolves after a graceful shutdown. Rejects if the node fails, so that its supervisor starts it again. */
+/** Resolves after a graceful shutdown. Rejects if the node fails for good, so that its supervisor starts it again. */
 async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<void> {
   const logger = loggerOf(output)
   const db = plan.createDatabase()
@@ -103,6 +104,14 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     })
   const ended = new AbortController()
   let http: Server | undefined
+
+  /** A node whose disk is full restarts by itself. */
+  async function ready (): Promise<void> {
+    await replicator.ready().catch(async (error: unknown) => {
+      if (!isFullDisk(error)) throw error
+      await new Promise<void>(resolve => { replicator.once('ready', resolve) })
+    })
+  }
 
   async function start (): Promise<void> {
     const { endpoint, monitor: at, list, clients, secretFile } = plan
@@ -117,10 +126,10 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       http = await listenForHttp(show, at)
       http.on('error', ({ message }) => { logger.error(`The monitor: ${message}`) })
     }
-    if (early === null && secretFile !== null) await replicator.ready().then(() => createSecretFile(secretFile))
+    if (early === null && secretFile !== null) await ready().then(() => createSecretFile(secretFile))
     const server = early ?? serveClients(replicator, { clients: await list.read() })
     void list.follow(clients => { server.update(clients) }, logger, ended.signal)
-    await replicator.ready()
+    await ready()
     const { name, cluster } = replicator.stats()
     const address = hostAndPort(plan.replicator.host ?? 'localhost', endpoint.port)
     const page = at === null ? null : `http://${hostAndPort(at.host ?? plan.replicator.host ?? 'localhost', at.port)}`
@@ -137,7 +146,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   const failure = await new Promise<Error | null>(resolve => {
     onAbort(stop, () => { resolve(null) })
     replicator.on('error', (error: Error & { code?: unknown }) => {
-      if (replicator.status === 'failed') resolve(error)
+      if (replicator.status === 'failed' && !isFullDisk(error)) resolve(error)
       else logger.error(typeof error.code === 'string' ? `${error.message} (${error.code})` : error.message)
     })
     replicator.on('closed', () => { resolve(replicator.stats().failure ?? closedError('replicator')) })

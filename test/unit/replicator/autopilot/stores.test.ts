@@ -348,8 +348,23 @@ test('on a full disk, removed data go while a majority works, and damaged data a
   t.deepEqual([await readdir(at('removed')), a.replicator.stats().id], [['notes.txt'], id], 'the same node goes on')
 
   failAsFull(a)
-  t.ok(a.replicator.stats().failure?.message.includes(`The damaged data in ${at('damaged')} take room`))
+  t.ok(a.replicator.stats().waitingFor.includes(`The damaged data in ${at('damaged')} take room`))
   t.ok(existsSync(at('damaged/CURRENT')))
+})
+
+test('on full disks, removed data stay if room returns before a majority does', { timeout }, async t => {
+  const { a, nodes } = await cluster(t, { store: 'disk', ...pilot() })
+  await a.db.put('key', 'value')
+  for (const node of nodes) await setAsideAs(node, codes.removed)
+  const { statfs } = fs.promises
+  defer(t, () => { fs.promises.statfs = statfs })
+  fs.promises.statfs = (async (path: string) => ({ ...await statfs(path), bavail: 0 })) as typeof statfs
+  for (const node of nodes) failAsFull(node)
+  await eventually(() => a.replicator.stats().autopilot?.actions.wait === 1)
+  fs.promises.statfs = statfs
+  await Promise.all(nodes.map(({ replicator }) => replicator.ready()))
+  t.equal(await a.db.get('key'), 'value')
+  t.ok(nodes.some(({ directory }) => existsSync(join(directory as string, 'autopilot/removed/CURRENT'))))
 })
 
 test('a start on a disk that is too full for the lock deletes removed data, while a majority works', { timeout }, async t => {

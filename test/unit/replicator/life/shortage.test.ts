@@ -55,6 +55,23 @@ test('a node outlasts a shortage that begins at any call of its log files', { ti
   t.deepEqual((await Promise.all(runs)).flatMap(({ problems }) => problems), [])
 })
 
+test('a spare log file that finds no room stops nothing', { timeout }, async t => {
+  let [isFull, refused] = [false, 0]
+  const { db, replicator } = start(async call => {
+    if (isFull && call === 'create' && ++refused > 0) throw systemError('ENOSPC', 'write')
+  })
+  await db.put('first', value)
+  isFull = true
+  await db.put('second', value)
+  await eventually(() => refused > 0)
+  await db.put('small', 'x')
+  t.equal(refused, 1, 'it is not tried again with each write')
+  isFull = false
+  await db.put('third', value)
+  t.deepEqual([replicator.status, replicator.stats().lastError], ['ready', null])
+  await db.close()
+})
+
 test('a failed write of the log stays final, whatever its code', { timeout }, async t => {
   for (const code of ['EIO', 'ENOMEM']) {
     let fails = false
