@@ -28,6 +28,7 @@ export type { SlowMember } from './lib/node/slow-members.ts'
 export type {
   DamageReport, ScrubbedMember, ScrubOptions, ScrubReport, ScrubStats, ScrubSummary
 } from './lib/node/scrub/report.ts'
+export type { ErasedNode, EraseOptions, EraseReport, RemainingCopy } from './lib/replicator/erasure/report.ts'
 export type { ReplicaDigest } from './lib/store/survey.ts'
 export type { Change, Changed, ChangesOptions, Piece } from './lib/replicator/feeds/changes.ts'
 export type { Transaction } from './lib/replicator/transactions/transaction.ts'

@@ -11,6 +11,7 @@ export const commands: Commands = {
   watch: async () => (await import('../lib/tools/command/admin/watch.ts')).watch,
   put: async () => (await import('../lib/tools/command/admin/put.ts')).put,
   del: async () => (await import('../lib/tools/command/admin/del.ts')).del,
+  erase: async () => (await import('../lib/tools/command/admin/erase.ts')).erase,
   dump: async () => (await import('../lib/tools/command/admin/dump.ts')).dump,
   load: async () => (await import('../lib/tools/command/admin/load.ts')).load,
   members: async () => (await import('../lib/tools/command/admin/members.ts')).members,

@@ -130,6 +130,11 @@ export class Core implements Host {
       case 'pin':
         this.#pinned = input.position
         break
+      case 'truncate':
+        // Only a finished step tells how far the applies are durable.
+        this.persist({})
+        this.#truncateLog(input.position)
+        break
       case 'chunk':
         source.onChunk(input)
         break
@@ -268,8 +273,8 @@ export class Core implements Host {
     this.#truncateLog()
   }
 
-  /** Drops the log entries that no member needs any more, as far as `Retention` allows. */
-  #truncateLog (): void {
+  /** Drops the log entries that no member needs any more, as far as `Retention` allows, or up to `wanted`. */
+  #truncateLog (wanted?: number): void {
     const { ownViews, observer, copying, peers, log, heartbeats, standing } = this.#parts
     const { knownView } = ownViews
     // A promise has told the proposer where this log begins, so that must not change until the view is decided.
@@ -281,7 +286,7 @@ export class Core implements Host {
     const live = alone ?? [this.self, ...knownView.live.map(({ id }) => id)]
     const appliedBy = (ids: readonly MemberId[]): number => Math.min(heartbeats.appliedBy(ids), this.#pinned)
     // Until the founders' data are in the log, a lagging member cannot get a snapshot, and needs all of the log.
-    log.truncate(appliedBy(all), standing.settledData ? appliedBy(live) : 0)
+    log.truncate(appliedBy(all), standing.settledData ? appliedBy(live) : 0, wanted)
   }
 
   #onPersisted (id: number, applied: number): void {

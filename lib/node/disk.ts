@@ -166,6 +166,9 @@ export class Disk {
   /** Whether the ephemeral keys of an ended owner are waiting to be deleted. */
   get sweeps (): boolean { return this.#going.ownersEnd }
 
+  /** For an erasure, whose code pages do not load. */
+  get parts (): readonly [Applier, LogWriter, FileLog | null] { return [this.#applier, this.#writer, this.#files] }
+
   get hasExpiringKeys (): boolean { return this.#going.some }
 
   /** Called when the core can take inputs. */

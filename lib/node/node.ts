@@ -11,6 +11,7 @@ import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import { closedError, codes } from '../base/errors.ts'
 import { Conditions } from '../base/wait.ts'
 import { Links } from '../net/links/links.ts'
+import type { LinkEvents } from '../net/links/owner.ts'
 import { staleIdentityError } from '../net/links/sightings.ts'
 import type { Address, Network } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
@@ -72,6 +73,8 @@ export class Node {
   readonly images: Images | undefined
   /** Of work that was under way when this node failed. */
   readonly laterFailures: ReplicatorError[] = []
+  /** Also gets the scrubber's messages, some of which carry those of an erasure. */
+  declare onScrub?: LinkEvents['onScrub']
 
   readonly #links: Links
   readonly #notes: NoteWriter
@@ -150,7 +153,10 @@ export class Node {
           this.input(input)
           if (input.type === 'up') this.scrubber.notices?.onUp(input.peer)
         },
-        onScrub: (from, message) => { this.scrubber.onMessage(from, message) },
+        onScrub: (from, message) => {
+          this.scrubber.onMessage(from, message)
+          this.onScrub?.(from, message)
+        },
         onImage: (from, start, body) => { this.images?.onMessage(from, start, body) },
         onOutput: () => {
           this.#steps.scheduleTurn()
@@ -401,7 +407,7 @@ export class Node {
   /** Writes of this turn, which the core has not got yet. */
   get gathered (): number { return this.#steps.gathered }
 
-  get links (): Pick<Links, 'extend' | 'extensions'> { return this.#links }
+  get links (): Pick<Links, 'extend' | 'extensions' | 'sendScrub'> { return this.#links }
 
   get traffic (): Links['traffic'] { return this.#links.traffic }
 

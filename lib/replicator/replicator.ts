@@ -12,6 +12,7 @@ import { kernelParts } from './kernel/kernel-parts.ts'
 import type { Lifecycle } from './life/lifecycle.ts'
 import type { TaskOptions } from './life/tasks.ts'
 import { closedError, codes, notWritten, ReplicatorError } from '../base/errors.ts'
+import type { EraseOptions, EraseReport } from './erasure/report.ts'
 import type { ReplicatorEvents } from './events.ts'
 import type { Changed, ChangesOptions, LogNews, Piece } from './feeds/changes.ts'
 import { Changes } from './feeds/changes.ts'
@@ -97,6 +98,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       feeds: () => this.#changeFeeds(),
       transaction: fn => this.transaction(fn)
     }
+    this.#runner.eraser = internals.eraser?.(parts)
     kernelParts.set(this, parts).set(db, parts)
     for (const warning of warnings) this.#runner.notices.warn(warning)
   }
@@ -350,6 +352,20 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     // A node that has just started has to find its cluster first.
     await abortable(node.requests.until(() => node.ready), signal)
     return await node.scrubber.scrub(signal)
+  }
+
+  /**
+   * Removes the deleted and overwritten values of a range from the files of all members and connected observers, while
+   * they run. It deletes no key. The log is truncated for all keys, so nodes and feeds that are behind start over.
+   *
+   * @example
+   * await tenant.clear()
+   * const { complete, nodes, remaining } = await replicator.erase({ sublevel: tenant })
+   */
+  async erase<K = KeyOf<T>>(options?: EraseOptions<K>): Promise<EraseReport> {
+    const { eraser } = this.#runner
+    if (eraser === undefined) throw new ReplicatorError(codes.notSupported, 'erase() needs Node.js')
+    return await eraser.erase(options)
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Context } from '../base/context.ts'
 import { captureContext, inContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import { closedError, codes } from '../base/errors.ts'
+import type { Eraser } from './erasure/eraser.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
 import { BusyWait } from './life/busy-wait.ts'
 import { Lifecycle } from './life/lifecycle.ts'
@@ -60,6 +61,8 @@ export class Runner {
   readonly directory: Directory | null
   readonly autopilot: Autopilot | null
   readonly readGuard: ReadGuard | null | undefined
+  /** Set by the replicator; never in a browser. */
+  declare eraser: Eraser | undefined
   /** The hooks registered with `beforeClose()`. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
   /** Set by `serve()`. */
@@ -314,6 +317,7 @@ export class Runner {
           store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#images?.forNode
         )
         node.links.extend(host => systemInternals.links?.({ ...host, settings: this.#settings }, this.#internals))
+        node.onScrub = (from, message) => { this.eraser?.onMessage(node, from, message) }
         for (const address of this.#addedPeers) node.addPeer(address)
         this.trust.handOver(node)
         return node

@@ -10,6 +10,8 @@ import type { ImageHost, Images } from '../node/image-host.ts'
 import { ImageTransfers } from '../node/images/transfers.ts'
 import type { Directory } from '../store/files.ts'
 import { NodeDirectory } from '../store/node-directory.ts'
+import { Eraser } from './erasure/eraser.ts'
+import type { ErasureHost } from './erasure/host.ts'
 import { LevelDbImageStore } from './image-store.ts'
 import type { Restarter } from './life/restarter.ts'
 import type { RestarterHost } from './life/shortage-restarter.ts'
@@ -42,6 +44,8 @@ export interface SystemInternals {
   readonly readGuard?: (db: AnyLevel, host: ReadGuardHost) => ReadGuard | null
   /** Default: a shortage of the system is a failure like any other. */
   readonly restarter?: (host: RestarterHost) => Restarter
+  /** Default: `erase()` is not supported. */
+  readonly eraser?: (host: ErasureHost) => Eraser
   /** One for each run of a transaction. Default: the heap is not watched. */
   readonly heapBudget?: () => HeapBudget
   /** One for each run of an exchange. Null, and the default: its writer ends with the process. */
@@ -69,6 +73,7 @@ export const systemInternals: SystemInternals = {
   },
   readGuard: readGuardOf,
   restarter: host => new ShortageRestarter(host),
+  eraser: host => new Eraser(host),
   heapBudget: () => new HeapBudget(),
   links: linkExtensions,
   handover (db, host) {

@@ -161,6 +161,12 @@ export class Applier {
     this.#storedDurable = position
   }
 
+  /** Makes the applies so far durable, unless the store is closing. Needs `sync`, and a store that flushes. */
+  async flush (): Promise<void> {
+    await this.#flushing
+    await (this.#flushing ??= this.#flush())
+  }
+
   /** Makes all applies durable, so that the next start has nothing to replay. No apply may be under way. */
   async stop (log: LogMedium): Promise<void> {
     await this.#flushing

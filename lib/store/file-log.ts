@@ -161,6 +161,30 @@ export class FileLog {
   }
 
   /**
+   * Moves the log behind `position` into new files, and deletes all others: old segments and spares still have the
+   * bytes of truncated groups. Resolves with false, and changes nothing, unless the log is truncated up to there, and
+   * the rest takes at most about `bytesMax`.
+   */
+  async dropTruncated (position: number, bytesMax: number): Promise<boolean> {
+    let isDone = false
+    await this.#attempt(async () => {
+      if (this.#truncated < position) return
+      const epoch = await this.#epochOf(this.#truncated)
+      assert(epoch !== null, 'the log is truncated at the end of a group')
+      const [base, end, { id }] = [{ position: this.#truncated, epoch }, this.#end, this.#newest.segment]
+      const groups = await this.#read(base.position + 1, bytesMax)
+      if (follow(base, groups).position < end.position) return
+      await this.#directory.removeSpares()
+      await this.#beginSegment(id, end, groups.length === 0 ? [] : [await this.#writeWhole(id, base, [], groups)], 0)
+      await this.#directory.settled()
+      await this.#directory.keep(this.#segments.map(({ segment }) => segment.name))
+      this.#check()
+      isDone = true
+    })
+    return isDone
+  }
+
+  /**
    * Groups in order, beginning with the one that starts at or after a position, until they take `bytesMax` bytes (at
    * least one). They follow one on another, and were in the log together at some time of the call. Throws a WireError
    * if they are damaged.
@@ -334,6 +358,11 @@ export class FileLog {
   async #gather (segments: readonly LiveSegment[], rest: readonly LiveSegment[], end: LogName): Promise<LiveSegment> {
     const { id, base } = (segments[0] as LiveSegment).segment
     const groups = (await this.#read(base.position + 1, Infinity)).filter(group => lastPosition(group) <= end.position)
+    return await this.#writeWhole(id, base, rest, groups)
+  }
+
+  /** A new file with these groups, which is a segment behind `rest` as soon as it has its name. */
+  async #writeWhole (id: string, base: LogName, rest: readonly LiveSegment[], groups: Group[]): Promise<LiveSegment> {
     const records = groups.map(encodeGroup)
     const offset = FIRST_BLOCK + blockBytes(records)
     const segment = this.#makeSegment(id, base, rest, Math.ceil(offset / PAGE_BYTES) * PAGE_BYTES)

@@ -107,6 +107,13 @@ export class LogDirectory {
     }
   }
 
+  /** Also those that are being made, or that freed segments are about to become. */
+  async removeSpares (): Promise<void> {
+    await this.#background
+    this.#spares = []
+    for (const { name } of await this.list('spare')) await this.#files.remove(name)
+  }
+
   /** Removes all segments but these. */
   async keep (names: readonly string[]): Promise<void> {
     for (const { name } of await this.list('log')) if (!names.includes(name)) await this.#files.remove(name)

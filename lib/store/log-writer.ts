@@ -53,6 +53,7 @@ export class LogWriter {
   readonly #onError: (error: unknown) => void
   readonly #guard: StoreGuard | undefined
   #steps: Step[] = []
+  #jobs: Array<() => Promise<void>> = []
   #writing = false
   #stopped = false
   #failed = false
@@ -94,9 +95,17 @@ export class LogWriter {
     if (!this.#writing) void this.#run()
   }
 
+  /** Runs `job` between two writes, after the steps that can share the next one. It is dropped like a queued step. */
+  between (job: () => Promise<void>): void {
+    if (this.#failed || this.#stopped) return
+    this.#jobs.push(job)
+    if (!this.#writing) void this.#run()
+  }
+
   /** Resolves when the write under way has ended. Steps that are still queued are dropped. */
   async stop (): Promise<void> {
     this.#stopped = true
+    this.#jobs = []
     this.#steps = []
     if (this.#writing) {
       await new Promise<void>(resolve => {
@@ -108,8 +117,9 @@ export class LogWriter {
   async #run (): Promise<void> {
     this.#writing = true
     try {
-      while (this.#steps.length > 0 || (this.#log.untidy && !this.#stopped)) {
+      while (this.#steps.length + this.#jobs.length > 0 || (this.#log.untidy && !this.#stopped)) {
         if (this.#steps.length > 0) await this.#write(this.#take())
+        if (this.#jobs.length > 0) await this.#jobs.shift()?.()
         if (this.#log.untidy && !this.#stopped) await this.#log.tidy()
       }
     } catch (error) {

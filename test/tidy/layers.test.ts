@@ -11,7 +11,7 @@ const within = (folder: string, names: string[]): string[] => names.map(name => 
 const layers = [
   'bin/',
   ...within('', ['tools/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
-  ...within('replicator/', ['autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
+  ...within('replicator/', ['erasure/', 'autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
   ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
   ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/']),
   'lib/base/'

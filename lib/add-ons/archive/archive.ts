@@ -3,6 +3,7 @@ import type { Environment } from '../../base/env.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
 import { callback, nullable, number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import { abortable, retry, sleep, withSignal } from '../../base/wait.ts'
+import { archivesOf } from '../../replicator/erasure/archives.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { assertName } from '../lock/name.ts'
@@ -61,7 +62,8 @@ export class Archive {
       stateEveryMs,
       prune: async history => keepMs === undefined || await pruneBeside(history, this.#folder, { keepMs, key })
     })
-    this.#done = this.#run()
+    const archives = archivesOf(this.#kernel.db).add(this)
+    this.#done = this.#run().finally(() => archives.delete(this))
   }
 
   stats (): ArchiveStats {

@@ -130,9 +130,9 @@ export class Log {
     this.#retention.reset(base.position)
   }
 
-  /** Drops the prefix that is no longer needed: see `Retention`. */
-  truncate (byAll: number, byLive: number): void {
-    const position = this.#retention.truncation(byAll, byLive)
+  /** Drops the prefix that is no longer needed: see `Retention`. An erasure gives the position that it wants. */
+  truncate (byAll: number, byLive: number, wanted?: number): void {
+    const position = wanted !== undefined && wanted <= byLive ? wanted : this.#retention.truncation(byAll, byLive)
     if (position === null || position <= this.#base.position || position > this.tail.base) return
     this.#base = this.tail.nameAt(position)
     this.tail.truncate(position)

@@ -174,6 +174,8 @@ export type Input =
   | { readonly type: 'issued', readonly number: number }
   /** Whether a scrub has found this node's data wrong: then it is not readable, but takes part as before. */
   | { readonly type: 'damaged', readonly isOn: boolean }
+  /** Truncates the log at this end of a group, if all live members have durably applied it by now. */
+  | { readonly type: 'truncate', readonly position: number }
   /** A comparison of all data has confirmed the copy that had this mark when it began. */
   | { readonly type: 'confirmed', readonly mark: Unconfirmed }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */

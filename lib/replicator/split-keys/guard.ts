@@ -128,6 +128,12 @@ export class SplitKeyGuard implements StorageGuard {
     return watch === null ? call() : watch.write(call)
   }
 
+  /** Writes the present value or deletion of these keys again, above all their versions. */
+  async rewrite (keys: readonly Uint8Array[]): Promise<void> {
+    for (const key of keys) this.#watch?.healer.add(key, [])
+    await this.#watch?.healer.heal()
+  }
+
   async checkReads (prefix: Uint8Array, pace: Pace): Promise<void> {
     for (const [part, check] of this.#parts) if (hasPrefix(prefix, part.prefix)) await check?.compare(pace)
   }

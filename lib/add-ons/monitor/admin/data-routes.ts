@@ -126,6 +126,16 @@ export const clear: Route = (node, request) => {
   }
 }
 
+export const erase: Route = ({ replicator }, request) => {
+  const { all, waitMs, ...bounds } = object({ ...range, all: flag, waitMs: optional(count) })(request, 'request')
+  const isBounded = (bounds.gte?.length ?? 0) > 0 || bounds.lt !== undefined
+  if (!isBounded && !all) throw new ReplicatorError(codes.protocol, "Without 'gte' or 'lt', 'all' must be true")
+  return {
+    change: { all: !isBounded },
+    run: signal => replicator.erase<Uint8Array>({ ...boundsOf(bounds), ...keyView, waitMs, signal })
+  }
+}
+
 /** `local`: what is applied here, without asking the cluster. Else it has every write that was acknowledged before. */
 async function * withSnapshot (
   { replicator, kernel: { db } }: AdminNode, local: boolean, read: (options: object) => Lines

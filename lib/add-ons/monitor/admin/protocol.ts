@@ -2,7 +2,7 @@
  * What the admin routes and the commands agree on. A request is `POST admin/ROUTE` with a JSON object. The reply has
  * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
  */
-import type { ScrubReport } from '../../../../index.ts'
+import type { EraseReport, ScrubReport } from '../../../../index.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
 export const TOKEN_HEADER = 'quorum-level-token'
@@ -93,6 +93,7 @@ export interface Replies {
   put: [line: never, end: { written: number }]
   del: [line: never, end: object]
   clear: [line: { deleted: number }, end: { deleted: number }]
+  erase: [line: never, end: EraseReport]
   members: [line: never, end: Members]
   remove: [line: never, end: object]
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
@@ -108,7 +109,7 @@ export interface Replies {
 export type RouteName = keyof Replies
 
 export const changingRoutes: ReadonlySet<RouteName> =
-  new Set(['put', 'del', 'clear', 'remove', 'recover', 'acknowledge'])
+  new Set(['put', 'del', 'clear', 'erase', 'remove', 'recover', 'acknowledge'])
 
 export function bytesOf (json: Bytes): Buffer {
   return typeof json === 'string' ? Buffer.from(json) : Buffer.from(json.base64, 'base64')

@@ -1,0 +1,167 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { bounds, integer, optional, optionsOf, signal, sublevelOptions } from '../../base/options.ts'
+import { abortable, sleep, withSignal } from '../../base/wait.ts'
+import type { MemberId } from '../../core/model/entry.ts'
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { nameOf } from '../../core/model/view.ts'
+import { decoderOf, namedIn } from '../../database/decoder.ts'
+import type { Node } from '../../node/node.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import { toHex } from '../../wire/hex.ts'
+import type { ScrubMessage } from '../../wire/scrub-messages.ts'
+import type { ErasureHost } from './host.ts'
+import { LocalErasure } from './local-erasure.ts'
+import type { Answer, Outcome, Request } from './messages.ts'
+import { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from './messages.ts'
+import type { ErasedNode, EraseOptions, EraseReport, RemainingCopy } from './report.ts'
+
+/** A request is repeated this often, until its answer has an outcome. */
+const POLL_MS = 100
+/** A node drops a job whose request has not been repeated for this long. */
+const ABANDONED_MS = 30_000
+/** The unfinished jobs that a node takes from its peers. */
+const JOBS_MAX = 16
+
+const readOptions = optionsOf<EraseOptions>()({
+  ...bounds, ...sublevelOptions, signal, waitMs: optional(integer({ min: 1 }), 30_000)
+})
+
+type Identity = Pick<ErasedNode, 'id' | 'name' | 'role'>
+
+/** An erasure that a peer has asked for. */
+interface Job {
+  outcome: Outcome | null
+  askedAt: number
+}
+
+/** Leads the erasures of this node's callers, and takes part in those of its peers. See `spec/erasure.md`. */
+export class Eraser {
+  readonly #host: ErasureHost
+  /** By peer and request id. */
+  readonly #jobs = new Map<string, Job>()
+  readonly #calls = new Map<string, (answer: Answer) => void>()
+  /** A node runs one erasure at a time: two could undo each other's changes to a record of the scrubber. */
+  #queue: Promise<unknown> = Promise.resolve()
+
+  constructor (host: ErasureHost) {
+    this.#host = host
+  }
+
+  async erase (options: EraseOptions = {}): Promise<EraseReport> {
+    const { signal, waitMs } = readOptions(options)
+    const { runner } = this.#host
+    const { range } = decoderOf((namedIn(options) as AnyLevel | undefined) ?? runner.db, runner.db, options)
+    if (compareBytes(...range) >= 0) throw new RangeError('The range to erase is empty: check the order of its bounds')
+    const lead = (closing: AbortSignal): Promise<EraseReport> =>
+      withSignal([signal, closing], ended => this.#lead(runner.node, range, waitMs, ended)).catch((error: unknown) => {
+        throw closing.aborted ? closing.reason : error
+      })
+    return await abortable(runner.task(lead, false), signal)
+  }
+
+  onMessage (node: Node, from: MemberId, message: ScrubMessage): void {
+    const answer = decodeAnswer(message)
+    if (answer !== null) this.#calls.get(`${from} ${answer.id}`)?.(answer)
+    const request = decodeRequest(message)
+    if (request === null) return
+    node.links.sendScrub(from, encodeAnswer({ id: request.id, outcome: this.#serve(node, from, request) }))
+  }
+
+  async #lead (node: Node, range: KeyRange, waitMs: number, signal: AbortSignal): Promise<EraseReport> {
+    if (node.standing.isObserver || node.standing.isWitness) {
+      throw new ReplicatorError(codes.notSupported, 'Call erase() on a member that holds the data')
+    }
+    await abortable(node.requests.until(() => node.ready), signal)
+    await abortable(node.requests.sync(), signal)
+    const id = toHex(this.#host.internals.env.randomBytes(16))
+    const request = { id, range, waitMs, position: node.core?.visible ?? 0 }
+    const asked = nodesOf(node)
+    const outcomes = new Map(await Promise.all(asked.map(async ({ id }) =>
+      [id, await (id === node.id ? this.#run(node, request, signal) : this.#ask(node, id, request, signal))] as const)))
+    signal.throwIfAborted()
+
+    const nodes: ErasedNode[] = []
+    const remaining: RemainingCopy[] = []
+    for (const identity of [...asked, ...nodesOf(node).filter(({ id }) => !outcomes.has(id))]) {
+      const outcome = outcomes.get(identity.id) ?? notDone('It has joined during the erasure')
+      nodes.push({ ...identity, done: outcome.why === '', why: outcome.why })
+      remaining.push(...outcome.remaining.map(copy => ({ ...copy, node: identity.name || identity.id })))
+    }
+    const observers = nodes.filter(({ role }) => role === 'observer').map(({ name }) => name)
+    if (node.links.extensions?.observers.hasOtherThan(observers) === true) {
+      remaining.push({ kind: 'observer', where: '', node: node.standing.name || node.id })
+    }
+    nodes.sort((a, b) => a.name.localeCompare(b.name))
+    return { complete: nodes.every(({ done }) => done), nodes, remaining }
+  }
+
+  /** Repeating the request makes up for lost messages, and starts the job again on a peer that has restarted. */
+  async #ask (node: Node, peer: MemberId, request: Request, signal: AbortSignal): Promise<Outcome> {
+    const { internals: { env }, settings } = this.#host
+    const key = `${peer} ${request.id}`
+    const call = { outcome: null as Outcome | null, silentMs: 0, wasHeard: false }
+    this.#calls.set(key, ({ outcome }) => { Object.assign(call, { outcome, silentMs: 0, wasHeard: true }) })
+    try {
+      for (; call.outcome === null; call.silentMs += POLL_MS) {
+        if (node.stopped) throw node.stopError
+        if (call.silentMs > Math.max(3 * settings.failureTimeoutMs, call.wasHeard ? request.waitMs : 0)) {
+          if (node.core?.isUp(peer) !== true) return notDone('It is not connected')
+          return notDone(call.wasHeard ? 'It has stopped answering' : 'It does not answer: it may be older than 0.6.0')
+        }
+        node.links.sendScrub(peer, encodeRequest(request))
+        await sleep(env, POLL_MS, signal)
+      }
+      return call.outcome
+    } finally {
+      this.#calls.delete(key)
+    }
+  }
+
+  /** Starts the job, unless it is known. Null while it runs. */
+  #serve (node: Node, from: MemberId, request: Request): Outcome | null {
+    const { internals: { env }, runner } = this.#host
+    const key = `${from} ${request.id}`
+    const known = this.#jobs.get(key)
+    if (known !== undefined) {
+      known.askedAt = env.now()
+      return known.outcome
+    }
+    if (node.core?.knownView?.members.includes(from) !== true) return notDone('It does not know the caller as a member')
+    for (const [key, { outcome, askedAt }] of this.#jobs) {
+      if (outcome !== null && env.now() - askedAt > ABANDONED_MS) this.#jobs.delete(key)
+    }
+    const running = [...this.#jobs.values()].filter(({ outcome }) => outcome === null)
+    if (running.length >= JOBS_MAX) return notDone(`It has ${JOBS_MAX} other erasures to do`)
+    const job: Job = { outcome: null, askedAt: env.now() }
+    this.#jobs.set(key, job)
+    const isAbandoned = (): boolean => env.now() - job.askedAt > ABANDONED_MS
+    runner.task(closing => this.#run(node, request, closing, isAbandoned), false).then(
+      outcome => { job.outcome = outcome },
+      (error: Error) => { job.outcome = notDone(error.message) }
+    )
+    return null
+  }
+
+  #run (node: Node, request: Request, signal: AbortSignal, isAbandoned = (): boolean => false): Promise<Outcome> {
+    const outcome = this.#queue.then(() => new LocalErasure(this.#host, node, request, signal, isAbandoned).run())
+    this.#queue = Promise.allSettled([outcome])
+    return outcome
+  }
+}
+
+/** The members, and the other nodes that are connected: observers, and those that are about to join. */
+function nodesOf (node: Node): Identity[] {
+  const view = node.standing.knownView
+  const members = view?.members.map((id): Identity =>
+    ({ id, name: nameOf(view, id), role: view.witnesses.includes(id) ? 'witness' : 'member' })) ?? []
+  const others = node.traffic.map(({ session }) => session.peer).filter(({ id }) => view?.members.includes(id) !== true)
+  return [
+    ...members,
+    ...others.map(({ id, name, observer }): Identity => ({ id, name, role: observer === true ? 'observer' : 'member' }))
+  ]
+}
+
+function notDone (why: string): Outcome {
+  return { why, remaining: [] }
+}

@@ -1,0 +1,213 @@
+import { readdir } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { sleep } from '../../base/wait.ts'
+import type { Core } from '../../core/core.ts'
+import type { Disk } from '../../node/disk.ts'
+import type { Node } from '../../node/node.ts'
+import { HIDDEN, HIDDEN_END, isOwnedBy, rangeFilter, RESERVED } from '../../store/keys.ts'
+import { baseKey, decodeBase, logEnd, logKey, logStart } from '../../store/layout.ts'
+import { decodeOverwritten, encodeOverwritten, overwrittenRange } from '../../store/scrub-records.ts'
+import type { Store } from '../../store/store.ts'
+import { unless } from '../../store/system-files.ts'
+import type { DataEntry } from '../../wire/scrub-messages.ts'
+import { archivesOf } from './archives.ts'
+import type { ErasureHost, Waiter } from './host.ts'
+import type { Outcome, Request } from './messages.ts'
+import { TableEraser } from './table-eraser.ts'
+
+const RETRY_MS = [20, 1000] as const
+/** Appends wait while the rest of the log is moved to a new file, so that may take at most this much. */
+const MOVED_BYTES_MAX = 64 * 2 ** 20
+const DELETED_AT_ONCE = 1000
+/** Replaces a value in the scrubber's records, whose entries are numbered and so have to stay. */
+const ERASED = Buffer.from('(erased)')
+
+/** One erasure on one node. It stores no progress: each step can be interrupted and repeated. */
+export class LocalErasure implements Waiter {
+  readonly #host: ErasureHost
+  readonly #node: Node
+  readonly #store: Store
+  readonly #request: Request
+  readonly #signal: AbortSignal
+  readonly #isAbandoned: () => boolean
+  readonly #remaining: Array<Outcome['remaining'][number]> = []
+  #needsData = false
+
+  constructor (host: ErasureHost, node: Node, request: Request, signal: AbortSignal, isAbandoned: () => boolean) {
+    this.#host = host
+    this.#node = node
+    this.#store = host.runner.interception.store
+    this.#request = request
+    this.#signal = signal
+    this.#isAbandoned = isAbandoned
+  }
+
+  /** Never rejects: an error is the reason why this node is not done. */
+  async run (): Promise<Outcome> {
+    try {
+      await this.#erase()
+      return { why: '', remaining: this.#remaining }
+    } catch (error) {
+      return { why: (error as Error).message || 'It has failed', remaining: this.#remaining }
+    }
+  }
+
+  assertRunning (): void {
+    this.#signal.throwIfAborted()
+    if (this.#node.stopped) throw this.#node.stopError
+    if (this.#isAbandoned()) throw new Error('The caller has gone')
+    if (this.#needsData && !this.#hasData) throw new Error('A snapshot transfer or a repair has begun')
+  }
+
+  async until (attempt: () => boolean | Promise<boolean>, obstacle: string): Promise<void> {
+    const { env } = this.#host.internals
+    let deadline: number | undefined
+    for (let pauseMs: number = RETRY_MS[0]; ; pauseMs = Math.min(1.5 * pauseMs, RETRY_MS[1])) {
+      this.assertRunning()
+      if (await attempt()) return
+      if (env.now() >= (deadline ??= env.now() + this.#request.waitMs)) throw new Error(obstacle)
+      await sleep(env, pauseMs, this.#signal)
+    }
+  }
+
+  get #core (): Core { return this.#node.core as Core }
+
+  get #disk (): Disk { return this.#node.standing.disk as Disk }
+
+  get #hasData (): boolean { return this.#node.standing.complete && this.#node.core?.isDamaged === false }
+
+  async #erase (): Promise<void> {
+    const { runner: { db, interception: { directory } }, exchanges } = this.#host
+    const { range, position } = this.#request
+    const location = directory === null ? null : dirname(resolve(directory))
+    for (const archive of archivesOf(db)) this.#remaining.push({ kind: 'archive', where: archive.stats().folder })
+    for (const name of exchanges.keys()) this.#remaining.push({ kind: 'exchange', where: name })
+    if (location !== null) await this.#findSetAsides(join(location, 'autopilot'))
+
+    await this.until(() => this.#hasData && this.#core.applied >= position, 'It has not caught up')
+    this.#needsData = true
+    // First, because the other members truncate their logs only as far as this one has applied durably.
+    await this.#makeAppliesDurable()
+    await this.#flushArchives()
+    await this.#truncateLog()
+    await this.#eraseOverwritten()
+    if (!db.supports.permanence) return
+    if (location === null) throw new Error('Its store is not a LevelDB, so its files cannot be checked')
+
+    // An image has links to tables, or copies of them.
+    const hasNoImage = async (): Promise<boolean> => (await namesIn(join(location, 'quorum-level-images'))).length === 0
+    await new TableEraser(db, this.#store, location, this).erase([
+      range, [logStart, logEnd], [overwrittenRange.gte, overwrittenRange.lt], [HIDDEN, HIDDEN_END]
+    ])
+    await this.until(hasNoImage, 'It is sending or receiving an image')
+    this.assertRunning()
+  }
+
+  async #findSetAsides (directory: string): Promise<void> {
+    for (const name of await namesIn(directory)) {
+      if (/^(damaged|removed)\b/.test(name)) this.#remaining.push({ kind: 'set-aside', where: join(directory, name) })
+    }
+  }
+
+  async #makeAppliesDurable (): Promise<void> {
+    const [applier] = this.#disk.parts
+    const { position } = applier
+    if (this.#host.settings.durability !== 'disk') {
+      if (!this.#store.flushes) await this.#store.batch([{ type: 'del', key: RESERVED }], { sync: true })
+      else if (!await this.#store.flush()) throw new Error('Its database is closing')
+      this.assertRunning()
+      applier.onSynced(position)
+    } else if (this.#store.flushes) await applier.flush()
+    // At position 0 nothing is truncated, but the core learns what is durable, and tells its peers.
+    this.#node.input({ type: 'truncate', position: 0 })
+  }
+
+  async #flushArchives (): Promise<void> {
+    for (const archive of [...archivesOf(this.#host.runner.db)]) {
+      await this.#wait(archive.flush(), `The archive ${archive.stats().folder} has not stored the last writes`)
+    }
+  }
+
+  async #truncateLog (): Promise<void> {
+    const { position } = this.#request
+    const isTruncated = (): boolean => this.#core.base.position >= position
+    // A log that begins inside a group could not be recovered, so the peer's position is checked.
+    if (this.#core.applied !== position && !isTruncated()) {
+      const [next] = await this.#node.readLog(position + 1, 1)
+      if (next?.first !== position + 1 && !isTruncated()) throw new Error('Its log differs from that of the caller')
+    }
+    await this.until(() => {
+      this.#node.input({ type: 'truncate', position })
+      return isTruncated()
+    }, 'Its log is still needed: by a snapshot transfer, or by a live member that is behind or older than 0.6.0')
+
+    const [, , files] = this.#disk.parts
+    if (this.#disk.logPlace === 'files' && files !== null) {
+      // The core's estimate of the size spares the appends most attempts that would fail.
+      const drop = async (): Promise<boolean> =>
+        this.#core.logBytes <= MOVED_BYTES_MAX + this.#host.settings.logBytesMax / 32 &&
+        await this.#betweenWrites(() => files.dropTruncated(position, MOVED_BYTES_MAX))
+      return await this.until(drop, 'Its log has grown by more than 64 MiB since the erasure began')
+    }
+    // The log writer deletes truncated records too, but not those that a restart has left.
+    for (let from = logStart, isLast = false; !isLast;) {
+      await this.until(() => this.#betweenWrites(async () => {
+        const record = await this.#store.get(baseKey)
+        if ((record === undefined ? 0 : decodeBase(record).position) < position) return false
+        const keys: Uint8Array[] = []
+        const truncated = { gte: from, lte: logKey(position) }
+        for await (const chunk of this.#store.keys(truncated, { limit: DELETED_AT_ONCE })) keys.push(...chunk)
+        await this.#store.batch(keys.map(key => ({ type: 'del', key })), { sync: false })
+        from = keys.at(-1) ?? from
+        isLast = keys.length < DELETED_AT_ONCE
+        return true
+      }), 'The truncation of its log has not reached the disk')
+    }
+  }
+
+  /** If `job` fails, so does the node, as after any failed write of its log. */
+  async #betweenWrites (job: () => Promise<boolean>): Promise<boolean> {
+    const [, writer] = this.#disk.parts
+    let result = false
+    const ended = new Promise<void>(resolve => {
+      writer.between(async () => {
+        result = await job()
+        resolve()
+      })
+    })
+    await this.#wait(ended, 'Its log is not being written')
+    return result
+  }
+
+  /** Erases the values that repairs have overwritten. Those of exchanges go too, since they may be copies of them. */
+  async #eraseOverwritten (): Promise<void> {
+    const [gte, lt] = this.#request.range
+    const inRange = rangeFilter({ gte, lt })
+    const isAffected = ([key, value]: DataEntry): boolean =>
+      (inRange(key) || isOwnedBy('exchange', key)) && !ERASED.equals(value)
+    let hasUnreadable = false
+    for await (const records of this.#store.entries(overwrittenRange, 16)) {
+      for (const [key, bytes] of records) {
+        const record = decodeOverwritten(bytes)
+        hasUnreadable ||= record === null
+        if (record?.entries.some(isAffected) !== true) continue
+        const entries = record.entries.map((entry): DataEntry => isAffected(entry) ? [entry[0], ERASED] : entry)
+        this.assertRunning()
+        const value = encodeOverwritten({ ...record, entries })
+        await this.#store.batch([{ type: 'put', key, value }], { sync: true })
+      }
+    }
+    if (hasUnreadable) this.#remaining.push({ kind: 'scrub-record', where: '' })
+  }
+
+  async #wait (work: Promise<void>, obstacle: string): Promise<void> {
+    let isSettled = false
+    void Promise.allSettled([work]).then(() => { isSettled = true })
+    await this.until(() => isSettled, obstacle)
+    await work
+  }
+}
+
+async function namesIn (directory: string): Promise<string[]> {
+  return await unless(['ENOENT'], readdir(directory)) ?? []
+}

@@ -1,0 +1,86 @@
+/** The messages of an erasure. They travel as notices, which earlier releases ignore. See `spec/erasure.md`. */
+import type { KeyRange } from '../../core/model/read-set.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { ScrubMessage } from '../../wire/scrub-messages.ts'
+import type { RemainingCopy } from './report.ts'
+import { remainingKinds } from './report.ts'
+
+export interface Request {
+  readonly id: string
+  readonly range: KeyRange
+  /** The end of a committed group. The values that were deleted or overwritten up to here are erased. */
+  readonly position: number
+  readonly waitMs: number
+}
+
+export interface Outcome {
+  /** Empty if the node is done. */
+  readonly why: string
+  readonly remaining: ReadonlyArray<Omit<RemainingCopy, 'node'>>
+}
+
+export interface Answer {
+  readonly id: string
+  /** Null while the node is working. */
+  readonly outcome: Outcome | null
+}
+
+const JSON_BYTES_MAX = 64 * 1024
+
+export function encodeRequest ({ range, ...fields }: Request): ScrubMessage {
+  return encode('erase', fields, [range])
+}
+
+export function encodeAnswer (answer: Answer): ScrubMessage {
+  return encode('erased', answer, [])
+}
+
+/** Null for any other message, and for a malformed one. */
+export function decodeRequest (message: ScrubMessage): Request | null {
+  const { id, position, waitMs } = fieldsOf('erase', message) ?? {}
+  const range = message.type === 'compared' ? message.digest?.entries[1] : undefined
+  if (!isId(id) || !isCount(position) || !isCount(waitMs) || range === undefined) return null
+  if (compareBytes(...range) >= 0) return null
+  return { id, position, waitMs, range: [Buffer.from(range[0]), Buffer.from(range[1])] }
+}
+
+/** Null for any other message, and for a malformed one. */
+export function decodeAnswer (message: ScrubMessage): Answer | null {
+  const { id, outcome } = fieldsOf('erased', message) ?? {}
+  if (!isId(id)) return null
+  if (outcome === null) return { id, outcome }
+  const { why, remaining } = Object(outcome) as Record<string, unknown>
+  if (typeof why !== 'string' || !Array.isArray(remaining) || !remaining.every(isRemaining)) return null
+  return { id, outcome: { why, remaining: remaining.map(({ kind, where }) => ({ kind, where })) } }
+}
+
+function encode (name: string, fields: object, more: readonly KeyRange[]): ScrubMessage {
+  const entries = [[Buffer.from(name), Buffer.from(JSON.stringify(fields))] as const, ...more]
+  const digest = { end: new Uint8Array(0), position: 0, line: '0'.repeat(16), checksum: 0, entries }
+  return { type: 'compared', id: 0, digest }
+}
+
+function fieldsOf (name: string, message: ScrubMessage): Record<string, unknown> | null {
+  if (message.type !== 'compared' || message.id !== 0) return null
+  const [key, json] = message.digest?.entries[0] ?? []
+  if (key === undefined || json === undefined || json.length > JSON_BYTES_MAX) return null
+  if (!Buffer.from(name).equals(key)) return null
+  try {
+    return JSON.parse(Buffer.from(json).toString()) as Record<string, unknown> | null
+  } catch {
+    return null
+  }
+}
+
+function isId (value: unknown): value is string {
+  return typeof value === 'string' && value.length <= 32
+}
+
+function isCount (value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isRemaining (value: unknown): value is Outcome['remaining'][number] {
+  const { kind, where } = Object(value) as Partial<RemainingCopy>
+  return kind !== undefined && remainingKinds.includes(kind) && typeof where === 'string'
+}

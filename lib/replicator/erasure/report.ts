@@ -1,0 +1,44 @@
+import type { Bounds } from '../../database/decoder.ts'
+
+/** The range is given as for an iterator. Without bounds, it is the whole database or sublevel. */
+export interface EraseOptions<K = unknown> extends Bounds<K> {
+  /** The sublevel that the bounds belong to. `db` means the same. */
+  sublevel?: object | undefined
+  db?: object | undefined
+  keyEncoding?: unknown
+  /**
+   * How long a node waits for each obstacle, such as an open snapshot or an archive, before it reports it.
+   * @defaultValue 30000
+   */
+  waitMs?: number | undefined
+  signal?: AbortSignal | undefined
+}
+
+export interface ErasedNode {
+  id: string
+  name: string
+  role: 'member' | 'witness' | 'observer'
+  /** It has checked that its log and its tables have none of the values any more. */
+  done: boolean
+  /** Why it is not done; empty if it is. */
+  why: string
+}
+
+export const remainingKinds = ['archive', 'exchange', 'set-aside', 'scrub-record', 'observer'] as const
+
+/** A place that may still have the values, and that an erasure does not change. */
+export interface RemainingCopy {
+  kind: typeof remainingKinds[number]
+  /** The name of the node that has reported it, or else its id. */
+  node: string
+  /** The archive's folder, the exchange's name, or the directory; empty for the other kinds. */
+  where: string
+}
+
+export interface EraseReport {
+  /** All of `nodes` are done. See `remaining` too. */
+  complete: boolean
+  /** All members, and the connected observers. */
+  nodes: ErasedNode[]
+  remaining: RemainingCopy[]
+}
