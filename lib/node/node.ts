@@ -232,7 +232,7 @@ export class Node {
     const defers = disk.logPlace === 'files' && this.#store.isShared !== true
     const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots, defers })
     const core = new Core(
-      { ...config, takesImages: this.images?.takes === true },
+      { ...config, takesImages: this.images?.takes === true, seeds: this.#directory?.restored?.look() === true },
       found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall()
     )
     this.standing.core = core
@@ -513,7 +513,8 @@ export class Node {
     this.#tracer.observe(core, this.ready)
     this.#readiness.update(core, this.stopping || core.isDamaged)
     this.#settling.check()
-    if (core.mustSeed) this.#seeding.begin()
+    if (core.mustSeed) this.#seeding.begin(knownView as View, this.#directory?.restored)
+    else this.#directory?.restored?.observe(core)
     this.onWaiting()
   }
 

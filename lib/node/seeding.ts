@@ -1,13 +1,15 @@
 import type { SubmittedWrite } from '../core/model/messages.ts'
+import type { View } from '../core/model/view.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { WRITE_BYTES_LIMIT } from '../config/limits.ts'
+import type { RestoredRecords } from '../store/files.ts'
 import { foundingData } from '../store/founding-data.ts'
 import { storeError } from '../store/store-error.ts'
 import type { Store } from '../store/store.ts'
 import { encodeOperations } from '../wire/operations.ts'
 import type { Requests } from './requests.ts'
 
-type Submit = (write: SubmittedWrite) => Promise<void>
+type Submit = (write: SubmittedWrite) => Promise<unknown>
 
 interface SeedingHost {
   readonly requests: Requests
@@ -28,16 +30,19 @@ export class Seeding {
   }
 
   /** Once, however often it is called. */
-  begin (): void { this.#ended ??= this.#seed() }
+  begin (view: View, restored?: RestoredRecords): void { this.#ended ??= this.#seed(view, restored) }
 
   /** Resolves when it does not use the store any more; null if it never did. */
   get ended (): Promise<void> | null { return this.#ended }
 
-  async #seed (): Promise<void> {
+  async #seed (view: View, restored?: RestoredRecords): Promise<void> {
+    const submit: Submit = write => this.#host.requests.submit(write, null)
     const error = await seed(
-      this.#store,
-      async write => {
-        await this.#host.requests.submit(write, null)
+      async () => {
+        // A later member gets a copy.
+        if (view.members.length > 1) await submitData(this.#store, submit)
+        const mark = { body: encodeOperations([]), kind: 'seeded' } as const
+        await (restored?.seed(this.#store, view, submit, mark) ?? submit(mark))
       },
       () => this.#host.stopping
     )
@@ -46,9 +51,9 @@ export class Seeding {
 }
 
 /** Writes all of it, and then that this was all. Resolves with why that cannot be. */
-async function seed (store: Store, submit: Submit, isStopping: () => boolean): Promise<ReplicatorError | null> {
+async function seed (submitAll: () => Promise<void>, isStopping: () => boolean): Promise<ReplicatorError | null> {
   try {
-    await submitAll(store, submit)
+    await submitAll()
     return null
   } catch (error) {
     // Stopped: the next start begins anew. Withdrawn: an earlier start had come to the end. Unknown: this node has got
@@ -61,7 +66,7 @@ async function seed (store: Store, submit: Submit, isStopping: () => boolean): P
   }
 }
 
-async function submitAll (store: Store, submit: Submit): Promise<void> {
+async function submitData (store: Store, submit: Submit): Promise<void> {
   for await (const operations of foundingData(store)) {
     const body = encodeOperations(operations)
     if (body.length > WRITE_BYTES_LIMIT) {
@@ -73,5 +78,4 @@ async function submitAll (store: Store, submit: Submit): Promise<void> {
     }
     await submit({ body, kind: 'seed' })
   }
-  await submit({ body: encodeOperations([]), kind: 'seeded' })
 }

@@ -1,3 +1,6 @@
+import type { SubmittedWrite } from '../core/model/messages.ts'
+import type { View } from '../core/model/view.ts'
+import type { Store } from './store.ts'
 import type { StoreGuard } from './store-guard.ts'
 
 /** A directory, as far as a log needs one. What does not resolve may have happened, or in part. */
@@ -45,11 +48,24 @@ export interface DiskRoom {
   deleteSpares (): Promise<void>
 }
 
+/** What a restore has left beside the data for the first start: TTLs, idempotency keys, and records of exchanges. */
+export interface RestoredRecords {
+  /** At each start of a node. Returns whether there are any. */
+  look (): boolean
+  /** Submits them after the data, and the `mark` that ends the seeding. */
+  seed (
+    store: Store, view: View, submit: (write: SubmittedWrite) => Promise<unknown>, mark: SubmittedWrite
+  ): Promise<void>
+  /** Discards them once the node is ready: nothing is seeded after that. */
+  observe (core: { readonly ready: boolean, readonly knownView: View | null, readonly self: string }): void
+}
+
 /** The directory of a node beside its store, where its log can be. */
 export interface Directory {
   /** Absent where the store has no files that could be checked. Use it only while the directory is taken. */
   readonly guard?: StoreGuard
   readonly room?: DiskRoom
+  readonly restored?: RestoredRecords
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
   /** Once the store is open. Null: it only keeps other nodes out. */

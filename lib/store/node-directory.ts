@@ -4,6 +4,8 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { SystemDiskRoom } from './disk-room.ts'
 import type { Directory, Files } from './files.ts'
 import { LevelDbGuard } from './leveldb/guard.ts'
+import { RESTORED_SUFFIX } from './restored-file.ts'
+import { RestoredSeeds } from './restored-seeds.ts'
 import { neglectError } from './store-error.ts'
 import { makeDirectory, nodeFiles, removeIfEmpty, unless, untilFree } from './system-files.ts'
 import { toHex } from '../wire/hex.ts'
@@ -25,6 +27,7 @@ interface Held {
 export class NodeDirectory implements Directory {
   readonly guard: LevelDbGuard
   readonly room: SystemDiskRoom
+  readonly restored: RestoredSeeds
   readonly #directory: string
   readonly #onError: (error: Error) => void
   #held: Held | null = null
@@ -35,6 +38,7 @@ export class NodeDirectory implements Directory {
     this.#directory = path.resolve(directory)
     this.#onError = onError
     this.room = new SystemDiskRoom(this.#directory)
+    this.restored = new RestoredSeeds(this.#directory + RESTORED_SUFFIX, onError, onWarning)
     this.guard = new LevelDbGuard(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
   }
 
@@ -84,6 +88,7 @@ export class NodeDirectory implements Directory {
     this.#held = null
     try {
       await this.guard.settled()
+      await this.restored.settled()
       await held.handle.close()
       await this.#remove(held.name)
       await removeIfEmpty(this.#directory)

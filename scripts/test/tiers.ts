@@ -58,6 +58,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/archive/archive',
   'unit/add-ons/archive/each-start',
   'unit/add-ons/archive/other-clusters',
+  'unit/add-ons/archive/restore-ttls',
   'unit/add-ons/archive/safe',
   'unit/add-ons/exchange/handover',
   'unit/replicator/erasure/erase',

@@ -1,10 +1,11 @@
 import type { AnyLevel } from '../../base/any-level.ts'
-import { assertOptions } from '../../base/options.ts'
+import { assertOptions, flag, optionsOf } from '../../base/options.ts'
 import { isReserved } from '../../store/keys.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
 import { Batches } from './batches.ts'
 import type { Pieces } from './entries.ts'
-import { readEntries } from './entries.ts'
+import { readEntries, ttlOf } from './entries.ts'
+import { keepsTtls, ttlReaderOf } from './ttls.ts'
 
 /** A replicator: it knows when a read sees everything that was written before. */
 interface Replicated {
@@ -19,14 +20,29 @@ export interface Range {
   gte?: string | Uint8Array
   lt?: string | Uint8Array
   lte?: string | Uint8Array
+  /**
+   * Adds `ttlMs`, the time left, to each entry that expires.
+   * @defaultValue false
+   */
+  ttl?: boolean | undefined
 }
+
+export interface LoadOptions {
+  /**
+   * Gives each key the `ttlMs` of its entry. The database must be replicated, or a client.
+   * @defaultValue false
+   */
+  ttl?: boolean | undefined
+}
+
+const readTtlOption = optionsOf<LoadOptions>()({ ttl: flag })
 
 const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
 
 /** Beside `db` and the range, those of an iterator. Encodings have no effect: a dump has the stored bytes. */
 const OPTIONS = new Set([
   'db', 'gt', 'gte', 'lt', 'lte', 'limit', 'reverse', 'signal', 'snapshot', 'keys', 'values', 'keyEncoding',
-  'valueEncoding', 'fillCache', 'highWaterMarkBytes'
+  'valueEncoding', 'fillCache', 'highWaterMarkBytes', 'ttl'
 ])
 
 /**
@@ -45,13 +61,22 @@ export async function * dump (source: AnyLevel | Replicated, range: Range = {}):
   }
   // An option that is ignored would export more than was asked for.
   assertOptions(range, OPTIONS)
-  const { db = whole, ...options } = range
+  const { db = whole, ttl, ...options } = range
+  readTtlOption({ ttl })
   if (!isPartOf(db, whole)) throw new TypeError("The option 'db' must be the source's database, or a sublevel of it")
   const bounds = Object.fromEntries(
     Object.entries(options).map(([bound, key]) => [bound, typeof key === 'string' ? Buffer.from(key) : key])
   )
-  const snapshot = isReplicated ? await (source as Replicated).consistentSnapshot() : undefined
+  const given = (options as { snapshot?: object }).snapshot
+  // The TTLs have to be of the same state as the entries.
+  const needsSnapshot = ttl === true && given === undefined && keepsTtls(db) && db.supports.explicitSnapshots === true
+  // Unlike an iterator, `snapshot()` does not wait for the database to open, or for pending writes.
+  if (needsSnapshot && !isReplicated) await db.keys({ limit: 1 }).all()
+  const snapshot = isReplicated
+    ? await (source as Replicated).consistentSnapshot()
+    : needsSnapshot ? db.snapshot() : undefined
   try {
+    const readTtl = ttl === true ? await ttlReaderOf(db, snapshot ?? given) : null
     for await (const [key, value] of db.iterator<Uint8Array, Uint8Array>({
       ...bounds, ...bytes, ...snapshot === undefined ? {} : { snapshot: snapshot as never }
     })) {
@@ -62,7 +87,9 @@ export async function * dump (source: AnyLevel | Replicated, range: Range = {}):
       }
       // It would never go: the node that has it is not there where this is loaded.
       if (isLegacyPlace(key)) continue
-      yield `${JSON.stringify({ key: toJson(key), value: toJson(value) })}\n`
+      const ttlMs = readTtl === null ? undefined : await readTtl(key)
+      if (ttlMs === null) continue
+      yield `${JSON.stringify({ key: toJson(key), value: toJson(value), ttlMs })}\n`
     }
   } finally {
     await snapshot?.close()
@@ -74,12 +101,16 @@ export async function * dump (source: AnyLevel | Replicated, range: Range = {}):
  * length. Resolves with the number of entries. Rejects with a SyntaxError that names the line and the cause; earlier
  * entries may be written then.
  */
-export async function load (db: AnyLevel, text: Pieces): Promise<number> {
+export async function load (db: AnyLevel, text: Pieces, options?: LoadOptions): Promise<number> {
+  // Other members are ignored: `pipeline()` passes its own options to a last step.
+  const { ttl = false } = readTtlOption({ ttl: options?.ttl })
+  if (ttl && !keepsTtls(db)) throw new TypeError("The option 'ttl' needs a replicated database, or a client")
   let count = 0
   const batches = new Batches(db)
   for await (const entry of readEntries(text)) {
     const [key, value] = [Buffer.from(entry.key), Buffer.from(entry.value)]
-    const flushed = batches.add({ type: 'put', key, value, ...bytes }, key.length + value.length)
+    const put = { type: 'put', key, value, ...bytes, ...ttl && ttlOf(entry) } as const
+    const flushed = batches.add(put, key.length + value.length)
     if (flushed !== null) await flushed
     count++
   }

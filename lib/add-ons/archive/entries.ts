@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { codes } from '../../base/errors.ts'
+import { TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Member } from './json-members.ts'
 import { membersOf } from './json-members.ts'
 
@@ -8,6 +9,8 @@ export interface FileEntry {
   line: number
   key: string | Uint8Array
   value: string | Uint8Array
+  /** The member `ttlMs`, unchecked: only a load that keeps TTLs reads it. */
+  ttlMs?: unknown
   /** How much of the file has been read with it. */
   bytes: number
 }
@@ -20,7 +23,7 @@ type Piece = string | Uint8Array | { readonly key: unknown, readonly value: unkn
 const entryLengthMax = 2 ** 26
 /** Longer entries are checked without `JSON.parse()`, whose result may not fit into the heap. */
 const parsedLengthMax = 2 ** 18
-const memberNames = ['key', 'value']
+const memberNames = ['key', 'value', 'ttlMs']
 
 /**
  * Reads entries as people save them: a line for each or an array of all, in any encoding that shows which one it is.
@@ -178,7 +181,7 @@ class Scanner {
   }
 }
 
-function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value'> {
+function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value' | 'ttlMs'> {
   let entry: unknown
   let members: Map<string, Member> | undefined
   try {
@@ -188,11 +191,19 @@ function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value'> {
     throw new SyntaxError(`line ${line} is not JSON: ${cause}`)
   }
 
-  const { key, value } = entry as { key?: unknown, value?: unknown }
+  const { key, value, ttlMs } = entry as { key?: unknown, value?: unknown, ttlMs?: unknown }
   const [rawKey, rawValue] = [rawOf(key, line), rawOf(value, line)]
   if (rawKey === null || value === undefined) throw new SyntaxError(unlike(line))
   // Values are text here, so anything else is kept as JSON.
-  return { key: rawKey, value: rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json }
+  const kept = rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json
+  return { key: rawKey, value: kept, ...ttlMs == null ? {} : { ttlMs } }
+}
+
+/** The TTL of an entry, as an option of a put. */
+export function ttlOf ({ ttlMs, line }: FileEntry): { ttlMs?: number } {
+  if (ttlMs === undefined) return {}
+  if (typeof ttlMs === 'number' && Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return { ttlMs }
+  throw new SyntaxError(`line ${line} has a ttlMs that is no whole number from 1 to 2^48`)
 }
 
 /** Text, or bytes that are none: `{"base64": "..."}`. Null: neither. */

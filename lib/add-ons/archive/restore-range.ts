@@ -33,7 +33,7 @@ export interface RestoreRangeOptions extends SourceOptions {
 }
 
 /** Of the keys that the range had at that moment: how many the database lacked, had otherwise, and had the same. */
-export interface RestoredRange extends Restored {
+export interface RestoredRange extends Omit<Restored, 'lostTtls'> {
   missing: number
   changed: number
   same: number

@@ -1,15 +1,18 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { optionsOf, unchecked } from '../../base/options.ts'
+import type { RestoredFileWriter } from '../../store/restored-file.ts'
 import { noteOrigin } from './origin.ts'
+import { PlainRecords } from './plain-records.ts'
 import { filesOf } from './plan.ts'
 import type { Checked, SourceOptions } from './source.ts'
 import { Source, sourceOptions } from './source.ts'
 import type { Replicated } from './target.ts'
 import { Target } from './target.ts'
 import { replacedBy } from './timelines.ts'
+import { keepsTtls } from './ttls.ts'
 
 export interface RestoreOptions extends SourceOptions {
-  /** An empty database, or its replicator. Only a replicator gets back TTLs, idempotency keys and exchanges. */
+  /** An empty database, or its replicator. A plain database gets no TTLs, idempotency keys or exchanges. */
   into: AnyLevel | Replicated
   /** Called after each file. Each counts twice: first all are checked, then their contents are written. */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
@@ -22,6 +25,8 @@ export interface Restored {
   branch: string
   /** With a `key`: the files that were used although they are not encrypted, if there are any. */
   unencrypted?: string[]
+  /** In a plain database: how many keys had a TTL and now never expire, if there are any. */
+  lostTtls?: number
 }
 
 // A misspelt moment must not restore the newest.
@@ -34,6 +39,11 @@ export const readRestoreOptions = optionsOf<RestoreOptions>()({
  * anything. If it was interrupted, call it again: it goes on.
  */
 export async function restore (options: RestoreOptions): Promise<Restored> {
+  return await restoreWith(options, null)
+}
+
+/** `restore()`. `recordsFile` gets what a plain database cannot hold. */
+export async function restoreWith (options: RestoreOptions, recordsFile: RestoredFileWriter | null): Promise<Restored> {
   const { to, branch, onProgress = () => {} } = readRestoreOptions(options)
   const source = new Source(options)
   const target = new Target(options.into)
@@ -45,17 +55,23 @@ export async function restore (options: RestoreOptions): Promise<Restored> {
   const { plan, end } = checked
   const files = filesOf(plan)
   if (checked.hasExchange) await target.prepareExchange()
-  // If it began with other files, it begins again.
-  const done = before === null ? 0 : files.findIndex(({ name }) => name === before.file) + 1
+  const plain = keepsTtls(target.db) ? null : new PlainRecords(recordsFile)
+  // If it began with other files, or without the TTLs that it can keep now, it begins again.
+  const isAnew = before === null || (before.isPlain === true && plain === null)
+  const done = isAnew ? 0 : files.findIndex(({ name }) => name === before.file) + 1
   if (before !== null && done === 0) {
     // If this is interrupted, too, the next call may choose the first files again.
     await target.start({ ...before, file: '' })
     await target.clear()
   }
-  const progress = { asked, branch: plan.timeline.branch, end, time: before?.time ?? wish.time ?? checked.time }
+  const time = before?.time ?? wish.time ?? checked.time
+  const progress = { asked, branch: plan.timeline.branch, end, time, ...plain && { isPlain: true } }
   if (done === 0) await target.start({ ...progress, file: '' })
+  const written = new Set(files.slice(0, done).map(({ name }) => name))
   let count = files.length + done
-  for await (const { file, writes } of source.writes(checked, (file, i) => i >= done)) {
+  for await (const { file, writes } of source.writes(checked, (file, i) => i >= done || plain !== null)) {
+    await plain?.add(writes, time)
+    if (written.has(file.name)) continue
     await target.write(writes, { ...progress, file: file.name })
     onProgress({ files: ++count, of: 2 * files.length })
   }
@@ -63,8 +79,10 @@ export async function restore (options: RestoreOptions): Promise<Restored> {
   const isOvertaken = before !== null && to === undefined &&
     plan.timeline.files.some(({ after }) => after.number >= end.number)
   if (!isOvertaken) noteOrigin(target.db, source.folder, replacedBy(catalog, progress.branch))
+  await plain?.finish()
   await target.end()
-  return restoredBy(checked)
+  const lostTtls = plain?.lostTtls ?? 0
+  return { ...restoredBy(checked), ...lostTtls > 0 && { lostTtls } }
 }
 
 export function restoredBy ({ plan, end, time, unencrypted }: Checked): Restored {

@@ -30,6 +30,8 @@ export interface Progress {
   readonly time: number
   /** The last file that is in the data; empty: none is. */
   readonly file: string
+  /** The files so far were written without their TTLs. */
+  readonly isPlain?: boolean
 }
 
 const PROGRESS = 'restoring'
@@ -168,8 +170,7 @@ export class Target {
    */
   async #remember (writes: readonly Write[], now: number): Promise<void> {
     const underWay: Array<Promise<void>> = []
-    for (const { time, key, operations } of writes) {
-      if (key === '' || time <= now - REPEATS_MS || [...operations].some(isUnrepeatable)) continue
+    for (const { key, operations } of writes.filter(write => isRepeatable(write, now))) {
       // Only the same write, whole, counts as a repetition.
       underWay.push(this.#db.batch([...operations].map(toBatch), { idempotencyKey: key }).catch(unlessRefused))
       if (underWay.length >= REPEATS_AT_ONCE) await Promise.all(underWay.splice(0))
@@ -200,6 +201,11 @@ export function age (operation: Operation, written: number, now: number): Operat
   return lasts === 'owned'
     ? { type: 'del', key }
     : { type: 'put', key, value, lasts: Math.max(1, written + lasts - now) }
+}
+
+/** Whether a restore to the moment `now` brings back the idempotency key of this write. */
+export function isRepeatable ({ time, key, operations }: Write, now: number): boolean {
+  return key !== '' && time > now - REPEATS_MS && ![...operations].some(isUnrepeatable)
 }
 
 function isUnrepeatable (operation: Operation): boolean {

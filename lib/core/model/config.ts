@@ -76,6 +76,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly compares: boolean
   /** It tries to get an image before it asks for chunks. */
   readonly takesImages?: boolean
+  /** This founder has restored records beside its data, so it seeds even if no other founder lacks the data. */
+  readonly seeds?: boolean
   /** It may found a cluster, with at least so many nodes. */
   readonly mayFound: boolean
   readonly founders: number

@@ -2,6 +2,7 @@ import type { CoreConfig } from '../model/config.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { FounderStatement, FoundingDecision } from './founding.ts'
 import { decideFounding } from './founding.ts'
+import { MEMBERS_MAX } from '../model/constants.ts'
 import type { Host } from '../model/host.ts'
 import type { Founding, StatusMessage } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
@@ -14,7 +15,7 @@ import { sameMembers } from '../model/view.ts'
  */
 const PATIENCE_MS = 10_000
 
-export type FoundersConfig = Pick<CoreConfig, 'beginsWithout' | 'failureTimeoutMs'>
+export type FoundersConfig = Pick<CoreConfig, 'beginsWithout' | 'failureTimeoutMs' | 'seeds'>
 
 /** Whether the listed nodes that are there, this one included, will begin without the others. */
 export interface Beginning {
@@ -39,6 +40,7 @@ export class Founders {
   readonly #role: Role
   readonly #announce: () => void
   readonly #beginsWithout: boolean
+  readonly #seeds: boolean
   readonly #patienceMs: number
   /** The listed nodes that are connected, and since when it is these. */
   #there: readonly MemberId[] = []
@@ -50,7 +52,7 @@ export class Founders {
   constructor (
     host: Host,
     { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role },
-    { beginsWithout, failureTimeoutMs }: FoundersConfig,
+    { beginsWithout, failureTimeoutMs, seeds = false }: FoundersConfig,
     announce: () => void
   ) {
     this.#host = host
@@ -58,6 +60,7 @@ export class Founders {
     this.#peers = peers
     this.#role = role
     this.#beginsWithout = beginsWithout
+    this.#seeds = seeds
     this.#patienceMs = Math.max(PATIENCE_MS, 3 * failureTimeoutMs)
     this.#announce = announce
   }
@@ -65,7 +68,11 @@ export class Founders {
   /** What this node states: it does not require nodes that it gives up. */
   get statement (): Founding | null {
     const { founding } = this.#ownViews
-    return founding === null || !this.#isImpatient ? founding : { ...founding, required: this.#there, unresolved: 0 }
+    if (founding === null) return null
+    const stated = this.#isImpatient ? { ...founding, required: this.#there, unresolved: 0 } : founding
+    // A founder asks to be the seeder by requiring itself, which changes nothing for earlier releases.
+    const asks = this.#seeds && stated.required.length < MEMBERS_MAX
+    return asks ? { ...stated, required: [...stated.required, this.#host.self] } : stated
   }
 
   /** Null if no node is missing, or if this one does not begin without the others. */

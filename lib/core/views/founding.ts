@@ -80,8 +80,11 @@ export function decideFounding (self: MemberId, statements: ReadonlyMap<MemberId
     return { found: false, conflict: 'data', why: `${withData.length} founding nodes hold different data` }
   }
 
+  // A founder that requires itself has restored records, which only a seeder can bring along.
+  const restored = (withData.length > 0 ? withData : members)
+    .find(id => set.get(id)?.required.includes(id) === true && !witnesses.includes(id))
   // Data that all founders hold need not be copied. Else one founder that has them writes them into the log.
-  const seeder = withData.length === members.length - witnesses.length ? null : withData[0] ?? null
+  const seeder = restored ?? (withData.length === members.length - witnesses.length ? null : withData[0] ?? null)
   return { found: true, members, witnesses, names, seeder }
 }
 

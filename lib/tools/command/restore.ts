@@ -1,13 +1,15 @@
 import type { Catalog } from '../../add-ons/archive/catalog.ts'
 import { choose } from '../../add-ons/archive/choice.ts'
-import { branches, restore as restoreArchive } from '../../add-ons/archive/index.ts'
+import { branches } from '../../add-ons/archive/index.ts'
 import type { Folder, Key } from '../../add-ons/archive/index.ts'
 import { Fault, Reader } from '../../add-ons/archive/reader.ts'
+import { restoreWith } from '../../add-ons/archive/restore.ts'
 import { readKey } from '../../add-ons/archive/seal.ts'
 import type { SourceOptions } from '../../add-ons/archive/source.ts'
 import { findCheckpoint, Source } from '../../add-ons/archive/source.ts'
 import { readTime } from '../../add-ons/archive/time.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { RestoredFileWriter, restoredPathIn } from '../../store/restored-file.ts'
 import { command } from './command.ts'
 import { checkDatabaseDirectory, directoryOf, undoerOf } from './database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
@@ -108,12 +110,13 @@ async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<v
 async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
   const undo = await undoerOf(directory)
   const db = await openDatabase(directory, options.folder)
+  const records = new RestoredFileWriter(restoredPathIn(directory))
   let isEmpty = false
   try {
     const onProgress = ({ files, of }: { files: number, of: number }): void => {
       output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
     }
-    const restored = await restoreArchive({ ...options, into: db, onProgress })
+    const restored = await restoreWith({ ...options, into: db, onProgress }, records)
     const { position, time, unencrypted } = restored
     await output.tell(
       restored,
@@ -124,7 +127,7 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
     throw error
   } finally {
-    await db.close()
+    await records.close().finally(() => db.close())
     // A service would begin with nothing there.
     if (isEmpty) await undo()
   }

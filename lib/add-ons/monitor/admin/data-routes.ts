@@ -33,11 +33,11 @@ export const get: Route = (node, request) => {
 }
 
 export const scan: Route = (node, request) => {
-  const shape = { ...range, limit: optional(count), reverse: flag, keysOnly: flag, local: flag }
-  const { limit = Infinity, reverse, keysOnly, local, ...bounds } = object(shape)(request, 'request')
+  const shape = { ...range, limit: optional(count), reverse: flag, keysOnly: flag, local: flag, ttl: flag }
+  const { limit = Infinity, reverse, keysOnly, local, ttl, ...bounds } = object(shape)(request, 'request')
   return {
     run: () => withSnapshot(node, local, async function * (snapshot) {
-      const options = { ...boundsOf(bounds), reverse, values: !keysOnly, ...snapshot }
+      const options = { ...boundsOf(bounds), reverse, values: !keysOnly, ttl, ...snapshot }
       let [chunk, left] = ['', limit]
       for await (const entry of dump(node.kernel.db, options)) {
         chunk += entry

@@ -88,7 +88,7 @@ export interface Failure {
 /** Of each route: its lines, and its `end`. */
 export interface Replies {
   get: [line: { value: Bytes | null }, end: { ttlMs?: number }]
-  scan: [line: Entry, end: object]
+  scan: [line: Put, end: object]
   watch: [line: Written, end: never]
   put: [line: never, end: { written: number }]
   del: [line: never, end: object]

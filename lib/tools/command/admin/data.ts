@@ -1,4 +1,4 @@
-import type { Bytes, Entry } from '../../../add-ons/monitor/admin/protocol.ts'
+import type { Bytes, Put } from '../../../add-ons/monitor/admin/protocol.ts'
 import type { Client } from './client.ts'
 import { base64 } from './client.ts'
 import type { Range } from './keys.ts'
@@ -15,13 +15,15 @@ export interface Scan {
   readonly reverse?: boolean
   /** The values are empty then. */
   readonly keysOnly?: boolean
+  /** Entries that expire have `ttlMs`. Leave it out otherwise: a node of 0.5.0 refuses the field. */
+  readonly ttl?: true
 }
 
 /** The entries of a running node, or of a directory. */
 export interface Data {
   get (key: Buffer): Promise<Found | null>
   /** From one snapshot, some at a time. Throws if it cannot give all. */
-  scan (scan: Scan): AsyncIterable<Entry[]>
+  scan (scan: Scan): AsyncIterable<Put[]>
 }
 
 /** `local`: the node does not ask the cluster. */

@@ -12,7 +12,13 @@ import { boundOptions, keyOptions, Keys } from './keys.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 import { withTemporary } from './temporary.ts'
 
-const dumpOptions = { ...boundOptions, ...keyOptions, ...yesOption, ...sourceOptions } as const
+const dumpOptions = {
+  ...boundOptions,
+  ...keyOptions,
+  ttl: { what: 'add the time left to each entry that expires, for load --ttl' },
+  ...yesOption,
+  ...sourceOptions
+} as const
 
 interface Dumped {
   entries: number
@@ -60,8 +66,8 @@ function exporter (
   const range = keys.range(options)
   return async write => await withData(node, options, output, async data => {
     const dumped = { entries: 0, bytes: 0 }
-    for await (const entries of data.scan({ range })) {
-      const text = entries.map(({ key, value }) => `${printableJson({ key: keys.local(key), value })}\n`).join('')
+    for await (const entries of data.scan({ range, ...options.ttl && { ttl: true } })) {
+      const text = entries.map(entry => `${printableJson({ ...entry, key: keys.local(entry.key) })}\n`).join('')
       await write(text)
       dumped.entries += entries.length
       dumped.bytes += Buffer.byteLength(text)

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { Batches } from '../../../add-ons/archive/batches.ts'
-import { readEntries } from '../../../add-ons/archive/entries.ts'
+import { readEntries, ttlOf } from '../../../add-ons/archive/entries.ts'
 import type { Put } from '../../../add-ons/monitor/admin/protocol.ts'
 import { AdminError, command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
@@ -17,6 +17,7 @@ export const load = command({
   options: {
     ...sublevelOption,
     'if-absent': { what: 'keep the keys that exist' },
+    ttl: { what: 'give the keys the TTLs that dump --ttl has written' },
     ...yesOption,
     ...tokenOption
   },
@@ -31,13 +32,13 @@ export const load = command({
     if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')
     // A wrong address or token shows before a large file is read.
     await client.call('members', {})
-    const checked = file === '-' ? null : await check(file, output)
+    const checked = file === '-' ? null : await check(file, options.ttl, output)
     const what = checked === null ? 'the entries' : entriesText(checked.entries)
     const plan = `This writes ${what} of ${name}${keys.where} on ${client.label}, ` +
       `and ${ifAbsent ? 'keeps' : 'overwrites'} the keys that exist`
     if (!await confirm(output, plan, options.yes || checked?.entries === 0)) return false
 
-    let [entries, written] = [0, 0]
+    let [entries, written, lostTtls] = [0, 0, 0]
     const batches = new Batches<Put>({
       async batch (entries) {
         const end = await client.call('put', { entries, ifAbsent })
@@ -47,7 +48,9 @@ export const load = command({
     try {
       for await (const entry of readEntries(file === '-' ? output.input : createReadStream(file))) {
         const [key, value] = [keys.prefixed(entry.key), Buffer.from(entry.value)]
-        const flushed = batches.add({ key: base64(key), value: base64(value) }, key.length + value.length)
+        const put = { key: base64(key), value: base64(value), ...options.ttl && ttlOf(entry) }
+        const flushed = batches.add(put, key.length + value.length)
+        if (!options.ttl && entry.ttlMs !== undefined) lostTtls++
         entries++
         if (flushed === null) continue
         await flushed
@@ -59,13 +62,15 @@ export const load = command({
       throw afterPart(named(error, name), written, `it wrote ${entriesText(written)}`)
     }
     const kept = entries === written ? '' : `, and kept ${counted(entries - written, 'key')} that existed`
-    await output.tell({ entries, written }, `Wrote ${entriesText(written)}${kept}`)
+    const lost = lostTtls === 0 ? '' : `\nIgnored the TTL of ${entriesText(lostTtls)}: to keep it, add --ttl`
+    const result = { entries, written, ...lostTtls > 0 && { lostTtls } }
+    await output.tell(result, `Wrote ${entriesText(written)}${kept}${lost}`)
     return true
   }
 })
 
 /** Throws if an entry is wrong. Null for a pipe, which can be read only once. */
-async function check (file: string, output: Output): Promise<{ entries: number } | null> {
+async function check (file: string, ttl: boolean, output: Output): Promise<{ entries: number } | null> {
   const found = await stat(file).catch(({ code }: NodeJS.ErrnoException) => {
     throw new UsageError(`${file} cannot be read (${code})`)
   })
@@ -73,7 +78,9 @@ async function check (file: string, output: Output): Promise<{ entries: number }
   if (!found.isFile()) return null
   let [entries, shown] = [0, 0]
   try {
-    for await (const { bytes } of readEntries(createReadStream(file))) {
+    for await (const entry of readEntries(createReadStream(file))) {
+      const { bytes } = entry
+      if (ttl) ttlOf(entry)
       entries++
       if (bytes > shown) output.progress('checking', Math.min(1, (shown = bytes) / found.size))
     }

@@ -3,11 +3,12 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { dump, toJson } from '../../../add-ons/archive/dump.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
-import type { Entry } from '../../../add-ons/monitor/admin/protocol.ts'
+import type { Put } from '../../../add-ons/monitor/admin/protocol.ts'
 import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { describeWrong } from '../../../add-ons/monitor/ask.ts'
 import { RESERVED } from '../../../store/keys.ts'
 import * as layout from '../../../store/layout.ts'
+import { restoredPathIn } from '../../../store/restored-file.ts'
 import { UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
 import type { Output } from '../output.ts'
@@ -35,7 +36,11 @@ export async function withDirectory<Result> (
         const value = isRecord(key) ? undefined : await db.get(key)
         return value === undefined ? null : { value: toJson(value) }
       },
-      scan: options => scan(db, options)
+      scan (options) {
+        const unreadable = prefixes.length > 0 || existsSync(restoredPathIn(directory))
+        if (options.ttl && unreadable) throw new UsageError(`Only a running node can tell the TTLs of ${directory}`)
+        return scan(db, options)
+      }
     })
   })
 }
@@ -59,11 +64,11 @@ async function describeNode (db: Database, prefix: Buffer, directory: string, ou
   )
 }
 
-async function * scan (db: Database, { range, limit = Infinity, reverse, keysOnly }: Scan): AsyncGenerator<Entry[]> {
+async function * scan (db: Database, { range, limit = Infinity, reverse, keysOnly, ttl }: Scan): AsyncGenerator<Put[]> {
   const options = { gte: range.gte, ...range.lt && { lt: range.lt }, reverse: reverse === true, values: !keysOnly }
-  let [entries, length, left] = [[] as Entry[], 0, limit]
-  for await (const line of dump(db, options)) {
-    const entry = JSON.parse(line) as Entry
+  let [entries, length, left] = [[] as Put[], 0, limit]
+  for await (const line of dump(db, { ...options, ttl })) {
+    const entry = JSON.parse(line) as Put
     if (typeof entry.key !== 'string' && isRecord(bytesOf(entry.key))) continue
     entries.push(entry)
     if (--left === 0) break

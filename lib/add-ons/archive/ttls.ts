@@ -1,0 +1,55 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import { ttlAt } from '../../replicator/kernel/ttl-at.ts'
+import { appliedKey, decodeApplied, decodeGoing, goingKey } from '../../store/layout.ts'
+import { HANDLE } from '../handle/handle.ts'
+
+/** The time that a key has left; undefined if it has no TTL, and null if it has been deleted since the snapshot. */
+export type TtlReader = (key: Uint8Array) => Promise<number | undefined | null>
+
+interface Client {
+  timeLeft (key: Uint8Array, options: object): Promise<number | null>
+}
+
+const bytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
+
+/** Whether writes to this database take `ttlMs`: it is replicated or a client, or a sublevel of one. */
+export function keepsTtls (db: AnyLevel): boolean {
+  const { root } = rootOf(db)
+  return HANDLE in root || kernelOf({ db: root }) !== null
+}
+
+/** Reads the TTLs of the keys of `db`. A plain database has some if it is that of a stopped node. */
+export async function ttlReaderOf (db: AnyLevel, snapshot: object | undefined): Promise<TtlReader> {
+  const { root, prefix } = rootOf(db)
+  if (HANDLE in root) {
+    // A client cannot ask as of a snapshot, and gets null for a key that has expired since.
+    return async key => {
+      const left = await (root as unknown as Client).timeLeft(Buffer.concat([prefix, key]), { keyEncoding: 'view' })
+      if (left !== null) return Math.max(1, Math.ceil(left))
+      return await db.has(key, { keyEncoding: 'view' }) ? undefined : null
+    }
+  }
+  if (kernelOf({ db: root }) !== null) return key => ttlAt(root, Buffer.concat([prefix, key]), snapshot)
+  const applied = await root.get<Uint8Array, Uint8Array>(appliedKey, bytes)
+  const stamp = applied && decodeApplied(applied).stamp
+  if (stamp === undefined) return () => Promise.resolve(undefined)
+  // While no node is up, TTLs run by the wall clock.
+  const age = stamp.age + Math.max(0, Date.now() - stamp.time)
+  return async key => {
+    const record = await root.get<Uint8Array, Uint8Array>(goingKey(Buffer.concat([prefix, key])), bytes)
+    const going = record && decodeGoing(record)
+    return going?.by === 'time' ? Math.max(1, Math.ceil(going.at - age)) : undefined
+  }
+}
+
+/** The nearest replicated database or client above `db`, else its topmost parent; and the prefix of `db` in that. */
+function rootOf (db: AnyLevel): { root: AnyLevel, prefix: Uint8Array } {
+  let [root, prefix]: [AnyLevel, Uint8Array] = [db, new Uint8Array(0)]
+  for (;;) {
+    const { parent } = root as { parent?: AnyLevel | null }
+    if (parent == null || HANDLE in root || kernelOf({ db: root }) !== null) return { root, prefix }
+    prefix = root.prefixKey(prefix, 'view', true)
+    root = parent
+  }
+}
