@@ -1,12 +1,13 @@
 /** A database without a copy of the data: it asks the nodes that call `serve()`. See `docs/client.md`. */
 import type { AbstractDatabaseOptions } from 'abstract-level'
 import { realEnvironment } from '../../base/env.ts'
-import { callback, hintFor, number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { callback, number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
 import { systemResolver } from '../../net/tcp.ts'
 import { Client } from './client.ts'
+import { sortOptions } from './other-options.ts'
 import type { ClientInternals } from './settings.ts'
 
 export type { Client }
@@ -49,11 +50,6 @@ const declarations = {
 }
 const readOptions = optionsOf<ConnectOptions<any, any>>()(declarations)
 
-/** abstract-level hands unknown options to its hooks. One that resembles an option here is taken for a typo. */
-function isForHooks ([name]: [string, unknown]): boolean {
-  return !(name in declarations) && hintFor(name, Object.keys(declarations)) === ''
-}
-
 /**
  * Returns an abstract-level database whose data are on a cluster. It connects at its first call, and keeps the
  * process alive only while a call waits.
@@ -71,9 +67,8 @@ export function connect (
   options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}
 ): Client<any, any> {
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
-  const given = Object.entries(options)
-  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } =
-    readOptions(Object.fromEntries(given.filter(option => !isForHooks(option))) as typeof options)
+  const { declared, forHooks, warnings } = sortOptions(options, Object.keys(declarations))
+  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } = readOptions(declared as typeof options)
   const warn = (warning: string): void => { console.warn(`quorum-level: ${warning}`) }
   const { peers, discovery } = options.peers === undefined && transport !== null
     ? { peers: [{ host: 'transport', port: 0 }], discovery: [] }
@@ -81,6 +76,6 @@ export function connect (
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const settings = { peers, discovery, secret: readSecret(options.secret), transport, timeoutMs, failureTimeoutMs }
   const { env = realEnvironment, resolver = systemResolver } = internals
-  const forHooks = Object.fromEntries(given.filter(isForHooks))
+  for (const warning of warnings) warn(warning)
   return new Client(settings, { ...forHooks, keyEncoding, valueEncoding }, { env, resolver })
 }
