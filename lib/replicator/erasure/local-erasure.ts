@@ -78,18 +78,14 @@ export class LocalErasure implements Waiter {
 
   async #erase (): Promise<void> {
     const { runner: { db, interception: { directory } }, exchanges } = this.#host
-    const { range, position } = this.#request
+    const { range } = this.#request
     const location = directory === null ? null : dirname(resolve(directory))
     for (const archive of archivesOf(db)) this.#remaining.push({ kind: 'archive', where: archive.stats().folder })
     for (const name of exchanges.keys()) this.#remaining.push({ kind: 'exchange', where: name })
     if (location !== null) await this.#findSetAsides(join(location, 'autopilot'))
 
-    await this.until(() => this.#hasData && this.#core.applied >= position, 'It has not caught up')
-    this.#needsData = true
-    // First, because the other members truncate their logs only as far as this one has applied durably.
-    await this.#makeAppliesDurable()
-    await this.#flushArchives()
-    await this.#truncateLog()
+    // A witness is sent no entries, so it never reaches the position.
+    if (!this.#node.standing.isWitness) await this.#eraseLog()
     await this.#eraseOverwritten()
     if (!db.supports.permanence) return
     if (location === null) throw new Error('Its store is not a LevelDB, so its files cannot be checked')
@@ -101,6 +97,16 @@ export class LocalErasure implements Waiter {
     ])
     await this.until(hasNoImage, 'It is sending or receiving an image')
     this.assertRunning()
+  }
+
+  async #eraseLog (): Promise<void> {
+    const { position } = this.#request
+    await this.until(() => this.#hasData && this.#core.applied >= position, 'It has not caught up')
+    this.#needsData = true
+    // First, because the other members truncate their logs only as far as this one has applied durably.
+    await this.#makeAppliesDurable()
+    await this.#flushArchives()
+    await this.#truncateLog()
   }
 
   async #findSetAsides (directory: string): Promise<void> {

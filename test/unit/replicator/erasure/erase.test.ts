@@ -10,6 +10,7 @@ import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
 import { encodeOverwritten, overwrittenKey } from '../../../../lib/store/scrub-records.ts'
 import { deskOf, startNode } from '../../../support/admin.ts'
+import { casts, Scene } from '../../../support/scene.ts'
 import { cluster, defer, errorCode, manual, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
@@ -110,18 +111,21 @@ for (const [reader, why] of [['snapshot', /open snapshot/], ['iterator', /open i
   })
 }
 
-test('an overwritten value is erased from a table that has no other key', { timeout }, async t => {
-  const directory = await tempDirectory(t)
-  const db = new ClassicLevel(directory, { compression: false })
-  const secret = newSecret()
-  await db.put('tenant/1', secret)
-  await db.put('tenant/1', 'new')
-  await db.compactRange('zz', 'zz')
-  const replicator = Replicator(db, { minConsensus: 0 })
-  defer(t, () => db.close())
-  t.ok((await replicator.erase({ ...range, waitMs: 2000 })).complete)
-  t.deepEqual([filesWith(directory, secret), await db.get('tenant/1')], [[], 'new'])
-})
+for (const others of [[], ['tenant/0', 'tenant/2']]) {
+  test(`an overwritten value is erased from a deepest table with ${others.length} other keys`, { timeout }, async t => {
+    const directory = await tempDirectory(t)
+    const db = new ClassicLevel(directory, { compression: false })
+    const secret = newSecret()
+    await db.put('tenant/1', secret)
+    await db.put('tenant/1', 'new')
+    for (const key of others) await db.put(key, 'v')
+    await db.compactRange('zz', 'zz')
+    const replicator = Replicator(db, { minConsensus: 0 })
+    defer(t, () => db.close())
+    t.ok((await replicator.erase({ ...range, waitMs: 2000 })).complete)
+    t.deepEqual([filesWith(directory, secret), await db.get('tenant/1')], [[], 'new'])
+  })
+}
 
 test('the records of repairs are erased, and set-aside data are reported', { timeout }, async t => {
   const { db, replicator, directory } = await single(t, { name: 'a' })
@@ -213,4 +217,17 @@ test('the command asks, reports, and refuses an unclear range', { timeout }, asy
   const { code, stdout } = await desk.run(`erase ${node} --prefix tenant/ --yes`)
   t.match(stdout, /a +member +yes[^]*All nodes are done/)
   t.deepEqual([code, replicator.stats().logStart > 1, await db.get('tenant/1')], [0, true, 'v'])
+})
+
+test('a witness and an observer of a part are done too', { timeout }, async t => {
+  const scene = new Scene(Replicator as any, casts.writing, await tempDirectory(t))
+  defer(t, () => scene.closeAll())
+  const [a] = await scene.startAll() as any[]
+  const secret = newSecret()
+  const lists = a.db.sublevel('lists')
+  await fill(lists, secret, 20)
+  await lists.clear()
+  const { nodes } = await a.erase({ sublevel: lists })
+  t.deepEqual(nodes.map(({ role, why }: any) => role + why), ['member', 'member', 'observer', 'observer', 'witness'])
+  t.deepEqual(filesWith(scene.directory, secret), [])
 })
