@@ -1,4 +1,5 @@
 import { codes, notWritten, ReplicatorError } from '../../base/errors.ts'
+import { sleep } from '../../base/wait.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
 import { tooLarge, tooManyOperations } from '../../database/too-large.ts'
 import type { TransactionView } from '../../database/transaction-view.ts'
@@ -16,6 +17,7 @@ import type { Rights } from './rights.ts'
 
 /** No single call waits longer, whatever its client asks for: the client calls again. */
 const TIMEOUT_MS_MAX = 60_000
+const CONFLICT_PAUSE_MS_MAX = 20
 
 /** Carries out the writes of one connection, each with its receipt. */
 export class Writes {
@@ -63,7 +65,7 @@ export class Writes {
     // A keyed write adds no receipt, so that its operations equal those of a repetition from any node or client.
     const body = encodeOperations(key === '' ? [...operations, this.#receipts.put(ticket, yielded)] : operations)
     if (bodies.length > 1 && body.length > settings.writeBytesMax) throw tooLarge('These writes are too large together')
-    for (let mark = this.#mark; ; mark = await this.#check(ticket, deadline)) {
+    for (let [mark, pauseMs] = [this.#mark, 0]; ; mark = await this.#check(ticket, deadline)) {
       try {
         await serving.writeUnlessChanged(body, key, deadlines, this.#receipts.keyOf(ticket), mark, deadline)
         this.#mark = serving.mark()
@@ -72,6 +74,9 @@ export class Writes {
       } catch (error) {
         if ((error as ReplicatorError).code !== codes.conflict) throw error
       }
+      // A coordinator of 0.5.0 refuses the write for as long as a claim covers it, each time with an entry in the log.
+      if (pauseMs > 0) await sleep(env, pauseMs)
+      pauseMs = Math.min(CONFLICT_PAUSE_MS_MAX, pauseMs + 1)
     }
   }
 

@@ -1,7 +1,7 @@
 import { Footprint, rangesOf } from '../model/footprint.ts'
 import { Operations, touches } from '../model/operations.ts'
 import type { ReadSet } from '../model/read-set.ts'
-import { PROBE_POSITION } from '../model/read-set.ts'
+import { PLAIN_LINK, PROBE_POSITION } from '../model/read-set.ts'
 
 /** No claim lasts longer, whatever its origin asks for. */
 export const CLAIM_MS_MAX = 60_000
@@ -42,7 +42,7 @@ export class Claims {
 
   /** Whether an older claim is in its way. */
   forbids (claimant: Claimant, rank: number, now: number): boolean {
-    if (this.#claims.length === 0) return false
+    if (this.#claims.length === 0 || claimant.reads.link?.number === PLAIN_LINK) return false
     const asked = isProbe(claimant) ? footprintOf(claimant) : null
     return this.#claims.some(({ origin, footprint, ...claim }) => {
       if (claim.rank >= rank || claim.until <= now) return false

@@ -2,7 +2,7 @@ import { compareBytes } from './compare-bytes.ts'
 import type { KeyRange } from './read-set.ts'
 import { joinRanges, rangeFinder, readHash } from './read-set.ts'
 
-/** More written keys than this count as one range, from the first to the last. */
+/** More written keys of one key space than this count as one range, from the first to the last. */
 const WRITES_MAX = 1000
 
 /**
@@ -49,9 +49,20 @@ export class Footprint {
   }
 }
 
-/** A range for each written key, in memory of its own. */
+/**
+ * A range for each written key, in memory of its own. The user's keys, and the hidden keys of each owner, are separate
+ * key spaces: a range from a client's data to its receipt would cover the sublevels of other clients.
+ */
 export function rangesOf (keys: readonly Uint8Array[]): KeyRange[] {
-  return keys.length > WRITES_MAX ? [spanOf(keys)] : keys.map(key => spanOf([key]))
+  const spaces: Uint8Array[][] = []
+  for (const key of keys) (spaces[spaceOf(key)] ??= []).push(key)
+  return spaces.flatMap(keys => keys.length > WRITES_MAX ? [spanOf(keys)] : keys.map(key => spanOf([key])))
+}
+
+/** 0 for a key of the user. A hidden key has eight 0xff bytes, its kind, and then its owner: see `store/keys.ts`. */
+function spaceOf (key: Uint8Array): number {
+  for (let i = 0; i < 8; i++) if (key[i] !== 0xff) return 0
+  return key[9] ?? 0
 }
 
 function spanOf (keys: readonly Uint8Array[]): KeyRange {

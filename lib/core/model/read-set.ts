@@ -37,6 +37,12 @@ export const NO_LINE = '0'.repeat(16)
 /** A probe only asks for its turn. It writes nothing, and has read this position, after which nothing is written. */
 export const PROBE_POSITION = 2 ** 52
 
+/**
+ * The number of the link that marks a plain write, whose read set only keeps it from being applied twice. No claim holds
+ * it up. The links of chains are numbered from 1.
+ */
+export const PLAIN_LINK = 0
+
 /** Two keys with one hash only make a conflict that is none. */
 export function readHash (key: Uint8Array): number {
   return hashKey(key) >>> 0

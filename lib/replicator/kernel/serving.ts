@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { digestOf } from '../../core/model/idempotency.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
-import { NO_LINE, readHash } from '../../core/model/read-set.ts'
+import { NO_LINE, PLAIN_LINK, readHash } from '../../core/model/read-set.ts'
 import type { ClientAcceptor } from '../../net/client-acceptor.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
@@ -44,14 +44,16 @@ export class Serving {
 
   /**
    * Submits a write that rejects with LEVEL_CONFLICT if `key` was written after `mark`. It needs no snapshot. Like a
-   * plain write, and unlike a transaction, it rejects if its `idempotencyKey` was used for other operations.
+   * plain write, and unlike a transaction, it waits for no claim, and rejects if its `idempotencyKey` was used for other
+   * operations.
    */
   async writeUnlessChanged (
     body: Uint8Array, idempotencyKey: string, deadlines: readonly Deadline[], key: Uint8Array, mark: Mark,
     deadline: number
   ): Promise<void> {
     const { node } = this.#runner
-    const reads = { ...mark, keys: [readHash(key)], ranges: [], favourMs: 0, ...deadlines.length > 0 && { deadlines } }
+    const extras = { link: { number: PLAIN_LINK, follows: false }, ...deadlines.length > 0 && { deadlines } }
+    const reads = { ...mark, keys: [readHash(key)], ranges: [], favourMs: 0, ...extras }
     const isRepeat = await node.requests.transact(body, idempotencyKey, false, reads, deadline)
     if (!isRepeat) return
     // The coordinator does not compare the operations of a write that has a read set.
