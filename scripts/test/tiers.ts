@@ -30,6 +30,7 @@ export const fullTierOnly: readonly string[] = [
   'property/hub',
   'sim/archive-stops',
   'sim/autopilot',
+  'sim/client-writes',
   'sim/clients',
   'sim/clones',
   'sim/cluster',

@@ -26,7 +26,7 @@ import { ClientHandle } from './handle.ts'
 import { Increments } from './increments.ts'
 import { RemoteIterator } from './iterator.ts'
 import { ClientKernel, clientKernels } from './kernel.ts'
-import { Parcels } from './parcels.ts'
+import { Pipeline } from './pipeline.ts'
 import { Reads } from './reads.ts'
 import { Session } from './session.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
@@ -56,7 +56,7 @@ const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
 interface Parts {
   readonly session: Session
   readonly reads: Reads
-  readonly parcels: Parcels
+  readonly pipeline: Pipeline
   readonly transactions: Transactions
   readonly increments: Increments
 }
@@ -82,7 +82,7 @@ export class Client<KDefault = string, VDefault = string>
     this.#toData = dataOf(privateApi(this.#level))
     const [age, draining] = [() => this.#parts?.session.connector.connection?.progress.age ?? 0, () => this.#draining]
     intercept(this.#level, clientGate({
-      write: (body, key) => this.#parts?.parcels.write(body, key) ?? Promise.reject(clientClosedError('aborted')),
+      write: (body, key) => this.#parts?.pipeline.write(body, key) ?? Promise.reject(clientClosedError('aborted')),
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey }),
       get age () { return age() },
       onCloseCalled: () => this.#drain(),
@@ -178,13 +178,13 @@ export class Client<KDefault = string, VDefault = string>
 
   protected async _open (): Promise<void> {
     const session = new Session(this.#settings, this.#internals)
-    const parcels = new Parcels(session)
+    const pipeline = new Pipeline(session)
     this.#parts = {
       session,
-      parcels,
+      pipeline,
       reads: new Reads(session, () => new RemoteSnapshot(session, { owner: unowned })),
-      transactions: new Transactions(this.#level, session, parcels),
-      increments: new Increments(this.#level, session, parcels)
+      transactions: new Transactions(this.#level, session, pipeline),
+      increments: new Increments(this.#level, session, pipeline)
     }
   }
 

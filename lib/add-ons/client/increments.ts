@@ -1,34 +1,37 @@
 import type { AnyLevel } from '../../base/any-level.ts'
-import type { ReplicatorError } from '../../base/errors.ts'
-import { codes } from '../../base/errors.ts'
-import { nextTurnOf } from '../../base/wait.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { abortable, nextTurnOf, withSignal } from '../../base/wait.ts'
 import { keyBytesOf, namedIn } from '../../database/decoder.ts'
 import type { IncrementOptions } from '../../replicator/transactions/increment.ts'
 import { isReserved } from '../../store/keys.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
 import { INCREMENTS_MAX } from '../../wire/client-messages.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Parcels } from './parcels.ts'
+import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
 
 type Counter = Pick<ArgsOf<'increment'>, 'key' | 'isJson' | 'ttlMs'>
 
-interface Gathering {
+/** Calls share a batch only if its deadline, that of the last one, extends their time by at most this share. */
+const DEADLINE_SHARE = 0.05
+
+interface Batch {
   readonly amounts: number[]
-  readonly sums: Promise<readonly number[] | null>
+  readonly beganAt: number
+  deadline: number
 }
 
 /** Sends the increments of one key and one turn as one call, which the node carries out without asking back. */
 export class Increments {
   readonly #db: AnyLevel
   readonly #session: Session
-  readonly #parcels: Parcels
-  readonly #gatherings = new Map<string, Gathering>()
+  readonly #pipeline: Pipeline
+  readonly #batches = new Map<string, { readonly batch: Batch, readonly sums: Promise<readonly number[] | null> }>()
 
-  constructor (db: AnyLevel, session: Session, parcels: Parcels) {
+  constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.#db = db
     this.#session = session
-    this.#parcels = parcels
+    this.#pipeline = pipeline
   }
 
   /** Resolves with the sum; with undefined if nothing was written, and the call has to run as a transaction here. */
@@ -44,23 +47,29 @@ export class Increments {
     if (isReserved(key)) return undefined
 
     const name = [toHex(key), isJson, ttlMs, timeoutMs].join()
-    let gathering = this.#gatherings.get(name)
-    if (gathering === undefined || gathering.amounts.length === INCREMENTS_MAX) {
-      const amounts: number[] = []
-      const deadline = this.#session.env.now() + timeoutMs
-      gathering = { amounts, sums: this.#send(name, { key, isJson, ttlMs }, amounts, deadline) }
-      this.#gatherings.set(name, gathering)
+    const now = this.#session.env.now()
+    let open = this.#batches.get(name)
+    const isLate = open !== undefined && now - open.batch.beganAt > DEADLINE_SHARE * timeoutMs
+    if (open === undefined || isLate || open.batch.amounts.length === INCREMENTS_MAX) {
+      const batch: Batch = { amounts: [], beganAt: now, deadline: now }
+      open = { batch, sums: this.#send(name, { key, isJson, ttlMs }, batch) }
+      this.#batches.set(name, open)
     }
-    const index = gathering.amounts.push(by) - 1
-    return (await gathering.sums)?.[index]
+    open.batch.deadline = now + timeoutMs
+    const index = open.batch.amounts.push(by) - 1
+    return (await open.sums)?.[index]
   }
 
-  async #send (name: string, counter: Counter, amounts: number[], deadline: number): Promise<readonly number[] | null> {
+  async #send (name: string, counter: Counter, batch: Batch): Promise<readonly number[] | null> {
     const { env, connector, tickets } = this.#session
     await nextTurnOf(env)
-    if (this.#gatherings.get(name)?.amounts === amounts) this.#gatherings.delete(name)
-    const earlier = [this.#parcels.settled(), this.#session.opened()]
-    if (earlier.some(wait => wait !== null)) await Promise.all(earlier)
+    if (this.#batches.get(name)?.batch === batch) this.#batches.delete(name)
+    const { amounts, deadline } = batch
+    const earlier = [this.#pipeline.settled(), this.#session.opened()]
+    if (earlier.some(wait => wait !== null)) {
+      const timeout = { env, ms: connector.timeLeft(deadline), error: lateError }
+      await withSignal([], signal => abortable(Promise.all(earlier), signal), timeout)
+    }
     const slot = await tickets.take(deadline)
     try {
       const { sums } = await tickets.write(slot, deadline, (connection, ticket) => {
@@ -76,6 +85,10 @@ export class Increments {
       tickets.free(slot)
     }
   }
+}
+
+function lateError (): ReplicatorError {
+  return new ReplicatorError(codes.timeout, 'The increment has waited for earlier calls', { outcome: 'aborted' })
 }
 
 /** Whether a hook or a listener has to see the writes of `db`. */

@@ -9,7 +9,7 @@ import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import { follow } from './feed.ts'
-import type { Parcels } from './parcels.ts'
+import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
 import type { ClientSettings } from './settings.ts'
 import type { RunState } from './state.ts'
@@ -21,7 +21,7 @@ export interface ClientKernelParts {
   /** Those of the current opening of the database; null while it is not open. */
   current (): { readonly session: Session } | null
   /** The same, once the database has opened. Rejects if it is closed. */
-  opened (): Promise<{ readonly session: Session, readonly parcels: Parcels }>
+  opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
 }
 
 /** What an add-on may do with a client beyond its public API, as `Kernel` is for a replicator. */
@@ -66,9 +66,9 @@ export class ClientKernel {
 
   /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
   async #write (operations: readonly Operation[]): Promise<void> {
-    const { session, parcels } = await this.#parts.opened()
+    const { session, pipeline } = await this.#parts.opened()
     try {
-      await parcels.write(encodeOperations(operations), '')
+      await pipeline.write(encodeOperations(operations), '')
     } catch (error) {
       for (const { type, key } of operations) if (type === 'del') session.leases.abandon(key)
       throw error

@@ -1,6 +1,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { Conditions } from '../../base/wait.ts'
-import type { Ticket, Yielded } from '../../wire/client-messages.ts'
+import { backoff, Conditions, retry } from '../../base/wait.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import type { ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
 import { SLOTS_MAX } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import type { Connector } from './connector.ts'
@@ -8,6 +9,10 @@ import { isInDoubt, withOutcome } from './errors.ts'
 
 /** The slots of plain writes and of renewals, which must not wait for transactions. */
 export const [PLAIN_SLOT, RENEWAL_SLOT] = [0, 1]
+
+/** A ticket can be settled for most of a receipt's life, counted from its age. So that age must not be stale. */
+const FRESH_MS = fixedLimits.receiptMs.value / 10
+const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
 
 /** What became of one attempt. `answer`: the node's own; `yielded`: it has committed, and the answer was lost. */
 export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: Yielded } | 'void'
@@ -22,10 +27,13 @@ export class Tickets {
   readonly #freed: Conditions
   #slots = 2
   #number = 0
+  /** The client has heard the age of the log since this time. The wall clock also counts a suspension. */
+  #heardSince: { readonly at: number, readonly wall: number }
 
   constructor (connector: Connector) {
     this.#connector = connector
     this.#freed = new Conditions(connector.env)
+    this.#heardSince = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
   /** Resolves with a slot that nobody else uses until `free()`. Callers get one in the order of their calls. */
@@ -55,6 +63,8 @@ export class Tickets {
         const connection = connector.connection?.isOpen === true
           ? connector.connection
           : await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
+        const refreshing = this.refresh(connection, deadline)
+        if (refreshing !== null) await refreshing
         const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))
         if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
         wasVoid = true
@@ -66,6 +76,22 @@ export class Tickets {
     }
   }
 
+  /** Null if the client knows a recent age of the log. Else resolves when it does, or when `connection` has closed. */
+  refresh (connection: Connection, deadline: number): Promise<void> | null {
+    const { env } = this.#connector
+    const { at, wall } = this.#heardSince
+    if (env.now() - at < FRESH_MS && env.wall() - wall < FRESH_MS) return null
+    // No handle has the number 0, so this call does nothing. Its answer has the age, like any other.
+    return this.#noting(connection.call('close', { handle: 0 }, deadline)).then(() => {}, error => {
+      this.#connector.moveOn(connection, withOutcome(error, 'aborted'), deadline)
+    })
+  }
+
+  /** Resolves when the attempt with this ticket can no longer commit. */
+  async fence (ticket: Ticket, deadline: number): Promise<void> {
+    await this.#connector.retry(connection => this.#ask(connection, ticket, deadline), deadline)
+  }
+
   /** Sends one attempt, and finds out what became of it. Rejects with the outcome `unknown` if no node can tell. */
   async attempt<Answer> (
     connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
@@ -73,7 +99,7 @@ export class Tickets {
     if (!connection.isOpen) return 'void'
     const ticket = { slot, number: ++this.#number, age: connection.progress.age }
     try {
-      return { answer: await send(ticket) }
+      return { answer: await this.#noting(send(ticket)) }
     } catch (error) {
       // The ticket was too old, and this answer has told the present age.
       if ((error as ReplicatorError).code === codes.withdrawn && !isInDoubt(error)) return 'void'
@@ -88,7 +114,7 @@ export class Tickets {
     try {
       connector.moveOn(lost, cause, deadline)
       const { is, yielded } = await connector.retry(async connection => {
-        const settled = await connection.call('settle', { ticket, timeoutMs: connector.timeLeft(deadline) }, deadline)
+        const settled = await this.#ask(connection, ticket, deadline)
         // After `recover()`, or with peers of two clusters, a missing receipt shows nothing.
         const isSameCluster = connection.admission.cluster === lost.admission.cluster
         return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
@@ -98,5 +124,23 @@ export class Tickets {
     } catch (error) {
       throw withOutcome(error, 'unknown')
     }
+  }
+
+  /** Calls `settle`, and again while the node has no room for it: other calls must not make an outcome unknown. */
+  #ask (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
+    const connector = this.#connector
+    return retry(() => connection.call('settle', { ticket, timeoutMs: connector.timeLeft(deadline) }, deadline), {
+      when: ({ code }) => code === codes.queueFull && connector.env.now() < deadline,
+      pause: backoff(connector.env, PAUSE_MS_MIN, PAUSE_MS_MAX)
+    })
+  }
+
+  /** Counts an answer from when its call was sent, because a frozen process reads it late. */
+  async #noting<Answer> (answered: Promise<Answer>): Promise<Answer> {
+    const { env } = this.#connector
+    const sent = { at: env.now(), wall: env.wall() }
+    const answer = await answered
+    this.#heardSince = sent
+    return answer
   }
 }

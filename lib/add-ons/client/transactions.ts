@@ -12,7 +12,7 @@ import type { Verdict } from '../../wire/client-messages.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { Connection } from './connection.ts'
 import { clientClosedError, withOutcome } from './errors.ts'
-import type { Parcels } from './parcels.ts'
+import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
 import { RunState } from './state.ts'
 
@@ -34,12 +34,12 @@ const repeated: Ending = { value: undefined }
  */
 export class Transactions {
   readonly #session: Session
-  readonly #parcels: Parcels
+  readonly #pipeline: Pipeline
   readonly #host: ConstructorParameters<typeof Run>[1]
 
-  constructor (db: AnyLevel, session: Session, parcels: Parcels) {
+  constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.#session = session
-    this.#parcels = parcels
+    this.#pipeline = pipeline
     // The node does not ask for a run of a call whose key is in the log.
     this.#host = { db, env: session.env, writeBytesMax: WRITE_BYTES_LIMIT, part: null, hasKey: () => false }
   }
@@ -50,7 +50,7 @@ export class Transactions {
     const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
     let slot: number | undefined
     try {
-      const earlier = this.#parcels.settled()
+      const earlier = this.#pipeline.settled()
       if (earlier !== null) await call.within(earlier)
       slot = await tickets.take(call.deadline, () => call.signal).catch(error => this.#giveUp(call, error))
       for (;;) {
@@ -132,6 +132,8 @@ export class Transactions {
     }
     const opening = this.#session.opened()
     if (opening !== null) await call.within(opening)
+    const refreshing = tickets.refresh(connection, call.deadline)
+    if (refreshing !== null) await call.within(refreshing)
     call.assertGoing()
     const operations = [...run.view.writes.operations]
     const deadlines = operations.flatMap((operation, index) =>

@@ -38,8 +38,8 @@ export const NO_LINE = '0'.repeat(16)
 export const PROBE_POSITION = 2 ** 52
 
 /**
- * The number of the link that marks a plain write, whose read set only keeps it from being applied twice. No claim holds
- * it up. The links of chains are numbered from 1.
+ * The number of the link that marks a plain write, whose read set only keeps it from being applied twice. No claim
+ * holds it up. The links of chains are numbered from 1.
  */
 export const PLAIN_LINK = 0
 

@@ -44,8 +44,8 @@ export class Serving {
 
   /**
    * Submits a write that rejects with LEVEL_CONFLICT if `key` was written after `mark`. It needs no snapshot. Like a
-   * plain write, and unlike a transaction, it waits for no claim, and rejects if its `idempotencyKey` was used for other
-   * operations.
+   * plain write, and unlike a transaction, it waits for no claim, and rejects if its `idempotencyKey` was used for
+   * other operations.
    */
   async writeUnlessChanged (
     body: Uint8Array, idempotencyKey: string, deadlines: readonly Deadline[], key: Uint8Array, mark: Mark,

@@ -50,7 +50,7 @@ function orderedIn (log: readonly LogEntry[]): Change[] {
   return log.flatMap(({ changes }) => changes.filter(({ key }) => inRange(key, ORDERED)))
 }
 
-/** A client has one call on registers at a time, so a parcel has at most one write to them. */
+/** A client has one call on registers at a time, so a batch has at most one write to them. */
 function judgeRegisters (history: readonly Operation[], log: readonly LogEntry[]): string[] {
   const entries = log.map(({ position, changes }) => ({ position, changes: changes.filter(({ key }) => REGISTERS.includes(key)) }))
   const verdict = checkSerializability(history, { log: entries.filter(({ changes }) => changes.length > 0) })

@@ -11,6 +11,8 @@ import type { Random } from '../../../lib/tools/sim/random.ts'
 import { ownVersions } from '../../../lib/wire/handshake.ts'
 
 const secrets = { members: 'the secret of the members', clients: 'the secret of the clients' }
+/** The options of clients that are confined to a sublevel. */
+export const tenants = ['m', 'z'].map(sublevel => ({ secret: `the secret of the tenant ${sublevel}`, sublevel }))
 /** How often a connection notices that the process at one end has died. */
 const REAP_MS = 100
 
@@ -178,7 +180,7 @@ export class ClientSockets {
   #portOf ({ process, replicator, db }: SimMachine): StreamNetwork {
     let network = this.#ports.get(process)
     if (network !== undefined) return network
-    serve(replicator, { clients: [{ secret: secrets.clients }] })
+    serve(replicator, { clients: [{ secret: secrets.clients }, ...tenants] })
     const serving = new Serving(db)
     network = new StreamNetwork({ env: process, secrets: [new TextEncoder().encode(secrets.members)] })
     network.clients = () => serving.acceptor

@@ -1,6 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const [test, fuzz] = ['test/sim/clients.test.ts', 'test/fuzz/client.test.ts']
+const writes = 'test/sim/client-writes.test.ts'
 const rights = 'lib/add-ons/serve/rights.ts'
 
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
@@ -32,6 +33,30 @@ export const clientMutants: readonly Mutant[] = [
     find: 'keys: [readHash(key)]',
     replace: 'keys: []',
     test,
+    slow: true
+  },
+  {
+    name: 'client: all writes of a batch get the error of one',
+    file: 'lib/add-ons/client/pipeline.ts',
+    find: 'bodies.length === 1 || ',
+    replace: 'true || ',
+    test: writes,
+    slow: true
+  },
+  {
+    name: 'client: a batch has the deadline of its first write',
+    file: 'lib/add-ons/client/pipeline.ts',
+    find: '{ deadline, idempotencyKey } = batch.at(-1)',
+    replace: '{ deadline, idempotencyKey } = batch.at(0)',
+    test: writes,
+    slow: true
+  },
+  {
+    name: 'client: a keyed write overtakes a write of unknown outcome',
+    file: 'lib/add-ons/client/pipeline.ts',
+    find: 'await this.#session.tickets.fence(this.#unsettled, deadline)',
+    replace: '',
+    test: writes,
     slow: true
   },
   {

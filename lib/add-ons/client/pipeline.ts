@@ -1,0 +1,207 @@
+import type { Timer } from '../../base/env.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { nextTurnOf } from '../../base/wait.ts'
+import { optionLimits } from '../../config/limits.ts'
+import type { Ticket } from '../../wire/client-messages.ts'
+import type { Connection } from './connection.ts'
+import { refuseLater, withOutcome } from './errors.ts'
+import type { Session } from './session.ts'
+import { PLAIN_SLOT } from './tickets.ts'
+
+const [BATCH_WRITES, BATCH_BYTES] = [1000, 256 * 1024]
+const [QUEUE_MAX, QUEUE_BYTES_MAX] = [optionLimits.queueMax.value, optionLimits.queueBytesMax.value]
+/** A timer may fire this much before its time. */
+const TIMER_SLACK_MS = 5
+
+interface Write {
+  readonly body: Uint8Array
+  readonly idempotencyKey: string
+  readonly deadline: number
+  /** An attempt may have committed it. */
+  isInDoubt: boolean
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
+}
+
+/**
+ * Sends plain writes in the order of their calls, one batch at a time. Each attempt takes a new batch from the writes
+ * that still wait, so a write fails only at its own deadline or with its own error. Writes settle in order, and their
+ * deadlines rise. See `spec/client.md`, "Batches".
+ */
+export class Pipeline {
+  readonly #session: Session
+  /** The unsettled writes of the current attempt. They precede those of the queue. */
+  #batch: Write[] = []
+  #queue: Write[] = []
+  #queueBytes = 0
+  /** Halves when a batch is refused, until the write that is the cause goes alone. Doubles with each commit. */
+  #batchMax = BATCH_WRITES
+  /** The ticket of the last attempt, while that attempt may still commit. */
+  #unsettled: Ticket | null = null
+  #timer: Timer | null = null
+  /** The promise of the newest write, while there are writes. */
+  #last: Promise<void> | null = null
+
+  constructor (session: Session) {
+    this.#session = session
+  }
+
+  write (body: Uint8Array, idempotencyKey: string): Promise<void> {
+    const session = this.#session
+    const { length } = this.#queue
+    if (length >= QUEUE_MAX || (length > 0 && this.#queueBytes + body.length > QUEUE_BYTES_MAX)) {
+      const message = `${length} writes (${this.#queueBytes} bytes) wait in this client: wait for some of them first`
+      return refuseLater(session.env, new ReplicatorError(codes.queueFull, message, { outcome: 'aborted' }))
+    }
+    if (this.#last === null) void session.track(this.#pump())
+    this.#queueBytes += body.length
+    this.#last = new Promise((resolve, reject) => {
+      const deadline = session.connector.deadline()
+      this.#queue.push({ body, idempotencyKey, deadline, isInDoubt: false, resolve, reject })
+    })
+    return this.#last
+  }
+
+  /** Null, or resolves when the writes that were called so far have settled. */
+  settled (): Promise<unknown> | null {
+    return this.#last && Promise.allSettled([this.#last])
+  }
+
+  async #pump (): Promise<void> {
+    const { env, connector } = this.#session
+    // The callers of one turn share a batch, and so do those whom the last batch has woken.
+    for (await nextTurnOf(env); this.#queue.length > 0; await nextTurnOf(env)) {
+      const connection = connector.connection?.isOpen === true ? connector.connection : await this.#connect()
+      this.#expire(env.now())
+      if (connection !== null && this.#queue.length > 0) await this.#sendBatch(connection)
+    }
+    this.#batchMax = BATCH_WRITES
+    this.#last = null
+  }
+
+  /** Resolves with null if no write is left. */
+  async #connect (): Promise<Connection | null> {
+    const { env, connector } = this.#session
+    while (this.#queue[0] !== undefined) {
+      const { deadline } = this.#queue[0]
+      try {
+        return await connector.connected(deadline)
+      } catch (error) {
+        // A refusal before the deadline concerns the client, and so each of its writes.
+        const isRefusal = (error as ReplicatorError).code !== codes.timeout && env.now() + TIMER_SLACK_MS < deadline
+        this.#expire(isRefusal ? Infinity : Math.max(deadline, env.now()), error)
+      }
+    }
+    return null
+  }
+
+  /** Makes one attempt. The writes that it does not settle go back to the front of the queue. */
+  async #sendBatch (connection: Connection): Promise<void> {
+    const batch = this.#batch = this.#take()
+    // The node gets the latest deadline, and `#watch()` keeps the earlier ones.
+    const { deadline, idempotencyKey } = batch.at(-1) as Write
+    this.#watch()
+    try {
+      const opening = this.#session.opened()
+      if (opening !== null) await opening
+      if (idempotencyKey !== '' && this.#unsettled !== null) {
+        // A keyed write has no receipt that would keep the earlier attempt from committing after it.
+        await this.#session.tickets.fence(this.#unsettled, deadline)
+        this.#unsettled = null
+      }
+      const refreshing = this.#session.tickets.refresh(connection, deadline)
+      if (refreshing !== null) await refreshing
+      if (batch.length > 0) await this.#attempt(connection, batch, deadline)
+    } catch (error) {
+      for (const write of batch.splice(0)) fail(write, error)
+    }
+    this.#timer?.cancel()
+    if (batch.length === 0) return
+    for (const { body } of batch) this.#queueBytes += body.length
+    this.#queue = [...batch.splice(0), ...this.#queue]
+  }
+
+  /** `batch` loses the writes that expire meanwhile. */
+  async #attempt (connection: Connection, batch: Write[], deadline: number): Promise<void> {
+    const { env, connector, tickets, leases } = this.#session
+    const { idempotencyKey, isInDoubt: wasInDoubt } = batch[0] as Write
+    const [bodies, sending, unsettled] = [batch.map(({ body }) => body), leases.begin(), this.#unsettled]
+    try {
+      const attempt = await tickets.attempt(connection, PLAIN_SLOT, deadline, ticket => {
+        this.#unsettled = ticket
+        for (const write of batch) write.isInDoubt = true
+        const timeoutMs = connector.timeLeft(deadline)
+        return connection.call('write', { ticket, timeoutMs, idempotencyKey, bodies }, deadline)
+      })
+      if (attempt === 'void') {
+        this.#unsettled = unsettled
+        // A keyed write may have committed before its ticket became void.
+        if (idempotencyKey === '') for (const write of batch) write.isInDoubt = false
+        return
+      }
+      this.#unsettled = null
+      this.#batchMax = Math.min(BATCH_WRITES, 2 * this.#batchMax)
+      // The ephemeral keys of a write that has been rejected are not renewed.
+      const awaited = bodies.slice(bodies.length - batch.length)
+      leases.onWritten(awaited, 'answer' in attempt ? attempt.answer : attempt.yielded, sending)
+      for (const { resolve } of batch.splice(0)) resolve()
+    } catch (error) {
+      if ((error as ReplicatorError).outcome !== 'aborted') throw error
+      this.#unsettled = unsettled
+      for (const write of batch) write.isInDoubt = wasInDoubt
+      if (bodies.length === 1 || connection.admission.isReadOnly || env.now() >= deadline) throw error
+      this.#batchMax = Math.ceil(bodies.length / 2)
+    }
+  }
+
+  /** A keyed write goes alone. */
+  #take (): Write[] {
+    let [count, bytes] = [0, 0]
+    for (const { idempotencyKey, body } of this.#queue) {
+      const isAlone = idempotencyKey !== ''
+      if (count > 0 && (isAlone || count === this.#batchMax || bytes + body.length > BATCH_BYTES)) break
+      count++
+      bytes += body.length
+      if (isAlone) break
+    }
+    this.#queueBytes -= bytes
+    return this.#queue.splice(0, count)
+  }
+
+  /** Rejects each write at its deadline while an attempt runs. */
+  #watch (): void {
+    const { env, connector } = this.#session
+    const first = this.#batch[0] ?? this.#queue[0]
+    const expire = (time: number): void => {
+      this.#expire(time)
+      this.#watch()
+    }
+    // A write that is called from now on has a later deadline than this one.
+    const deadline = first?.deadline ?? connector.deadline()
+    this.#timer = env.setTimer(() => {
+      const time = Math.max(deadline, env.now())
+      // An answer tells more. It may be on its way, or unread if this process was frozen.
+      if (first?.isInDoubt !== true) expire(time)
+      else this.#timer = env.setTimer(() => { expire(time) }, connector.settings.failureTimeoutMs / 4)
+    }, Math.max(0, deadline - env.now()))
+  }
+
+  /** Rejects the writes whose deadline is not after `time`. */
+  #expire (time: number, cause?: unknown): void {
+    const [sent, queued] = [takeDue(this.#batch, time), takeDue(this.#queue, time)]
+    if (sent.length + queued.length === 0) return
+    for (const { body } of queued) this.#queueBytes -= body.length
+    const message = `The write has taken too long. ${this.#session.connector.waitingFor}`.trim()
+    const error = cause ?? new ReplicatorError(codes.timeout, message)
+    for (const write of [...sent, ...queued]) fail(write, error)
+  }
+}
+
+function takeDue (writes: Write[], time: number): Write[] {
+  const count = writes.findIndex(({ deadline }) => deadline > time)
+  return count === 0 ? [] : writes.splice(0, count === -1 ? writes.length : count)
+}
+
+function fail ({ isInDoubt, reject }: Write, error: unknown): void {
+  reject(withOutcome(error, isInDoubt ? 'unknown' : 'aborted'))
+}
