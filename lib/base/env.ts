@@ -27,7 +27,7 @@ const nextTurn: (fn: () => void) => void = typeof setImmediate === 'function'
   : viaMessageChannel()
 
 /** With a longer time, `setTimeout` fires at once. */
-const TIMEOUT_MAX_MS = 2 ** 31 - 1
+export const TIMEOUT_MAX_MS = 2 ** 31 - 1
 
 export const realEnvironment: Environment = {
   now: () => performance.now(),

@@ -16,7 +16,7 @@ const NAME_CHARS_MAX = fixedLimits.nameChars.value
 
 const isName = (name: unknown): boolean => typeof name === 'string' && name.length <= NAME_CHARS_MAX
 const isClusterId = (id: unknown): boolean => typeof id === 'string' && /^(\s*[0-9a-f]{32}\s*)?$/.test(id)
-const isLogger = (logger: Logger | null): boolean => typeof logger === 'object' &&
+export const isLogger = (logger: Logger | null): boolean => typeof logger === 'object' &&
   (['debug', 'info', 'warn', 'error'] as const).every(level => typeof logger?.[level] === 'function')
 
 /** The options that `optionLimits` declares, with their ranges and defaults. */

@@ -21,6 +21,7 @@ export const fullTierOnly: readonly string[] = [
   'fuzz/connection',
   'fuzz/decoders',
   'interop/child-process',
+  'interop/client-process',
   'interop/global-websocket',
   'interop/message-port',
   'interop/readme',

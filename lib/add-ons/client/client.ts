@@ -20,6 +20,7 @@ import { readTimeLeftOptions, Transaction } from '../../replicator/transactions/
 import { isReserved } from '../../store/keys.ts'
 import { HANDLE } from '../handle/handle.ts'
 import { clientClosedError, refuseLater } from './errors.ts'
+import { ClientEvents, warnTo } from './events.ts'
 import { follow } from './feed.ts'
 import { clientGate } from './gate.ts'
 import { ClientHandle } from './handle.ts'
@@ -32,6 +33,8 @@ import { Session } from './session.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 import type { HeldState } from './state.ts'
 import { readState, RemoteSnapshot } from './state.ts'
+import type { Trace } from './tracing.ts'
+import { tracer } from './tracing.ts'
 import { Transactions } from './transactions.ts'
 
 const manifest = {
@@ -70,6 +73,8 @@ export class Client<KDefault = string, VDefault = string>
   readonly #settings: ClientSettings
   readonly #internals: ClientInternals
   readonly #toData: ToData
+  readonly #events: ClientEvents
+  readonly #trace: Trace
   #parts: Parts | null = null
   /** Resolves when the tasks have ended, while a `close()` waits for that. */
   #draining: Promise<unknown> | null = null
@@ -79,17 +84,20 @@ export class Client<KDefault = string, VDefault = string>
     super(manifest, options)
     this.#settings = settings
     this.#internals = internals
+    this.#events = new ClientEvents(this, settings.logger, internals.env)
+    this.#trace = tracer(this, () => this.#parts?.session.connector.address)
     this.#toData = dataOf(privateApi(this.#level))
     const [age, draining] = [() => this.#parts?.session.connector.connection?.progress.age ?? 0, () => this.#draining]
     intercept(this.#level, clientGate({
-      write: (body, key) => this.#parts?.pipeline.write(body, key) ?? Promise.reject(clientClosedError('aborted')),
+      write: (body, key) => this.#trace('write', () =>
+        this.#parts?.pipeline.write(body, key) ?? Promise.reject(clientClosedError('aborted'))),
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey }),
       get age () { return age() },
       onCloseCalled: () => this.#drain(),
       get drained () { return draining() },
       onCloseSettled: () => { this.#draining = null },
       onClosing: () => { this.#parts?.session.beginClosing() }
-    }), limits)
+    }, warnTo(settings.logger)), limits)
     const kernel = new ClientKernel({
       db: this.#level, env: internals.env, settings, current: () => this.#parts, opened: () => this.#opened()
     })
@@ -100,7 +108,7 @@ export class Client<KDefault = string, VDefault = string>
   /** Resolves when a node that is ready has admitted this client. No other call needs it: each connects by itself. */
   async ready (): Promise<void> {
     const { connector } = (await this.#opened()).session
-    await connector.connected(connector.deadline())
+    await this.#trace('ready', () => connector.connected(connector.deadline()))
   }
 
   /** Like `replicator.transaction()`. The function runs in this process, and each of its reads is a round trip. */
@@ -113,7 +121,7 @@ export class Client<KDefault = string, VDefault = string>
   async transaction (fn: (tx: any) => unknown, options: TransactionOptions = {}): Promise<unknown> {
     if (typeof fn !== 'function') throw new TypeError("The first argument 'fn' must be a function")
     const { session, transactions } = this.#ifOpen() ?? await this.#opened('aborted')
-    return await session.track(transactions.run(fn, options))
+    return await session.track(this.#trace('transaction', () => transactions.run(fn, options)))
   }
 
   /** Like `replicator.increment()`. */
@@ -125,8 +133,8 @@ export class Client<KDefault = string, VDefault = string>
     const fn = incrementing(key, by, options, this.#level)
     const { idempotencyKey, timeoutMs, signal } = options
     const { session, increments } = this.#ifOpen() ?? await this.#opened('aborted')
-    return await session.track(increments.add(key, by, options)) ??
-      await this.transaction(fn, { idempotencyKey, timeoutMs, signal })
+    return await this.#trace('increment', async () => await session.track(increments.add(key, by, options)) ??
+      await this.transaction(fn, { idempotencyKey, timeoutMs, signal }))
   }
 
   /** Like `replicator.timeLeft()`. */
@@ -135,8 +143,8 @@ export class Client<KDefault = string, VDefault = string>
     const bytes = new Uint8Array(keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding))
     const { session } = await this.#opened()
     if (isReserved(bytes)) return null
-    return await session.track(readState(session, null, (connection, _, deadline) =>
-      connection.call('timeLeft', { key: bytes }, deadline))) ?? null
+    return await session.track(this.#trace('timeLeft', () => readState(session, null, (connection, _, deadline) =>
+      connection.call('timeLeft', { key: bytes }, deadline)))) ?? null
   }
 
   /** Like `replicator.changes()`. The feed goes on by itself when the client moves to another node. */
@@ -156,7 +164,8 @@ export class Client<KDefault = string, VDefault = string>
   /** One round trip to a node that has all acknowledged writes. Reads do not need it: they are linearizable. */
   async sync (): Promise<void> {
     const { session } = await this.#opened()
-    await session.track(readState(session, null, (connection, _, deadline) => connection.call('sync', null, deadline)))
+    await session.track(this.#trace('sync', () =>
+      readState(session, null, (connection, _, deadline) => connection.call('sync', null, deadline))))
   }
 
   /** For how many milliseconds the keys that this client put with `ephemeral` will stay; 0: they may be gone. */
@@ -177,7 +186,7 @@ export class Client<KDefault = string, VDefault = string>
   }
 
   protected async _open (): Promise<void> {
-    const session = new Session(this.#settings, this.#internals)
+    const session = new Session(this.#settings, this.#internals, this.#events, this.#trace)
     const pipeline = new Pipeline(session)
     this.#parts = {
       session,
@@ -194,13 +203,16 @@ export class Client<KDefault = string, VDefault = string>
   }
 
   protected _get (key: Data, options: PrivateOptions): Promise<Data | undefined> {
-    if (options.snapshot != null) return this._getMany([key], options).then(([value]) => value)
-    return this.#current.reads.get(ownBytes(key)).then(value => value && this.#toData(value, options.valueEncoding))
+    const { session, reads } = this.#current
+    const read = (): Promise<Uint8Array | undefined> => options.snapshot == null
+      ? reads.get(ownBytes(key))
+      : session.track(reads.getMany([ownBytes(key)], heldIn(options))).then(([value]) => value)
+    return this.#trace('get', read).then(value => value && this.#toData(value, options.valueEncoding))
   }
 
   protected async _getMany (keys: Data[], options: PrivateOptions): Promise<Array<Data | undefined>> {
     const { session, reads } = this.#current
-    const values = await session.track(reads.getMany(keys.map(ownBytes), heldIn(options)))
+    const values = await session.track(this.#trace('getMany', () => reads.getMany(keys.map(ownBytes), heldIn(options))))
     return values.map(value => value && this.#toData(value, options.valueEncoding))
   }
 
@@ -210,7 +222,7 @@ export class Client<KDefault = string, VDefault = string>
 
   protected _hasMany (keys: Data[], options: PrivateOptions): Promise<readonly boolean[]> {
     const { session, reads } = this.#current
-    return session.track(reads.hasMany(keys.map(ownBytes), heldIn(options)))
+    return session.track(this.#trace('hasMany', () => reads.hasMany(keys.map(ownBytes), heldIn(options))))
   }
 
   protected _iterator (options: PrivateRangeOptions): object {

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { Environment, Timer } from '../../base/env.ts'
+import type { Timer } from '../../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { tooLarge } from '../../database/too-large.ts'
@@ -10,6 +10,8 @@ import { addresses, callName, calls, failure, progress } from '../../wire/client
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
 import { scratchSlab } from '../../wire/slab.ts'
+import type { ClientEnvironment } from './environment.ts'
+import { setTimerAfterIo } from './environment.ts'
 import { errorOf } from './errors.ts'
 
 const BYTES_MAX = fixedLimits.clientBytes.value
@@ -22,6 +24,8 @@ const TURN_BYTES = 256 * 1024
 const FRAME_BYTES = 256 * 1024
 /** The first size of a message's buffer: enough for a small put. */
 const MESSAGE_BYTES = 256
+/** How often an idle connection whose stream has no `unref()` checks whether it is all that keeps the process alive. */
+const IDLE_CHECK_MS = 1000
 
 const noBytes = new Uint8Array(0)
 
@@ -41,7 +45,9 @@ export class Connection implements LinkHandler {
   /** The age of the log and the node's applied position, as of the last answer. */
   progress: Admission['progress']
   members: Admission['members']
-  readonly #env: Environment
+  /** Called once when the connection closes. `failure`: the error of the calls that were waiting, if any. */
+  onLost: (cause: ReplicatorError, failure: ReplicatorError | null) => void = () => {}
+  readonly #env: ClientEnvironment
   readonly #link: RpcLink
   readonly #socket: Duplex & { ref?(): void, unref?(): void }
   readonly #failureTimeoutMs: number
@@ -49,12 +55,15 @@ export class Connection implements LinkHandler {
   /** The calls that wait for the end of this turn, or for room in the window. */
   #queue: Call[] = []
   readonly #window = { calls: 0, bytes: 0 }
+  /** The handles of open iterators and snapshots, which would be lost with the connection. */
+  readonly #held = new Set<number>()
   #lastId = 0
   #isFlushDue = false
   #timer: Timer | null = null
+  #idleTimer: Timer | null = null
   #silentTurns = 0
 
-  constructor (env: Environment, link: RpcLink, stream: Duplex, admission: Admission, failureTimeoutMs: number) {
+  constructor (env: ClientEnvironment, link: RpcLink, stream: Duplex, admission: Admission, failureTimeoutMs: number) {
     this.admission = admission
     this.progress = admission.progress
     this.members = admission.members
@@ -64,7 +73,7 @@ export class Connection implements LinkHandler {
     this.#failureTimeoutMs = failureTimeoutMs
     link.handler = this
     link.acceptPayloads(() => BYTES_MAX)
-    this.#socket.unref?.()
+    this.#onIdle()
   }
 
   get isOpen (): boolean { return this.#link.error === null }
@@ -83,15 +92,22 @@ export class Connection implements LinkHandler {
       if (writer.length > BYTES_MAX / (this.admission.isReadOnly ? 4 : 1) - FRAME_BYTES) {
         throw tooLarge(`A call of ${writer.length} bytes is too large for a client: split it`)
       }
-      if (this.#queue.length + this.#sent.size === 0) this.#socket.ref?.()
+      if (this.#queue.length + this.#sent.size === 0) {
+        this.#socket.ref?.()
+        this.#idleTimer?.cancel()
+      }
       this.#queue.push({ id, name, message: writer.finish(), deadline, resolve, reject })
       this.#timer ??= this.#watch()
       this.#flushSoon()
     })
   }
 
+  /** Keeps the connection open for an iterator or snapshot, until `release()`. */
+  hold (handle: number): void { this.#held.add(handle) }
+
   /** Gives back a handle. If that fails, the connection has closed, and the handle with it. */
   release (handle: number): void {
+    this.#held.delete(handle)
     if (this.isOpen) this.call('close', { handle }, Infinity).catch(() => {})
   }
 
@@ -106,16 +122,33 @@ export class Connection implements LinkHandler {
     this.progress = progress.read(reader)
     while (reader.remaining > 0) this.#onAnswer(reader)
     if (this.#queue.length > 0) this.#flushSoon()
-    else if (this.#sent.size === 0) this.#socket.unref?.()
+    else if (this.#sent.size === 0) this.#onIdle()
   }
 
   onDrain (): void {}
 
   onClose (cause: ReplicatorError): void {
     this.#timer?.cancel()
-    const error = lostError(cause)
-    for (const { reject } of [...this.#sent.values(), ...this.#queue.splice(0)]) reject(error)
+    this.#idleTimer?.cancel()
+    const [error, waiting] = [lostError(cause), [...this.#sent.values(), ...this.#queue.splice(0)]]
+    for (const { reject } of waiting) reject(error)
     this.#sent.clear()
+    this.onLost(cause, waiting.length > 0 ? error : null)
+  }
+
+  /** Lets the process exit. A stream without `unref()` has to be closed for that; the next call connects again. */
+  #onIdle (): void {
+    const { isFinishing } = this.#env
+    if (this.#socket.unref !== undefined) return this.#socket.unref()
+    if (isFinishing === undefined) return
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#silentTurns = 0
+    this.#idleTimer?.cancel()
+    this.#idleTimer = this.#env.setTimer(() => {
+      if (this.#held.size === 0 && isFinishing()) this.close('it was idle, and would keep the process alive')
+      else this.#onIdle()
+    }, IDLE_CHECK_MS, false)
   }
 
   #onAnswer (reader: ByteReader): void {
@@ -166,8 +199,8 @@ export class Connection implements LinkHandler {
 
   /** Counts silence in turns, not by the clock: if this process was frozen, the node's answers are still unread. */
   #watch (): Timer {
-    const { received } = this.#link
-    return this.#env.setTimer(() => {
+    const [{ received }, turnBegan] = [this.#link, this.#env.now()]
+    return setTimerAfterIo(this.#env, () => {
       const isIdle = this.#queue.length + this.#sent.size === 0
       this.#silentTurns = isIdle || this.#link.received !== received ? 0 : this.#silentTurns + 1
       this.#timer = isIdle ? null : this.#watch()
@@ -175,13 +208,15 @@ export class Connection implements LinkHandler {
         return this.close(`no answer for ${secondsOf(this.#silentTurns * this.#failureTimeoutMs / TURNS)}`)
       }
       if (this.#silentTurns === 1) this.#link.send('ping', noBytes)
-      if (!isIdle) this.#expire()
+      if (!isIdle) this.#expire(turnBegan)
     }, this.#failureTimeoutMs / TURNS, this.#socket.ref === undefined)
   }
 
-  /** The node's own error tells more, so it gets one turn to send that. */
-  #expire (): void {
-    const due = this.#env.now() - this.#failureTimeoutMs / TURNS
+  /**
+   * Rejects the calls that were due when the last turn began. In that turn the node could send its own error, which
+   * tells more, and a process that was paused beyond a deadline has read the answers that had arrived meanwhile.
+   */
+  #expire (due: number): void {
     for (const call of [...this.#sent.values(), ...this.#queue]) {
       if (call.deadline > due) continue
       call.deadline = Infinity

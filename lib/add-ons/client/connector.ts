@@ -12,6 +12,8 @@ import type { Connection } from './connection.ts'
 import type { Dialling } from './dial.ts'
 import { dial } from './dial.ts'
 import { clientClosedError, isOfNode } from './errors.ts'
+import type { ClientEvents } from './events.ts'
+import { nameOf } from './events.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 
 /** Refusals that waiting does not cure. */
@@ -23,51 +25,74 @@ const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
 /** A dial gets this multiple of the failure timeout at most, after others have timed out. */
 const PATIENCE_MAX = 8
 
-/** Keeps one connection to some node of the cluster. It dials only while a caller waits. */
+/** After this share of the failure timeout, the addresses that are not preferred are dialled, too. */
+const HEAD_START = 1 / 4
+
+/** Addresses that are dialled one after the other, round after round. */
+class DialLoop {
+  isRunning = false
+  /** What went wrong with each address or name in the last round. */
+  failures = new Map<string, ReplicatorError>()
+  /** How many rounds in a row had only refusals. */
+  refusals = 0
+  /** A TCP transport remembers what it has learned of one name. */
+  readonly transports = new Map<string, Transport>()
+}
+
+/**
+ * Keeps one connection to some node of the cluster. It dials only while a caller waits. The given peers come first.
+ * The members that a node has named have a loop of their own: behind a load balancer they may all be silent, and must
+ * not delay the next dial of a peer.
+ */
 export class Connector {
   readonly env: Environment
   readonly settings: ClientSettings
   /** The last connection, which may have closed. */
   connection: Connection | null = null
+  /** The host and port of that connection. */
+  address: string | undefined
   readonly #resolver: Resolver
-  readonly #dialling: Dialling
-  readonly #stop = new AbortController()
+  readonly #events: ClientEvents
+  readonly #dialling: Omit<Dialling, 'signal'>
   readonly #waiting: Conditions
-  /** What went wrong with each address or name in the last round. */
-  #failures = new Map<string, ReplicatorError>()
-  /** A TCP transport remembers what it has learned of one name. */
-  readonly #transports = new Map<string, Transport>()
-  #lastAddress = ''
-  #isDialling = false
+  readonly #given = new DialLoop()
+  readonly #learned = new DialLoop()
+  /** The names of the given peers, as last resolved. */
+  #givenNames = new Set<string>()
+  /** Cancels the dials and pauses of both loops. It is replaced when it aborts. */
+  #search = new AbortController()
+  /** The last node was reachable, and was left because it failed a call. */
+  #hasFailedCall = false
+  #isClosed = false
   /** Since when, by `env.now()`, no node has admitted this client; null if one has, or none was asked. */
   #awaySince: number | null = null
   #dialEndedAt = 0
 
-  constructor (settings: ClientSettings, { env, resolver }: ClientInternals) {
+  constructor (settings: ClientSettings, { env, resolver }: ClientInternals, events: ClientEvents) {
     this.env = env
     this.settings = settings
     this.#resolver = resolver
-    this.#waiting = new Conditions(env, () => { if (!this.#isDialling) void this.#dialWhileWanted() })
+    this.#events = events
+    this.#waiting = new Conditions(env, () => { void this.#dialWhileWanted(this.#given) })
     this.#dialling = {
       env,
       secret: new Secret(settings.secret),
       clientId: env.randomBytes(CLIENT_ID_BYTES),
-      failureTimeoutMs: settings.failureTimeoutMs,
-      signal: this.#stop.signal
+      failureTimeoutMs: settings.failureTimeoutMs
     }
   }
 
   /** Why there is no connection, for people; empty if there is one. */
   get waitingFor (): string {
     if (this.connection?.isOpen === true) return ''
-    return [...this.#failures].map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
+    return this.#failures.map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
       'no node has answered yet'
   }
 
   /** For how long the dials have failed. Null also if none was made lately: the cluster may be back by now. */
   get awayMs (): number | null {
     const now = this.env.now()
-    const isRecent = this.#isDialling || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
+    const isRecent = this.#given.isRunning || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
     return this.#awaySince !== null && isRecent ? now - this.#awaySince : null
   }
 
@@ -99,93 +124,166 @@ export class Connector {
   /** Leaves a node that has failed a call. Throws the error instead if it is the call's own, or the time is up. */
   moveOn (connection: Connection, error: unknown, deadline: number): void {
     if (!isOfNode(error) || this.env.now() >= deadline) throw error
+    if (connection.isOpen) this.#hasFailedCall = true
     connection.close((error as Error).message)
   }
 
   close (): void {
-    this.#stop.abort()
+    this.#isClosed = true
+    this.#endSearch()
     this.#waiting.end(clientClosedError())
     this.connection?.close('the client is closed')
+    this.#events.onNotReady('')
   }
 
-  async #dialWhileWanted (): Promise<void> {
-    const { signal } = this.#stop
+  get #failures (): Array<[string, ReplicatorError]> { return [...this.#given.failures, ...this.#learned.failures] }
+
+  /** The members that the last node has named, and that are no given peers. */
+  get #others (): Address[] {
+    return this.connection?.members.filter(member => !this.#givenNames.has(nameOf(member))) ?? []
+  }
+
+  async #dialWhileWanted (loop: DialLoop): Promise<void> {
+    if (loop.isRunning || this.#waiting.size === 0) return
     if (this.awayMs === null) this.#awaySince = this.env.now()
-    this.#isDialling = true
-    for (let [round, patience, refusals] = [0, 1, 0]; this.#waiting.size > 0; round++) {
-      if (await this.#round(patience * this.settings.failureTimeoutMs)) break
-      const failures = [...this.#failures.values()]
-      if (failures.some(({ code }) => code === codes.timeout)) patience = Math.min(PATIENCE_MAX, 2 * patience)
-      // A node that starts or dies may look like one that refuses, but not twice.
-      refusals = failures.length > 0 && failures.every(({ code }) => lasting.has(code)) ? refusals + 1 : 0
-      if (refusals >= 2) this.#waiting.rejectAll(this.#failure())
-      const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round) * (1 + this.#random())
-      // The pause rejects only when the client closes, and then nobody waits any more.
-      if (this.#waiting.size > 0) await Promise.allSettled([sleep(this.env, pauseMs, signal)])
-    }
-    this.#isDialling = false
-    this.#dialEndedAt = this.env.now()
-  }
-
-  /** Tries each peer once, then the members that the last node has named, and the last node itself at the end. */
-  async #round (patienceMs: number): Promise<boolean> {
-    const failures = new Map<string, ReplicatorError>()
-    const named = await Promise.all(this.settings.discovery.map(name => this.#resolve(name, patienceMs, failures)))
-    const given = this.#shuffled([...this.settings.peers, ...named.flat()])
-    const learned = this.#shuffled(this.connection?.members ?? [])
-    const addresses = new Map([...given, ...learned].map(each => [nameOf(each), each]))
-    const last = addresses.get(this.#lastAddress)
-    if (last !== undefined && addresses.delete(this.#lastAddress)) addresses.set(this.#lastAddress, last)
-    for (const name of this.#transports.keys()) if (!addresses.has(name)) this.#transports.delete(name)
-
-    for (const [name, address] of addresses) {
-      if (this.#waiting.size === 0) return false
-      try {
-        const connection = await dial(this.#dialling, address, this.#transportFor(name), patienceMs)
-        if (!connection.isOpen) throw new ReplicatorError(codes.connectionLost, 'it has closed the connection')
-        this.connection = connection
-        this.#lastAddress = name
-        this.#awaySince = null
-        this.#failures.clear()
-        if (this.#stop.signal.aborted) connection.close('the client is closed')
-        this.#waiting.check()
-        return true
-      } catch (error) {
-        failures.set(name, error as ReplicatorError)
-        this.#failures.set(name, error as ReplicatorError)
+    loop.isRunning = true
+    loop.refusals = 0
+    for (let [round, patience] = [0, 1]; this.#waiting.size > 0;) {
+      const { signal } = this.#search
+      await this.#round(loop, patience * this.settings.failureTimeoutMs, signal)
+      if (!signal.aborted) this.#onRoundFailed(loop)
+      if ([...loop.failures.values()].some(({ code }) => code === codes.timeout)) {
+        patience = Math.min(PATIENCE_MAX, 2 * patience)
       }
+      if (this.#waiting.size > 0) await this.#pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round++), signal)
     }
-    this.#failures = failures
-    return false
+    loop.isRunning = false
+    if (loop === this.#given) this.#dialEndedAt = this.env.now()
   }
 
-  /** Looks a name up anew for each round. */
-  async #resolve (name: PeerName, patienceMs: number, failures: Map<string, ReplicatorError>): Promise<Address[]> {
+  #onRoundFailed (loop: DialLoop): void {
+    const failures = [...loop.failures.values()]
+    // A node that starts or dies may look like one that refuses, but not twice.
+    loop.refusals = failures.length > 0 && failures.every(({ code }) => lasting.has(code)) ? loop.refusals + 1 : 0
+    const loops = this.#others.length > 0 ? [this.#given, this.#learned] : [this.#given]
+    if (loops.every(({ failures }) => failures.size > 0)) this.#events.onNotReady(this.waitingFor)
+    if (loops.some(({ refusals }) => refusals < 2)) return this.#dialOthers()
+    this.#waiting.rejectAll(this.#failure())
+    this.#endSearch()
+  }
+
+  #dialOthers (): void {
+    if (this.#others.length > 0) void this.#dialWhileWanted(this.#learned)
+  }
+
+  #endSearch (): void {
+    this.#search.abort()
+    this.#search = new AbortController()
+    this.#given.refusals = this.#learned.refusals = 0
+  }
+
+  /** Waits between `ms` and twice as long, or until the search ends. */
+  async #pause (ms: number, signal: AbortSignal): Promise<void> {
+    await Promise.allSettled([sleep(this.env, ms * (1 + this.#random()), signal)])
+  }
+
+  /** Tries each address of a loop once, and that of the last connection at the end. */
+  async #round (loop: DialLoop, patienceMs: number, signal: AbortSignal): Promise<void> {
+    const failures = new Map<string, ReplicatorError>()
+    const all = loop === this.#given ? await this.#peers(patienceMs, failures, signal) : this.#others
+    const addresses = new Map(this.#shuffled(all).map(each => [nameOf(each), each]))
+    const lastName = this.address ?? ''
+    const last = addresses.get(lastName)
+    if (last !== undefined && addresses.delete(lastName)) addresses.set(lastName, last)
+    for (const name of loop.transports.keys()) if (!addresses.has(name)) loop.transports.delete(name)
+
+    const headStartMs = HEAD_START * this.settings.failureTimeoutMs
+    for (const [name, address] of addresses) {
+      // The last address may be a load balancer, or the very node that has just failed or fallen silent.
+      const isDoubtful = loop === this.#given && address === last && this.#others.length > 0
+      if (isDoubtful && this.#hasFailedCall) {
+        this.#hasFailedCall = false
+        this.#dialOthers()
+        await this.#pause(headStartMs, signal)
+      }
+      if (signal.aborted || this.#waiting.size === 0) return
+      const timer = isDoubtful ? this.env.setTimer(() => { this.#dialOthers() }, headStartMs) : null
+      const failure = await this.#dial(loop, address, patienceMs, signal)
+      timer?.cancel()
+      if (failure === null) return
+      failures.set(name, failure)
+      loop.failures.set(name, failure)
+    }
+    if (!signal.aborted) loop.failures = failures
+  }
+
+  /** Null if the search has ended, by this dial or otherwise. */
+  async #dial (
+    loop: DialLoop, address: Address, patienceMs: number, signal: AbortSignal
+  ): Promise<ReplicatorError | null> {
+    const name = nameOf(address)
+    const transport = this.settings.transport ?? loop.transports.get(name) ?? tcpTransport()
+    loop.transports.set(name, transport)
+    this.#events.onDial(address)
+    try {
+      const connection = await dial({ ...this.#dialling, signal }, address, transport, patienceMs)
+      if (signal.aborted) connection.close('the dial was cancelled')
+      if (!connection.isOpen) throw new ReplicatorError(codes.connectionLost, 'it has closed the connection')
+      this.#use(connection, address)
+      return null
+    } catch (error) {
+      if (signal.aborted) return null
+      const cause = error as ReplicatorError
+      const message = `Cannot connect to ${name}: ${cause.message}`
+      this.#events.onDialFailed(address, new ReplicatorError(cause.code, message, { cause }))
+      return cause
+    }
+  }
+
+  #use (connection: Connection, address: Address): void {
+    this.connection = connection
+    this.address = nameOf(address)
+    this.#awaySince = null
+    this.#hasFailedCall = false
+    for (const { failures } of [this.#given, this.#learned]) failures.clear()
+    connection.onLost = ({ message }, failure) => {
+      this.#events.onDisconnect(address, message, this.#isClosed ? null : failure)
+    }
+    this.#endSearch()
+    this.#waiting.check()
+    this.#events.onConnect(address)
+  }
+
+  /** The given peers. Their names are looked up anew for each round. */
+  async #peers (patienceMs: number, failures: Map<string, ReplicatorError>, signal: AbortSignal): Promise<Address[]> {
+    const named = await Promise.all(this.settings.discovery.map(name =>
+      this.#resolve(name, patienceMs, signal).catch((cause: Error) => {
+        const text = 'dns' in name ? name.dns : name.srv
+        const failure = cause instanceof ReplicatorError
+          ? cause
+          : new ReplicatorError(codes.connectionLost, cause.message, { cause })
+        failures.set(text, failure)
+        const message = `Cannot look up ${text}: ${cause.message}`
+        if (!signal.aborted) this.#events.onError(new ReplicatorError(failure.code, message, { cause }))
+        return []
+      })))
+    const peers = [...this.settings.peers, ...named.flat()]
+    if (!signal.aborted) this.#givenNames = new Set(peers.map(nameOf))
+    return peers
+  }
+
+  async #resolve (name: PeerName, patienceMs: number, stop: AbortSignal): Promise<Address[]> {
     const lookUp = async (signal: AbortSignal): Promise<Address[]> => 'dns' in name
       ? (await this.#resolver.addresses(name.dns)).map(host => ({ host, port: name.port }))
       : (await this.#resolver.services(name.srv, signal)).map(({ name, port }) => ({ host: name, port }))
     const error = (): Error => new ReplicatorError(codes.timeout, 'the DNS has not answered')
-    try {
-      const timeout = { env: this.env, ms: patienceMs, error }
-      return await withSignal([this.#stop.signal], signal => abortable(lookUp(signal), signal), timeout)
-    } catch (cause) {
-      const failure = cause instanceof ReplicatorError
-        ? cause
-        : new ReplicatorError(codes.connectionLost, (cause as Error).message, { cause })
-      failures.set('dns' in name ? name.dns : name.srv, failure)
-      return []
-    }
-  }
-
-  #transportFor (name: string): Transport {
-    const transport = this.settings.transport ?? this.#transports.get(name) ?? tcpTransport()
-    this.#transports.set(name, transport)
-    return transport
+    const timeout = { env: this.env, ms: patienceMs, error }
+    return await withSignal([stop], signal => abortable(lookUp(signal), signal), timeout)
   }
 
   /** A refusal says more than the silence of the other nodes. */
   #failure (): ReplicatorError {
-    const cause = [...this.#failures.values()].find(({ code }) => lasting.has(code))
+    const cause = this.#failures.map(([, failure]) => failure).find(({ code }) => lasting.has(code))
     return new ReplicatorError(cause?.code ?? codes.timeout, `Cannot connect to a node. ${this.waitingFor}`, { cause })
   }
 
@@ -198,8 +296,4 @@ export class Connector {
     const [high = 0, low = 0] = this.env.randomBytes(2)
     return (high * 256 + low) / 65536
   }
-}
-
-function nameOf ({ host, port }: Address): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }

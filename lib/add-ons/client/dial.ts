@@ -1,5 +1,4 @@
 import type { Duplex } from 'node:stream'
-import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { abortable, onAbort, withSignal } from '../../base/wait.ts'
 import { explainFailure } from '../../net/diagnosis.ts'
@@ -16,17 +15,18 @@ import { toHex } from '../../wire/hex.ts'
 import type { Address } from '../../wire/identity.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
 import { Connection } from './connection.ts'
+import type { ClientEnvironment } from './environment.ts'
 import { errorOf } from './errors.ts'
 
 /** The welcome lists the members. */
 const WELCOME_BYTES_MAX = 128 * 1024
 
 export interface Dialling {
-  readonly env: Environment
+  readonly env: ClientEnvironment
   readonly secret: Secret
   readonly clientId: Uint8Array
   readonly failureTimeoutMs: number
-  /** Aborts when the client closes. */
+  /** Aborts when the connection is no longer wanted. */
   readonly signal: AbortSignal
 }
 
@@ -46,7 +46,7 @@ export async function dial (
     return { stream, link: new RpcLink(env, stream, beforeAdmission, WELCOME_BYTES_MAX) }
   })
   const error = (): Error => new ReplicatorError(codes.timeout, `no answer for ${secondsOf(patienceMs)}`)
-  const unlisten = onAbort(signal, () => link?.destroy(new ReplicatorError(codes.closed, 'the client is closed')))
+  const unlisten = onAbort(signal, () => link?.destroy(new ReplicatorError(codes.closed, 'the dial was cancelled')))
   try {
     const opened = await withSignal([signal], done => abortable(opening, done), { env, ms: patienceMs, error })
     link = opened.link

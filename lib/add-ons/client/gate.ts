@@ -6,7 +6,7 @@ export type GateHost =
   Pick<Gate, 'write' | 'transact' | 'age' | 'onCloseCalled' | 'drained' | 'onCloseSettled' | 'onClosing'>
 
 /** The `Gate` of a client. The node decides when a read may be served, so none waits here. */
-export function clientGate (host: GateHost): Gate {
+export function clientGate (host: GateHost, warn: (warning: string) => void): Gate {
   const warned = new Set<string>()
   const nothing = async (): Promise<void> => {}
   return {
@@ -15,7 +15,7 @@ export function clientGate (host: GateHost): Gate {
     transact: host.transact,
     get age () { return host.age },
     onUnknownOption (option) {
-      if (!warned.has(option)) console.warn(`quorum-level: ${ignoredOptionWarning(option)}`)
+      if (!warned.has(option)) warn(ignoredOptionWarning(option))
       warned.add(option)
     },
     assertComplete () {},

@@ -1,12 +1,13 @@
 /** A database without a copy of the data: it asks the nodes that call `serve()`. See `docs/client.md`. */
 import type { AbstractDatabaseOptions } from 'abstract-level'
-import { realEnvironment } from '../../base/env.ts'
 import { callback, number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
 import { systemResolver } from '../../net/tcp.ts'
 import { Client } from './client.ts'
+import { clientEnvironment } from './environment.ts'
+import { readLogger, warnTo } from './events.ts'
 import { sortOptions } from './other-options.ts'
 import type { ClientInternals } from './settings.ts'
 
@@ -37,6 +38,8 @@ export interface ConnectOptions<K = string, V = string>
    * @defaultValue 1000
    */
   failureTimeoutMs?: number | undefined
+  /** Gets events and warnings, as for a replicator; never keys or values. */
+  logger?: ReplicatorOptions['logger']
 }
 
 const declarations = {
@@ -45,6 +48,7 @@ const declarations = {
   transport: optional(callback, null),
   timeoutMs: optional(number({ min: 1 }), 10_000),
   failureTimeoutMs: optional(number({ min: 10 }), 1000),
+  logger: unchecked,
   keyEncoding: unchecked,
   valueEncoding: unchecked
 }
@@ -69,13 +73,15 @@ export function connect (
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   const { declared, forHooks, warnings } = sortOptions(options, Object.keys(declarations))
   const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } = readOptions(declared as typeof options)
-  const warn = (warning: string): void => { console.warn(`quorum-level: ${warning}`) }
+  const logger = readLogger(options.logger)
+  const warn = warnTo(logger)
   const { peers, discovery } = options.peers === undefined && transport !== null
     ? { peers: [{ host: 'transport', port: 0 }], discovery: [] }
     : readPeers(options.peers, null, transport === null, warn)
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const settings = { peers, discovery, secret: readSecret(options.secret), transport, timeoutMs, failureTimeoutMs }
-  const { env = realEnvironment, resolver = systemResolver } = internals
+  const { env = clientEnvironment, resolver = systemResolver } = internals
   for (const warning of warnings) warn(warning)
-  return new Client(settings, { ...forHooks, keyEncoding, valueEncoding }, { env, resolver })
+  const forLevel = { ...forHooks, ...'logger' in options && { logger: options.logger }, keyEncoding, valueEncoding }
+  return new Client({ ...settings, logger }, forLevel, { env, resolver })
 }

@@ -9,10 +9,12 @@ import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import type { Session } from './session.ts'
-import type { HeldState } from './state.ts'
+import type { HeldState, StateRead } from './state.ts'
 import { readState, RunState, throwLost } from './state.ts'
 
 const [FIRST_ENTRIES, NEXT_ENTRIES] = [128, 1024]
+/** An iterator that is being read tells its node so this often. The node closes handles after `clientIdleMs`. */
+const KEEP_ALIVE_MS = 5000
 
 type Entry = [key: Data | undefined, value: Data | undefined]
 
@@ -34,6 +36,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   #piece: EntriesPiece = { entries: [], isEnd: false }
   #at = 0
   #target: Uint8Array | undefined
+  #keptAliveAt: number
 
   constructor (db: AnyLevel, session: Session, held: HeldState | null, options: PrivateRangeOptions, toData: ToData) {
     super(db, options as object)
@@ -41,6 +44,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     this.#held = held
     this.#options = options
     this.#toData = toData
+    this.#keptAliveAt = session.env.now()
     this.#readsAhead = !(held instanceof RunState)
     const bounds: ByteRange = {}
     for (const name of ['gte', 'gt', 'lte', 'lt'] as const) {
@@ -59,8 +63,9 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     const ahead = this.#readsAhead ? NEXT_ENTRIES : 0
     const wanted = Math.min(CALL_KEYS_MAX, this.limit - this.count, Math.max(size, ahead))
     const opened = await (this.#opened ??= this.#open(this.#target === undefined ? wanted : 0))
+    if (this.#session.env.now() - this.#keptAliveAt >= KEEP_ALIVE_MS) await this.#keepAlive(opened)
     if (this.#target !== undefined || (this.#at >= this.#piece.entries.length && !this.#piece.isEnd)) {
-      this.#piece = await this.#fetch(opened, wanted)
+      this.#piece = await this.#session.trace('iterator', () => this.#fetch(opened, wanted))
       this.#at = 0
       this.#target = undefined
     }
@@ -84,12 +89,28 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
 
   #open (size: number): Promise<Opened> {
     const { reverse, values = true } = this.#options
-    return readState(this.#session, this.#held, async (connection, state, deadline) => {
+    const open: StateRead<Opened> = async (connection, state, deadline) => {
       const handle = connection.nextId()
       const args = { handle, state, range: this.#range, reverse, values, size }
       this.#piece = await connection.call('iterate', args, deadline)
+      connection.hold(handle)
       return { connection, handle }
-    })
+    }
+    return this.#session.trace('iterator', () => readState(this.#session, this.#held, open))
+  }
+
+  /**
+   * Uses the node's iterator, and the state that it reads, with empty reads. The caller waits for them, because one
+   * that never yields to the event loop would keep them from being sent.
+   */
+  async #keepAlive ({ connection, handle }: Opened): Promise<void> {
+    const { env, connector } = this.#session
+    this.#keptAliveAt = env.now()
+    // The entries that are here stay valid if a handle is lost. The next call that needs it reports the loss.
+    await Promise.allSettled([
+      connection.call('next', { handle, target: undefined, size: 0 }, connector.deadline()),
+      this.#held?.read((_, state, deadline) => connection.call('get', { state, keys: [] }, deadline))
+    ])
   }
 
   async #fetch ({ connection, handle }: Opened, size: number): Promise<EntriesPiece> {

@@ -3,9 +3,12 @@ import { Conditions } from '../../base/wait.ts'
 import { Tasks } from '../../replicator/life/tasks.ts'
 import { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
+import { withTimeoutsAfterIo } from './environment.ts'
+import type { ClientEvents } from './events.ts'
 import { Leases } from './leases.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 import { Tickets } from './tickets.ts'
+import type { Trace } from './tracing.ts'
 
 /** What the parts of a client share from one opening of its database until it closes. */
 export class Session {
@@ -14,14 +17,16 @@ export class Session {
   readonly tickets: Tickets
   readonly leases: Leases
   readonly tasks: Tasks
+  readonly trace: Trace
   readonly #closing = new AbortController()
   readonly #changed: Conditions
   readonly #openings = new Set<Promise<unknown>>()
   #running = 0
 
-  constructor (settings: ClientSettings, internals: ClientInternals) {
-    this.env = internals.env
-    this.connector = new Connector(settings, internals)
+  constructor (settings: ClientSettings, internals: ClientInternals, events: ClientEvents, trace: Trace) {
+    this.env = withTimeoutsAfterIo(internals.env)
+    this.trace = trace
+    this.connector = new Connector(settings, { ...internals, env: this.env }, events)
     this.tickets = new Tickets(this.connector)
     this.leases = new Leases(this.connector, this.tickets)
     this.tasks = new Tasks(this.env)

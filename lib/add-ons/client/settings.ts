@@ -1,8 +1,8 @@
-import type { Environment } from '../../base/env.ts'
-import type { PeerName } from '../../config/options.ts'
+import type { Logger, PeerName } from '../../config/options.ts'
 import type { Resolver } from '../../net/resolver.ts'
 import type { Transport } from '../../net/transport.ts'
 import type { Address } from '../../wire/identity.ts'
+import type { ClientEnvironment } from './environment.ts'
 
 /** The checked options of `connect()`. */
 export interface ClientSettings {
@@ -13,10 +13,11 @@ export interface ClientSettings {
   readonly transport: Transport | null
   readonly timeoutMs: number
   readonly failureTimeoutMs: number
+  readonly logger: Logger | null
 }
 
 /** What a simulator replaces, beside the option `transport`. */
 export interface ClientInternals {
-  readonly env: Environment
+  readonly env: ClientEnvironment
   readonly resolver: Resolver
 }

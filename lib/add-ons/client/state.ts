@@ -37,6 +37,7 @@ export class RemoteSnapshot extends AbstractSnapshot implements HeldState {
     this.#opened = session.opens(readState(session, null, async (connection, _, deadline) => {
       const handle = connection.nextId()
       await connection.call('snapshot', { handle }, deadline)
+      connection.hold(handle)
       return { connection, handle }
     }))
   }

@@ -8,6 +8,9 @@ export interface MessagePortLike {
   postMessage (message: any, transfer: any[]): void
   start (): void
   close (): void
+  /** In Node.js: whether the port keeps the process alive. */
+  ref? (): void
+  unref? (): void
   addEventListener (type: 'message' | 'messageerror' | 'close', listener: (event: any) => void): void
 }
 
@@ -50,6 +53,7 @@ export function messagePortStream (port: MessagePortLike): Duplex {
   })
   port.addEventListener('close', () => { stream.lose(new Error('The MessagePort was closed')) })
   port.start()
+  stream.forwardRef(port)
   stream.open()
   return stream
 }

@@ -62,6 +62,11 @@ export class MessageStream extends Duplex {
     this.#windowBytes = wideWindowBytes
   }
 
+  /** Gives the stream the `ref()` and `unref()` of what keeps the process alive for it, if that has them. */
+  forwardRef (handle: { ref? (): void, unref? (): void } | undefined): void {
+    Object.assign(this, { ref: handle?.ref?.bind(handle), unref: handle?.unref?.bind(handle) })
+  }
+
   /** Takes what came out of the channel, whatever it is. */
   receive (message: unknown): void {
     if (this.destroyed || this.#lost !== null) return

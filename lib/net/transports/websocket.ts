@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { checked, optional, optionsOf } from '../../base/options.ts'
 import type { Transport } from '../transport.ts'
@@ -66,7 +67,12 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
   })
 
   socket.binaryType = 'arraybuffer'
-  socket.addEventListener('open', () => { stream.open() })
+  const open = (): void => {
+    // A WebSocket of `ws` has its TCP socket here, once it is open.
+    stream.forwardRef((socket as { _socket?: Socket })._socket)
+    stream.open()
+  }
+  socket.addEventListener('open', open)
   socket.addEventListener('message', ({ data }) => {
     if (typeof data === 'string' && data.startsWith(WIDE)) stream.widen()
     stream.receive(decode(data))
@@ -77,7 +83,7 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
   })
   socket.addEventListener('close', ({ code }) => { stream.lose(new Error(`The WebSocket was closed (${code})`)) })
 
-  if (socket.readyState === OPEN) stream.open()
+  if (socket.readyState === OPEN) open()
   else if (socket.readyState !== CONNECTING) queueMicrotask(() => { stream.lose(new Error('The WebSocket is closed')) })
   return stream
 }

@@ -1,0 +1,82 @@
+import type { Environment, Timer } from '../../base/env.ts'
+import { realEnvironment, TIMEOUT_MAX_MS } from '../../base/env.ts'
+
+export interface ClientEnvironment extends Environment {
+  /** Whether nothing but open streams seems to keep this process alive. Absent where there is no such process. */
+  readonly isFinishing?: (() => boolean) | undefined
+}
+
+type Timers = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { setImmediate?: (fn: () => void) => unknown }
+
+// Not imported: a client also runs where these modules do not exist.
+const { process } = globalThis as { process?: Partial<NodeJS.Process> }
+const timersModule: Timers | undefined = process?.getBuiltinModule?.('node:timers')
+const clock = process?.getBuiltinModule?.('node:perf_hooks')?.performance ?? performance
+const WallClock = Date
+
+/** Servers and timers: a process that has one of these has more to do. */
+const busyResources = new Set(['TCPServerWrap', 'Timeout'])
+
+let kept: Timers | null = null
+
+/** The first timers seen that are no test's fakes; until there are such, the current ones. */
+function timers (): Timers {
+  if (kept !== null) return kept
+  const { setTimeout, clearTimeout, setImmediate } = timersModule ?? globalThis
+  const current = { setTimeout, clearTimeout, setImmediate } as Timers
+  // The fakes of node:test have other names. Those of Sinon, Jest and Vitest have the property `clock`.
+  const isReal = Object.entries(current)
+    .every(([name, fn]) => fn === undefined || (fn.name === name && !('clock' in fn)))
+  if (isReal) kept = current
+  return current
+}
+timers()
+
+/** A client talks to nodes that live in real time, so it keeps its clocks and timers when a test fakes the globals. */
+export const clientEnvironment: ClientEnvironment = {
+  now: () => clock.now(),
+  wall: () => WallClock.now(),
+  setTimer (fn, delayMs, keepsAlive = true) {
+    const { setTimeout, clearTimeout } = timers()
+    let timer: ReturnType<typeof setTimeout>
+    const wait = (leftMs: number): void => {
+      const next = leftMs > TIMEOUT_MAX_MS ? () => { wait(leftMs - TIMEOUT_MAX_MS) } : fn
+      timer = setTimeout(next, Math.min(leftMs, TIMEOUT_MAX_MS))
+      if (!keepsAlive) (timer as Partial<NodeJS.Timeout>).unref?.()
+    }
+    wait(delayMs)
+    return { cancel () { clearTimeout(timer) } }
+  },
+  nextTurn (fn) {
+    const { setImmediate = realEnvironment.nextTurn } = timers()
+    setImmediate(fn)
+  },
+  randomBytes: realEnvironment.randomBytes,
+  isFinishing: process?.getActiveResourcesInfo &&
+    (() => process.getActiveResourcesInfo?.().some(kind => busyResources.has(kind)) === false)
+}
+
+/** A timer that lets the event loop read its sockets before `fn`. After a pause, due timers would run first. */
+export function setTimerAfterIo (env: Environment, fn: () => void, delayMs: number, keepsAlive?: boolean): Timer {
+  let isCancelled = false
+  const timer = env.setTimer(() => { env.nextTurn(() => { if (!isCancelled) fn() }) }, delayMs, keepsAlive)
+  return {
+    cancel () {
+      isCancelled = true
+      timer.cancel()
+    }
+  }
+}
+
+/** The same environment, whose timeouts are judged after I/O. Background timers, as of a lease, are not delayed. */
+export function withTimeoutsAfterIo (env: ClientEnvironment): ClientEnvironment {
+  return {
+    now: () => env.now(),
+    wall: () => env.wall(),
+    setTimer: (fn, delayMs, keepsAlive) =>
+      keepsAlive === false ? env.setTimer(fn, delayMs, false) : setTimerAfterIo(env, fn, delayMs, keepsAlive),
+    nextTurn: fn => { env.nextTurn(fn) },
+    randomBytes: length => env.randomBytes(length),
+    isFinishing: env.isFinishing
+  }
+}

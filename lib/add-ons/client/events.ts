@@ -1,0 +1,111 @@
+import { captureContext } from '../../base/context.ts'
+import type { Environment } from '../../base/env.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import { optionLimits } from '../../config/limits.ts'
+import type { Logger } from '../../config/options.ts'
+import { isLogger } from '../../config/read-options.ts'
+import { Notices } from '../../replicator/notices.ts'
+import type { Address } from '../../wire/identity.ts'
+
+const FAIL_AFTER = optionLimits.failAfter.value
+/** The addresses behind a DNS name may change without end. */
+const ADDRESSES_MAX = 1000
+
+interface Emitter {
+  emit (event: string, ...args: unknown[]): unknown
+  listenerCount (event: string): number
+}
+
+export function warnTo (logger: Logger | null): (warning: string) => void {
+  return warning => { (logger ?? console).warn(`quorum-level: ${warning}`) }
+}
+
+/** A value that is no logger is no error: a program may pass an option of this name to its hooks. */
+export function readLogger (given: Logger | null | undefined): Logger | null {
+  if (given == null || isLogger(given)) return given ?? null
+  warnTo(null)("The option 'logger' of connect() has no effect: it needs the methods debug, info, warn and error")
+  return null
+}
+
+/** Turns what happens to a client's connections into the events of a node, and into lines for its `logger`. */
+export class ClientEvents {
+  readonly #emitter: Emitter
+  readonly #env: Environment
+  readonly #context = captureContext()
+  /** Null without a logger: a client does not print its errors, because the calls that they harm reject. */
+  readonly #notices: Notices | null
+  /** For each address that was dialled before, how many dials in a row have failed. */
+  readonly #failures = new Map<string, number>()
+  #isReady = false
+
+  constructor (emitter: Emitter, logger: Logger | null, env: Environment) {
+    this.#emitter = emitter
+    this.#env = env
+    this.#notices = logger && new Notices('', logger, env, this.#context)
+  }
+
+  onDial (address: Address): void {
+    if (this.#failures.has(nameOf(address))) this.#emit('reconnect', address.host, address.port)
+  }
+
+  onDialFailed (address: Address, error: ReplicatorError): void {
+    const count = (this.#failures.get(nameOf(address)) ?? 0) + 1
+    this.#setFailures(address, count)
+    this.onError(error)
+    if (count % FAIL_AFTER === 0) this.#emit('fail', address.host, address.port)
+  }
+
+  onConnect (address: Address): void {
+    this.#setFailures(address, 0)
+    this.#notices?.reached(nameOf(address))
+    this.#log('info', 'connect', { address: nameOf(address) })
+    this.#emit('connect', address.host, address.port)
+    if (this.#isReady) return
+    this.#isReady = true
+    this.#notices?.forgive()
+    this.#log('info', 'ready', {})
+    this.#emit('ready')
+  }
+
+  /** `failure`: the error of the calls that were waiting; null if there were none. */
+  onDisconnect (address: Address, reason: string, failure: ReplicatorError | null): void {
+    this.#log(failure === null ? 'info' : 'warn', 'disconnect', { address: nameOf(address), reason })
+    this.#emit('disconnect', address.host, address.port)
+    if (failure !== null) this.onError(failure)
+  }
+
+  /** `waitingFor`: why no node admits the client; empty if it closes. */
+  onNotReady (waitingFor: string): void {
+    if (!this.#isReady) return
+    this.#isReady = false
+    this.#log(waitingFor === '' ? 'info' : 'warn', 'notready', { waitingFor })
+    this.#emit('notready')
+  }
+
+  onError (error: ReplicatorError): void {
+    if (this.#emitter.listenerCount('error') > 0) this.#emit('error', error)
+    else this.#notices?.error(error)
+  }
+
+  #setFailures (address: Address, count: number): void {
+    if (this.#failures.size >= ADDRESSES_MAX) this.#failures.clear()
+    this.#failures.set(nameOf(address), count)
+  }
+
+  #log (level: 'info' | 'warn', event: string, details: object): void {
+    this.#notices?.log(`${event} ${JSON.stringify(details)}`, level)
+  }
+
+  #emit (event: string, ...args: unknown[]): void {
+    try {
+      this.#context(() => this.#emitter.emit(event, ...args))
+    } catch (error) {
+      // A listener's exception must not break the connector.
+      this.#env.nextTurn(() => { throw error })
+    }
+  }
+}
+
+export function nameOf ({ host, port }: Address): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+}

@@ -1,0 +1,29 @@
+/** Publishes the calls of clients on a tracing channel of `node:diagnostics_channel`. See `docs/client.md`. */
+
+export type TracedOperation =
+  'get' | 'getMany' | 'hasMany' | 'iterator' | 'write' | 'transaction' | 'increment' | 'timeLeft' | 'sync' | 'ready'
+
+/** Runs one call of a client. */
+export type Trace = <Result>(operation: TracedOperation, call: () => Promise<Result>) => Promise<Result>
+
+// Not imported: a client also runs where this module does not exist.
+const diagnostics = globalThis.process?.getBuiltinModule?.('node:diagnostics_channel')
+const channel = diagnostics?.tracingChannel?.('quorum-level:client')
+
+/** `address`: that of the node that the client has last connected to. */
+export function tracer (client: object, address: () => string | undefined): Trace {
+  async function publish<Result> (operation: TracedOperation, call: () => Promise<Result>): Promise<Result> {
+    const context: { client: object, operation: TracedOperation, address?: string | undefined } = { client, operation }
+    let result: Result | undefined
+    // The channel would publish what this function resolves with, and results are users' data.
+    await channel?.tracePromise(async () => {
+      try {
+        result = await call()
+      } finally {
+        context.address = address()
+      }
+    }, context)
+    return result as Result
+  }
+  return (operation, call) => channel?.hasSubscribers === true ? publish(operation, call) : call()
+}
