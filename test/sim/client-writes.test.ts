@@ -62,7 +62,9 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
   await cluster.run(() => false, 100)
 
   const outage = random.pick(['resets', 'stalls', 'lost answers', 'no quorum'] as const)
-  const from = world.now + 200 + random.next() * 300
+  const from = world.now + 500 + random.next() * 500
+  // On a slow line, the batch that meets the outage has calls of different ages.
+  if (random.chance(0.7)) sockets.faults = { stall: 1, stallsMs: [100], reset: 0 }
   const to = from + plainMs * random.pick([0.3, 0.9, 1.2, 2.2])
   const hold = (): boolean => {
     if (world.now < from || world.now >= to) return false
@@ -74,6 +76,7 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
   }
   const frozen = outage === 'no quorum' ? ['b', 'c'].map(name => cluster.machine(name)) : []
   world.schedule(from - world.now, 'the outage begins', () => {
+    sockets.heal()
     if (outage === 'resets') sockets.faults = { stall: 0, stallsMs: [], reset: random.pick([0.2, 1]) }
     for (const machine of frozen) machine.pause()
   })
@@ -93,7 +96,7 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
       void kinds[kind].call(db, key, timeoutMs).then(result => ({ result }), error => ({ error }))
         .then(ending => Object.assign(call, ending, { endedAt: world.now }))
     }
-    await cluster.run(hold, random.pick([1, 30, 400]))
+    await cluster.run(hold, random.pick([1, 30, 30, 200]))
   }
   await cluster.run(() => calls.every(({ endedAt }) => endedAt !== undefined), MINUTE)
   await cluster.run(() => false, 5000)
@@ -154,6 +157,25 @@ tape('client writes: a write of unknown outcome cannot commit after a later keye
   await cluster.until(db.put('key', 'new', { idempotencyKey: 'once' }))
   await cluster.run(() => false, 15_000)
   t.deepEqual([outcome, await cluster.until(db.get('key'))], ['unknown', 'new'])
+})
+
+tape('client writes: a call that times out leaves the connection to the others', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, network: { delayMinMs: 0.02, delayMaxMs: 0.05 } })
+  const { db, process, connections } = sockets.connect('client', { peers: ['b:1'] })
+  await cluster.until(db.put('count', '0'))
+  // The node's transaction waits for a write that cannot commit.
+  cluster.machine('c').pause()
+  const blocking = cluster.machine('a').db.put('count', '1')
+  await cluster.run(() => false, 5)
+  const failed = db.increment('count', 1, { timeoutMs: 20 }).catch(error => error)
+  await cluster.run(() => false, 5)
+  // As the client sees it, the node's timer fires a millisecond early, which those of Node.js do.
+  const now = process.now.bind(process)
+  process.now = () => now() - 1
+  const { code, outcome } = await cluster.until(failed)
+  cluster.machine('c').resume()
+  await cluster.until(blocking)
+  t.deepEqual([code, outcome, await cluster.until(db.get('count')), connections.length], ['LEVEL_TIMEOUT', 'aborted', '1', 1])
 })
 
 for (const rows of [0, 1100]) {

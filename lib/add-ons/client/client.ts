@@ -131,10 +131,11 @@ export class Client<KDefault = string, VDefault = string>
   increment<K = KDefault>(key: K, by: number | undefined, options: IncrementOptions<K>): Promise<number | undefined>
   async increment (key: unknown, by = 1, options: IncrementOptions = {}): Promise<number | undefined> {
     const fn = incrementing(key, by, options, this.#level)
-    const { idempotencyKey, timeoutMs, signal } = options
+    const { idempotencyKey, timeoutMs = this.#settings.timeoutMs, signal } = options
     const { session, increments } = this.#ifOpen() ?? await this.#opened('aborted')
+    const deadline = session.env.now() + timeoutMs
     return await this.#trace('increment', async () => await session.track(increments.add(key, by, options)) ??
-      await this.transaction(fn, { idempotencyKey, timeoutMs, signal }))
+      await this.transaction(fn, { idempotencyKey, timeoutMs: Math.max(1, deadline - session.env.now()), signal }))
   }
 
   /** Like `replicator.timeLeft()`. */

@@ -99,8 +99,13 @@ export class Connector {
   /** The deadline of a call that begins now. */
   deadline (): number { return this.env.now() + this.settings.timeoutMs }
 
-  /** The time until `deadline`, as a call tells it to the node. */
-  timeLeft (deadline: number): number { return Math.ceil(Math.min(2 ** 40, Math.max(1, deadline - this.env.now()))) }
+  /**
+   * The time until `deadline`, as a call tells it to the node. It has 2 ms more, because a timer may fire early, and
+   * `moveOn()` takes a timeout before the deadline for a failure of the node.
+   */
+  timeLeft (deadline: number): number {
+    return Math.ceil(Math.min(2 ** 40, Math.max(0, deadline - this.env.now()))) + 2
+  }
 
   async connected (deadline: number, signal?: AbortSignal): Promise<Connection> {
     const isOpen = (): boolean => this.connection?.isOpen === true
