@@ -12,6 +12,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/rclone',
   'interop/runtimes',
   'unit/add-ons/adapters/keyv-suite',
+  'unit/add-ons/adapters/newest',
   'unit/add-ons/archive/s3',
   'unit/add-ons/archive/s3-proxy',
   'unit/add-ons/exchange/folder-large',

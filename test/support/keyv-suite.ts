@@ -1,9 +1,6 @@
 /** Keyv's own test suite for storage adapters, and Keyv 6, which needs a newer Node.js than our other packages. */
-import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import type { Test } from 'tape'
+import { importFromNpm } from './from-npm.ts'
 
 const suite = '@keyv/test-suite@2.1.2'
 /** What the suite imports. It also lists sqlite3 and vitest, some 180 packages, so it is unpacked and not installed. */
@@ -19,19 +16,8 @@ export interface Installed {
 
 /** Installs them once. */
 export async function install (): Promise<Installed> {
-  const folder = resolve('.tmp', [suite, ...packages].join('+').replaceAll(/[/:]/g, '-'))
-  // Written last, so that an interrupted installation is repeated.
-  const index = join(folder, 'index.mjs')
-  if (!existsSync(index)) {
-    rmSync(folder, { recursive: true, force: true })
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'package.json'), '{ "private": true }\n')
-    const run = (command: string, ...args: string[]): string => execFileSync(command, args, { cwd: folder, encoding: 'utf8' })
-    run('npm', 'install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', ...packages)
-    run('tar', '-xzf', run('npm', 'pack', '--ignore-scripts', '--loglevel=error', suite).trim())
-    writeFileSync(index, "export * as parts from './package/dist/index.js'\nexport { Keyv as Keyv6 } from 'keyv6'\n")
-  }
-  return await import(pathToFileURL(index).href) as Installed
+  const index = "export * as parts from './package/dist/index.js'\nexport { Keyv as Keyv6 } from 'keyv6'\n"
+  return await importFromNpm<Installed>([suite, ...packages].join('+'), packages, index, suite)
 }
 
 /** Runs a part of the suite with tape's assertions in place of vitest's. Resolves with the number of its cases. */

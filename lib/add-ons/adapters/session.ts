@@ -24,6 +24,8 @@ type Callback<Result = void> = (error: any, result?: Result) => void
 interface Stored {
   /** `expires` is null or false for a cookie that ends with the browser. */
   cookie?: { expires?: string | null | false, originalExpires?: string, originalMaxAge?: number | null | false }
+  /** From @fastify/session 11.2 on, `regenerate()` keeps the key of a session, and changes its generation. */
+  __fastifySessionMetadata?: { generation?: string }
 }
 
 const DAY_MS = 24 * 60 * 60_000
@@ -87,6 +89,14 @@ export class SessionStore extends EventEmitter {
     return settle(this.#save(id, session, 'set'), callback)
   }
 
+  /**
+   * For @fastify/session: saves a session only if it is there and has this generation, in one transaction. Otherwise
+   * it fails with the code `ENOENT`.
+   */
+  compareAndSet (id: string, generation: string, session: object, callback?: Callback): Promise<void> {
+    return settle(this.#save(id, session, 'compareAndSet', generation), callback)
+  }
+
   /** Renews the cookie and the TTL of a session that is there, and keeps its stored data. */
   touch (id: string, session: object, callback?: Callback): Promise<void> {
     return settle(this.#save(id, session, 'touch'), callback)
@@ -138,25 +148,33 @@ export class SessionStore extends EventEmitter {
   async #get (id: string): Promise<Stored | null> {
     await this.#sync()
     const found = await this.#table.transaction(tx => this.#table.read(tx, id))
-    return found === undefined ? null : JSON.parse(found.value)
+    const stored: Stored | null = found === undefined ? null : JSON.parse(found.value)
+    // A key outlasts its cookie by the time of a write. @fastify/session would regenerate such a session, and fail the
+    // request if the key expires meanwhile.
+    return stored?.__fastifySessionMetadata !== undefined && expiryOf(stored) <= Date.now() ? null : stored
   }
 
-  async #save (id: string, session: object, call: 'set' | 'touch'): Promise<void> {
+  async #save (id: string, session: object, call: 'set' | 'touch' | 'compareAndSet', expected?: string): Promise<void> {
     const table = this.#table
     const given = jsonOf(session)
     // @fastify/session has no touch: it sets on each request, with data that others may have changed since.
-    const { sessionId, isModified } = session as { sessionId?: unknown, isModified?: unknown }
-    const isFastify = sessionId === id && typeof isModified === 'function'
-    const isUnmodified = isFastify && isModified.call(session) === false
+    const { sessionId, sessionStoreId = sessionId, isModified } = session as Record<string, unknown>
+    const isFastify = sessionStoreId === id && typeof isModified === 'function'
+    const isRegenerated = call === 'compareAndSet' && generationOf(given, id) !== expected
+    const isUnmodified = isFastify && !isRegenerated && isModified.call(session) === false
     // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
     const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
     const loaded = this.#loaded.get(session)
     const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
     if (this.#isObserver) table.availability.assertReady()
+    if (call === 'compareAndSet') await this.#sync()
     const assertReady = table.availability.laterAssertReady()
     await table.transaction(async tx => {
       const found = await table.read(tx, id)
       const stored: Stored | undefined = found && JSON.parse(found.value)
+      if (call === 'compareAndSet' && (stored === undefined || generationOf(stored, id) !== expected)) {
+        throw Object.assign(new Error('The session has ended, or was regenerated'), { code: 'ENOENT' })
+      }
       if (stored === undefined && (call === 'touch' || await tx.has(id, { db: table.beside('destroyed') }))) return
       const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
       // Another request has changed or renewed the cookie since this one got it.
@@ -205,6 +223,11 @@ export class SessionStore extends EventEmitter {
 
 function jsonOf (session: object): Stored {
   return JSON.parse(JSON.stringify(session))
+}
+
+/** A session that an older @fastify/session has stored has its id as its generation. */
+function generationOf (session: Stored, id: string): string {
+  return session.__fastifySessionMetadata?.generation ?? id
 }
 
 /** NaN for a cookie without an expiry. */

@@ -4,7 +4,9 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { SessionStore } from '../../../../lib/add-ons/adapters/session.ts'
+import { servedCluster } from '../../../support/served.ts'
 import { simulatedTrio } from '../../../support/simulated-trio.ts'
+import { errorCode } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 const HOUR = 3_600_000
@@ -109,6 +111,27 @@ test('a destroyed session stays so, however a save on another node overlaps', { 
   t.deepEqual(revived, [])
   t.deepEqual(await until(third.db.keys().all()), [], 'their keys are deleted, which ends live streams')
   t.ok(await until(a.replicator.timeLeft('!sessions~destroyed!set 0')), 'a tombstone expires')
+})
+
+test('compareAndSet() refuses a session that has ended or has another generation', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  const stores = [new SessionStore(a.replicator), new SessionStore(client()), new SessionStore(client())]
+  const of = (generation: string, maxAge = HOUR): object => fresh({ __fastifySessionMetadata: { generation } }, maxAge)
+  for (const [i, store] of stores.entries()) {
+    const id = `id${i}`
+    t.equal(await errorCode(store.compareAndSet(id, id, of(id))), 'ENOENT', 'it creates none')
+    await store.set(id, fresh({ user: 1 }))
+    t.equal(await errorCode(store.compareAndSet(id, 'other', of('next'))), 'ENOENT')
+    // Without metadata, the id is the generation.
+    const results = await Promise.all([...stores, ...stores].map((each, n) => errorCode(each.compareAndSet(id, id, of(`g${n}`)))))
+    t.deepEqual([...results].sort(), [...Array(5).fill('ENOENT'), 'resolved'], 'one of six regenerations wins')
+    const winner = `g${results.indexOf('resolved')}`
+    t.equal((await store.get(id)).__fastifySessionMetadata.generation, winner)
+    await Promise.allSettled([store.compareAndSet(id, winner, of(winner, 2 * HOUR)), stores[(i + 1) % 3]!.destroy(id)])
+    t.deepEqual([await store.get(id), await errorCode(store.compareAndSet(id, winner, of(winner)))], [null, 'ENOENT'])
+    await store.db.put('late', JSON.stringify(of('late', -1)))
+    t.equal(await store.get('late'), null, 'a key that outlasts its cookie is not served')
+  }
 })
 
 test('all(), length() and clear()', { timeout }, async (t) => {
