@@ -48,7 +48,7 @@ export const erase = command({
 
 function describe ({ kind, node, where }: RemainingCopy): string {
   switch (kind) {
-    case 'archive': return `the archive ${where}, which ${node} writes`
+    case 'archive': return `the archive ${where}, which runs on ${node}`
     case 'exchange': return `the records, folder and other sites of the exchange ${where} on ${node}`
     case 'set-aside': return `the set-aside data in ${where} on ${node}`
     case 'scrub-record': return `a damaged record of a repair on ${node}`
