@@ -219,7 +219,7 @@ export const fixedLimits = {
   clientIdleMs: { value: 300_000 },
   /** how long the cluster remembers a client's last writes | the outcome of a lost write stays unknown */
   receiptMs: { value: 600_000 },
-  /** how long an ephemeral key of a client lasts without a renewal | it is deleted */
+  /** how long an ephemeral key of a client lasts without a renewal, by default | it is deleted */
   clientLeaseMs: { value: 15_000 },
   /** connections of an exchange on one node, beside those to its `peers` | LEVEL_QUEUE_FULL, the other tries again */
   exchangeSessions: { value: 4096 },

@@ -444,6 +444,7 @@ export class Core implements Host {
   get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
   get table (): OriginTable { return this.#parts.application.table }
   digestOf (key: string): number | undefined { return this.#parts.application.digestOf(key) }
+  positionOf (key: string): number | undefined { return this.#parts.application.positionOf(key) }
   get applying (): number { return this.#parts.application.at }
   get lineage (): Lineage { return this.#parts.application.lineageAtEnd(this.#parts.log.tail) }
   get lineageApplied (): Lineage { return this.#parts.application.lineage }

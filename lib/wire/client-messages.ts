@@ -16,6 +16,8 @@ export const STEP_KEYS = 64
 export const INCREMENTS_MAX = 256
 /** Slots are numbered below this. Plain writes use slot 0. */
 export const SLOTS_MAX = 256
+/** The range of the option `leaseMs`. */
+export const [LEASE_MS_MIN, LEASE_MS_MAX] = [1000, 3_600_000]
 export const ERROR_CHARS_MAX = 2000
 
 const name = text(256)
@@ -45,8 +47,11 @@ const revision: Codec<number> = {
   read: reader => reader.remaining === 0 ? 0 : reader.varint() || reader.fail('revision 0 is not written')
 }
 
+/** From revision 1 on. 0 is the default, and is left out in the same way. */
+const leaseMs = revision
+
 /** The payload of a client's `start`. A later version may add to it. */
-export const greeting = struct({ version: uint, id: bytes, revision })
+export const greeting = struct({ version: uint, id: bytes, revision, leaseMs })
 
 export const admission = struct({
   cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses, revision

@@ -114,7 +114,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     const [near, far] = duplexPair()
     const ignore = { onCall () {}, onDrain () {}, onClose () {} }
     const acceptor = new Serving(db).acceptor as ClientAcceptor
-    const refusal = acceptor.accept(new RpcLink(process, far, ignore, 0), 0, encode(greeting, { version: CLIENT_VERSION, id: CLIENT_ID, revision: CLIENT_REVISION }), () => {})
+    const refusal = acceptor.accept(new RpcLink(process, far, ignore, 0), 0, encode(greeting, { version: CLIENT_VERSION, id: CLIENT_ID, revision: CLIENT_REVISION, leaseMs: 0 }), () => {})
     if (refusal !== null) problems.push(`the node refuses the client with ${refusal}`)
     messages = new ClientMessages(new Generator(random))
     messages.positions.push(...positions)

@@ -2,22 +2,13 @@
 import tape from 'tape'
 import type { Lock } from '../../lib/add-ons/lock/index.ts'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
-import type { SimClusterOptions } from '../../lib/tools/sim/index.ts'
-import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { scaled } from '../support/tier.ts'
 import type { SimConnection } from './harness/client-sockets.ts'
-import { ClientSockets } from './harness/client-sockets.ts'
+import { readyCluster } from './harness/client-sockets.ts'
 import { runClients } from './harness/run-clients.ts'
 
 const timeout = { timeout: 3_600_000 }
 const MINUTE = 60_000
-
-async function readyCluster (options: SimClusterOptions): Promise<{ cluster: SimCluster, sockets: ClientSockets }> {
-  const cluster = new SimCluster(options)
-  const sockets = new ClientSockets(cluster)
-  await cluster.start().run(() => cluster.ready)
-  return { cluster, sockets }
-}
 
 tape('clients: a write that arrives at any moment of its settlement takes effect once', timeout, async (t) => {
   const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { failureTimeoutMs: 10_000 } })

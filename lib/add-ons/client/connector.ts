@@ -75,6 +75,7 @@ export class Connector {
     this.#events = events
     this.#waiting = new Conditions(env, () => { void this.#dialWhileWanted(this.#given) })
     this.#dialling = {
+      leaseMs: settings.leaseMs,
       env,
       secret: new Secret(settings.secret),
       clientId: env.randomBytes(CLIENT_ID_BYTES),

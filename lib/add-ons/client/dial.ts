@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { abortable, onAbort, withSignal } from '../../base/wait.ts'
+import { fixedLimits } from '../../config/limits.ts'
 import { explainFailure } from '../../net/diagnosis.ts'
 import { RpcLink } from '../../net/rpc-link.ts'
 import type { Secret } from '../../net/secret.ts'
@@ -26,6 +27,7 @@ export interface Dialling {
   readonly secret: Secret
   readonly clientId: Uint8Array
   readonly failureTimeoutMs: number
+  readonly leaseMs: number
   /** Aborts when the connection is no longer wanted. */
   readonly signal: AbortSignal
 }
@@ -68,7 +70,7 @@ export async function dial (
 }
 
 async function shakeHands (
-  { env, secret, clientId, failureTimeoutMs }: Dialling, link: RpcLink, stream: Duplex, patienceMs: number
+  { env, secret, clientId, failureTimeoutMs, leaseMs }: Dialling, link: RpcLink, stream: Duplex, patienceMs: number
 ): Promise<Connection> {
   /** `read` runs before the next frame is decoded, and what it throws rejects the step. */
   const step = <Result>(method: Method, payload: Uint8Array, read: (reply: Uint8Array) => Result): Promise<Result> =>
@@ -109,9 +111,13 @@ async function shakeHands (
     link.seal(secret.seals('dialler', transcript))
   })
 
-  const start = encode(greeting, { version: CLIENT_VERSION, id: clientId, revision: CLIENT_REVISION })
+  const asked = leaseMs === fixedLimits.clientLeaseMs.value ? 0 : leaseMs
+  const start = encode(greeting, { version: CLIENT_VERSION, id: clientId, revision: CLIENT_REVISION, leaseMs: asked })
   return await step('start', start, reply => {
     const { refusal, admission } = decode(welcome, reply)
+    if (admission?.revision === 0 && asked !== 0) {
+      throw new ReplicatorError(codes.upgrade, "it ignores the option 'leaseMs': upgrade it to quorum-level 0.6.0")
+    }
     if (admission !== undefined) return new Connection(env, link, stream, admission, failureTimeoutMs)
     throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)
   })

@@ -1,10 +1,12 @@
 /** A database without a copy of the data: it asks the nodes that call `serve()`. See `docs/client.md`. */
 import type { AbstractDatabaseOptions } from 'abstract-level'
-import { callback, number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { callback, integer, number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { fixedLimits } from '../../config/limits.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
 import { systemResolver } from '../../net/tcp.ts'
+import { LEASE_MS_MAX, LEASE_MS_MIN } from '../../wire/client-messages.ts'
 import { Client } from './client.ts'
 import { clientEnvironment } from './environment.ts'
 import { readLogger, warnTo } from './events.ts'
@@ -40,6 +42,13 @@ export interface ConnectOptions<K = string, V = string>
   failureTimeoutMs?: number | undefined
   /** Gets events and warnings, as for a replicator; never keys or values. */
   logger?: ReplicatorOptions['logger']
+  /**
+   * How long locks and ephemeral keys last without a renewal, in milliseconds: from 1 s to 1 h. Raise it for jobs that
+   * block the event loop. With another value than the default, the client uses no node before 0.6.0.
+   *
+   * @defaultValue 15000
+   */
+  leaseMs?: number | undefined
 }
 
 const declarations = {
@@ -49,6 +58,7 @@ const declarations = {
   timeoutMs: optional(number({ min: 1 }), 10_000),
   failureTimeoutMs: optional(number({ min: 10 }), 1000),
   logger: unchecked,
+  leaseMs: optional(integer({ min: LEASE_MS_MIN, max: LEASE_MS_MAX }), fixedLimits.clientLeaseMs.value),
   keyEncoding: unchecked,
   valueEncoding: unchecked
 }
@@ -72,14 +82,16 @@ export function connect (
 ): Client<any, any> {
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   const { declared, forHooks, warnings } = sortOptions(options, Object.keys(declarations))
-  const { transport, timeoutMs, failureTimeoutMs, keyEncoding, valueEncoding } = readOptions(declared as typeof options)
+  const { transport, timeoutMs, failureTimeoutMs, leaseMs, keyEncoding, valueEncoding } =
+    readOptions(declared as typeof options)
   const logger = readLogger(options.logger)
   const warn = warnTo(logger)
   const { peers, discovery } = options.peers === undefined && transport !== null
     ? { peers: [{ host: 'transport', port: 0 }], discovery: [] }
     : readPeers(options.peers, null, transport === null, warn)
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
-  const settings = { peers, discovery, secret: readSecret(options.secret), transport, timeoutMs, failureTimeoutMs }
+  const secret = readSecret(options.secret)
+  const settings = { peers, discovery, secret, transport, timeoutMs, failureTimeoutMs, leaseMs }
   const { env = clientEnvironment, resolver = systemResolver } = internals
   for (const warning of warnings) warn(warning)
   const forLevel = { ...forHooks, ...'logger' in options && { logger: options.logger }, keyEncoding, valueEncoding }

@@ -3,11 +3,12 @@ import type { Environment } from '../../base/env.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { decoderOf } from '../../database/decoder.ts'
 import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
-import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
+import type { Handle } from '../handle/handle.ts'
+import { clientClosedError } from './errors.ts'
 import { follow } from './feed.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
@@ -30,7 +31,7 @@ export class ClientKernel {
   readonly env: Environment
   readonly settings: ClientSettings
   /** Only the keys of `hiddenKey('locks', …)`, which must be ephemeral and empty. The node keeps each root apart. */
-  readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'>
+  readonly hidden: Handle['hidden']
   readonly #parts: ClientKernelParts
 
   constructor (parts: ClientKernelParts) {
@@ -43,7 +44,12 @@ export class ClientKernel {
       exists: true,
       write: operations => this.#write(operations),
       writeIn (tx, operation) { Transaction.viewOf(tx).write([operation], 0, false) },
-      lastIn: lastLock
+      lastIn: lastLock,
+      leaseOf (key) {
+        const owner = parts.current()?.session.leases.leaseOf(key)
+        if (owner === undefined) throw clientClosedError()
+        return owner
+      }
     }
   }
 

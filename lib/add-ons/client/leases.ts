@@ -2,25 +2,34 @@ import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Conditions } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
+import { isOwnedBy } from '../../store/keys.ts'
 import type { Yielded } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import { operationsOf } from '../../wire/operations.ts'
 import type { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
+import type { Instant } from './term.ts'
+import { earlier, NEVER, Term } from './term.ts'
 import type { Tickets } from './tickets.ts'
 import { RENEWAL_SLOT } from './tickets.ts'
 
-const LEASE_MS = fixedLimits.clientLeaseMs.value
-/** What the client counts on: its clock and that of the log may run at different rates. */
-const OWNED_MS = 0.9 * LEASE_MS
-const RENEW_MS = LEASE_MS / 3
+/** The share of a lease that the client counts on: its clock and that of the log may run at different rates. */
+const OWNED_SHARE = 0.9
+/** A longer lease is renewed no less often, so that nearly all of it is left when a job blocks the event loop. */
+const RENEW_MS_MAX = fixedLimits.clientLeaseMs.value / 3
 const RETRY_MS = 250
 /** One renewal has no more keys, and about so many bytes of keys and values. */
 const [RENEWAL_KEYS, RENEWAL_BYTES] = [1024, 1 << 20]
+/** So many renewals run beside the one in `RENEWAL_SLOT`, in slots that they borrow from the transactions. */
+const BORROWED_MAX = 3
+/** One key can cause these for its whole renewal. */
+const ofOneKey = new Set<unknown>([codes.conflict, codes.tooLarge])
 
 /** One put of an ephemeral key. The key is the client's own as long as it has this deadline and this value. */
 interface Lease {
+  /** The hex digits of the key. */
+  readonly name: string
   readonly key: Uint8Array
   readonly checksum: number
   readonly bytes: number
@@ -30,15 +39,9 @@ interface Lease {
   deadline: number
   /** The key does not expire before. */
   safeUntil: Instant
+  /** When its next renewal is due; Infinity while one is queued or under way. */
+  dueAt: number
 }
-
-/** A time by both clocks of the client: the monotonic one stands still while the machine is suspended. */
-interface Instant {
-  readonly at: number
-  readonly wall: number
-}
-
-const NEVER: Instant = { at: Infinity, wall: Infinity }
 
 /** The moment before a write is first sent. */
 export interface Sending extends Instant {
@@ -50,43 +53,53 @@ export class Leases {
   readonly #env: Environment
   readonly #connector: Connector
   readonly #tickets: Tickets
-  /** By the hex digits of the key. Of concurrent puts, only a renewal tells which came last. */
+  readonly #leaseMs: number
+  readonly #renewMs: number
+  /** By name. Of concurrent puts, only a renewal tells which came last. */
   readonly #leases = new Map<string, Lease[]>()
+  /** Of all keys together. It ends with the earliest `safeUntil`, or before; never without keys. */
+  readonly #term: Term
+  /** Of the place of each lock, by name: a lock depends on no other key. */
+  readonly #places = new Map<string, Term>()
   readonly #changed: Conditions
-  /** The earliest `safeUntil`, or less; `NEVER` without keys. */
-  #safeUntil = NEVER
-  #term: AbortController | null = null
+  readonly #drained: Conditions
+  /** The renewals that wait for a slot. */
+  readonly #queue: Lease[][] = []
+  #isOwnSlotUsed = false
+  #borrowed = 0
   #order = 0
-  #renewTimer: Timer | null = null
-  #lapseTimer: Timer | null = null
-  #renewing: Promise<void> | null = null
-  #isClosed = false
+  #timer: { readonly timer: Timer, readonly at: number } | null = null
+  /** Null until the client closes. From then on, renewals delete their keys, up to this time. */
+  #releaseBy: number | null = null
 
   constructor (connector: Connector, tickets: Tickets) {
     this.#env = connector.env
     this.#connector = connector
     this.#tickets = tickets
+    this.#leaseMs = connector.settings.leaseMs
+    this.#renewMs = Math.min(this.#leaseMs / 3, RENEW_MS_MAX)
+    this.#term = new Term(connector.env)
     this.#changed = new Conditions(connector.env)
+    this.#drained = new Conditions(connector.env)
   }
 
-  get ownedMs (): number {
-    return this.#leases.size === 0 ? 0 : this.#safeMs
-  }
+  get ownedMs (): number { return this.#leases.size === 0 ? 0 : this.#term.leftMs }
 
-  async owning (): Promise<AbortSignal> {
-    const isSafe = (): boolean => !this.#isClosed && this.#safeMs > 0
-    if (await this.#changed.until(isSafe, { timeoutMs: this.#connector.settings.timeoutMs })) {
-      return (this.#term ??= new AbortController()).signal
-    }
-    throw new ReplicatorError(codes.timeout, `This client cannot renew its keys. ${this.#connector.waitingFor}`)
+  owning (): Promise<AbortSignal> { return this.#owning(() => this.#term) }
+
+  /** The same two for the place of one lock. */
+  leaseOf (key: Uint8Array): Pick<Leases, 'ownedMs' | 'owning'> {
+    const name = toHex(key)
+    const termOf = (): Term | undefined => this.#places.get(name)
+    return { get ownedMs () { return termOf()?.leftMs ?? 0 }, owning: () => this.#owning(termOf) }
   }
 
   begin (): Sending { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
   /** These bodies have committed, and their ephemeral keys have got `deadline`. */
   onWritten (bodies: readonly Uint8Array[], { deadline }: Yielded, sending: Sending): void {
-    if (deadline === 0 && this.#leases.size === 0) return
-    const [order, safeUntil] = [++this.#order, safeAfter(sending)]
+    if (this.#releaseBy !== null || (deadline === 0 && this.#leases.size === 0)) return
+    const [order, safeUntil, dueAt] = [++this.#order, this.#safeAfter(sending), sending.at + this.#renewMs]
     for (const body of bodies) {
       for (const operation of operationsOf(body)) {
         const name = toHex(operation.key)
@@ -94,121 +107,189 @@ export class Leases {
         const leases = (this.#leases.get(name) ?? [])
           .filter(lease => lease.order > sending.order && lease.order !== order)
         if (deadline > 0 && operation.type === 'put' && operation.lasts === 'owned') {
-          const { key, value } = operation
+          const [key, { value }] = [new Uint8Array(operation.key), operation]
           const bytes = key.length + value.length
-          leases.push({ key: new Uint8Array(key), checksum: crc32c(value), bytes, order, deadline, safeUntil })
+          leases.push({ name, key, checksum: crc32c(value), bytes, order, deadline, safeUntil, dueAt })
+          if (isOwnedBy('locks', key) && !this.#places.has(name)) this.#places.set(name, new Term(this.#env))
         }
         this.#set(name, leases)
       }
     }
-    if (this.#leases.size === 0) this.#setSafeUntil(NEVER)
-    else if (deadline > 0) this.#setSafeUntil(earlier(safeUntil, this.#safeUntil))
-    this.#schedule(sending.at + RENEW_MS - this.#env.now())
+    if (this.#leases.size === 0) this.#term.setEnd(NEVER)
+    else if (deadline > 0) this.#term.setEnd(earlier(safeUntil, this.#term.end))
+    if (deadline > 0) this.#schedule(dueAt)
+    this.#changed.check()
   }
 
   /** Renews this key no more, so that it expires. */
   abandon (key: Uint8Array): void {
-    this.#leases.delete(toHex(key))
-    if (this.#leases.size === 0 && !this.#isClosed) this.#setSafeUntil(NEVER)
+    this.#set(toHex(key), [])
+    if (this.#leases.size === 0 && this.#releaseBy === null) this.#term.setEnd(NEVER)
   }
 
   /** Deletes the keys, if a node answers soon. Otherwise they expire. */
   async close (): Promise<void> {
-    this.#isClosed = true
-    this.#renewTimer?.cancel()
-    this.#lapseTimer?.cancel()
-    this.#lapse(clientClosedError())
-    this.#changed.end(clientClosedError())
-    if (this.#leases.size === 0) return
     const timeoutMs = 2 * this.#connector.settings.failureTimeoutMs
-    const deadline = this.#env.now() + timeoutMs
-    const waiting = new Conditions(this.#env)
-    void this.#renewing?.then(() => { waiting.check() })
-    if (!await waiting.until(() => this.#renewing === null, { timeoutMs })) return
-    await Promise.allSettled([this.#renewAll(true, deadline)])
+    this.#releaseBy = this.#env.now() + timeoutMs
+    this.#timer?.timer.cancel()
+    for (const term of [this.#term, ...this.#places.values()]) term.close(clientClosedError())
+    this.#places.clear()
+    this.#changed.end(clientClosedError())
+    this.#enqueue(Number.MAX_VALUE)
+    await this.#drained.until(() => this.#leases.size === 0, { timeoutMs })
   }
 
-  #schedule (delayMs: number): void {
-    if (this.#renewTimer !== null || this.#renewing !== null || this.#isClosed || this.#leases.size === 0) return
-    this.#renewTimer = this.#env.setTimer(() => {
-      this.#renewTimer = null
-      this.#renewing = this.#renew()
-    }, Math.max(0, delayMs), false)
+  async #owning (termOf: () => Term | undefined): Promise<AbortSignal> {
+    const { settings: { timeoutMs } } = this.#connector
+    let signal: AbortSignal | undefined
+    await this.#changed.until(() => {
+      const term = termOf()
+      if (this.#releaseBy === null && term !== undefined && term.leftMs > 0) signal = term.signal
+      return signal !== undefined
+    }, { timeoutMs })
+    if (signal !== undefined) return signal
+    throw new ReplicatorError(codes.timeout, `This client cannot renew its keys. ${this.#connector.waitingFor}`)
   }
 
-  async #renew (): Promise<void> {
-    const began = this.#env.now()
-    let nextMs = RETRY_MS
-    try {
-      await this.#renewAll(false, began + LEASE_MS)
-      nextMs = began + RENEW_MS - this.#env.now()
-    } catch (error) {
-      // If the renewal has committed after all, the client no longer knows the deadlines, and its keys will expire.
-      if ((error as ReplicatorError).outcome !== 'aborted') this.#lapse(error)
-    }
-    this.#renewing = null
-    if (this.#isClosed) return
-    this.#setSafeUntil([...this.#leases.values()].flat().reduce((min, each) => earlier(min, each.safeUntil), NEVER))
-    this.#schedule(nextMs)
+  #schedule (at: number): void {
+    if (at >= (this.#timer?.at ?? Infinity)) return
+    this.#timer?.timer.cancel()
+    const timer = this.#env.setTimer(() => {
+      this.#timer = null
+      // Keys that are due soon travel along.
+      this.#schedule(this.#enqueue(this.#env.now() + this.#renewMs / 2))
+      // Keys that are put again and again never get due.
+      this.#updateTerm()
+    }, Math.max(0, at - this.#env.now()), false)
+    this.#timer = { timer, at }
   }
 
-  async #renewAll (isRelease: boolean, deadline: number): Promise<void> {
-    let [keys, bytes]: [Lease[], number] = [[], 0]
-    for (const lease of [...this.#leases.values()].flat()) {
-      if (keys.length === RENEWAL_KEYS || (keys.length > 0 && bytes + lease.bytes > RENEWAL_BYTES)) {
-        await this.#send(keys, isRelease, deadline)
-        ;[keys, bytes] = [[], 0]
+  /** Starts the renewal of the keys that are due by `time`. Returns when the next of the others is due. */
+  #enqueue (time: number): number {
+    const [places, others]: [Lease[], Lease[]] = [[], []]
+    let next = Infinity
+    for (const leases of this.#leases.values()) {
+      for (const lease of leases) {
+        if (lease.dueAt > time) next = Math.min(next, lease.dueAt)
+        else (isOwnedBy('locks', lease.key) ? places : others).push(Object.assign(lease, { dueAt: Infinity }))
       }
-      keys.push(lease)
-      bytes += lease.bytes
     }
-    if (keys.length > 0) await this.#send(keys, isRelease, deadline)
+    this.#queue.unshift(...batchesOf(places))
+    this.#queue.push(...batchesOf(others))
+    this.#work()
+    return next
   }
 
-  async #send (keys: readonly Lease[], isRelease: boolean, deadline: number): Promise<void> {
-    const safeUntil = safeAfter({ at: this.#env.now(), wall: this.#env.wall() })
-    const yielded = await this.#tickets.write(RENEWAL_SLOT, deadline, (connection, ticket) =>
-      connection.call('renew', { ticket, timeoutMs: this.#connector.timeLeft(deadline), isRelease, keys }, deadline))
-    const lost = new Set(yielded.lost)
+  #work (): void {
+    if (!this.#isOwnSlotUsed && this.#queue.length > 0) void this.#workInOwnSlot()
+    while (this.#borrowed < Math.min(BORROWED_MAX, this.#queue.length)) void this.#workInBorrowedSlot()
+  }
+
+  async #workInOwnSlot (): Promise<void> {
+    this.#isOwnSlotUsed = true
+    for (let batch; (batch = this.#queue.shift()) !== undefined;) await this.#renew(batch, RENEWAL_SLOT)
+    this.#isOwnSlotUsed = false
+  }
+
+  /** If no slot gets free, the renewals take turns in their own. */
+  async #workInBorrowedSlot (): Promise<void> {
+    this.#borrowed++
+    const slot = await this.#tickets.take(this.#env.now() + RETRY_MS).catch(() => null)
+    if (slot !== null) {
+      for (let batch; (batch = this.#queue.shift()) !== undefined;) await this.#renew(batch, slot)
+      this.#tickets.free(slot)
+    }
+    this.#borrowed--
+  }
+
+  /** Renews a batch, or queues its halves if one key may be in the way. */
+  async #renew (batch: readonly Lease[], slot: number): Promise<void> {
+    const keys = batch.filter(lease => this.#leases.get(lease.name)?.includes(lease))
+    const [sending, isRelease] = [this.begin(), this.#releaseBy !== null]
+    const deadline = this.#releaseBy ?? sending.at + this.#leaseMs
+    let [dueAt, lost] = [sending.at + this.#renewMs, new Set<number>()]
+    try {
+      if (keys.length > 0) {
+        const yielded = await this.#tickets.write(slot, deadline, (connection, ticket) => {
+          const timeoutMs = this.#connector.timeLeft(deadline)
+          return connection.call('renew', { ticket, timeoutMs, isRelease, keys }, deadline)
+        })
+        lost = new Set(yielded.lost)
+        const renewed = { deadline: yielded.deadline, safeUntil: this.#safeAfter(sending) }
+        for (const lease of keys) Object.assign(lease, renewed)
+      }
+    } catch (error) {
+      const { code, outcome } = error as ReplicatorError
+      if (keys.length > 1 && outcome === 'aborted' && ofOneKey.has(code)) return this.#split(keys)
+      // If the renewal has committed after all, the client no longer knows the deadlines, and these keys will expire.
+      if (outcome !== 'aborted') for (const term of [this.#term, ...this.#placesOf(keys)]) term.lapse(error)
+      dueAt = this.#env.now() + RETRY_MS
+    }
     for (const [i, lease] of keys.entries()) {
-      const name = toHex(lease.key)
-      if (!lost.has(i)) Object.assign(lease, { deadline: yielded.deadline, safeUntil })
-      else this.#set(name, this.#leases.get(name)?.filter(other => other !== lease) ?? [])
+      const isGone = isRelease || lost.has(i)
+      lease.dueAt = dueAt
+      this.#set(lease.name, (this.#leases.get(lease.name) ?? []).filter(other => !isGone || other !== lease))
     }
+    this.#afterRenewal(dueAt)
   }
 
-  #set (name: string, leases: Lease[]): void {
-    if (leases.length === 0) this.#leases.delete(name)
-    else this.#leases.set(name, leases)
+  #split (keys: Lease[]): void {
+    const halves = [keys.slice(0, keys.length >> 1), keys.slice(keys.length >> 1)]
+    if (isOwnedBy('locks', (keys[0] as Lease).key)) this.#queue.unshift(...halves)
+    else this.#queue.push(...halves)
+    this.#work()
   }
 
-  get #safeMs (): number {
-    return Math.max(0, Math.min(this.#safeUntil.at - this.#env.now(), this.#safeUntil.wall - this.#env.wall()))
-  }
-
-  #setSafeUntil (time: Instant): void {
-    const lapse = (): void => {
-      this.#lapse(new ReplicatorError(codes.timeout, 'This client has not renewed its ephemeral keys in time'))
+  #afterRenewal (dueAt: number): void {
+    if (this.#releaseBy !== null) {
+      this.#enqueue(Number.MAX_VALUE)
+      return this.#drained.check()
     }
-    // After a pause of this process, an answer may be read before the timer fires.
-    if (this.#safeMs === 0) lapse()
-    this.#safeUntil = time
-    this.#lapseTimer?.cancel()
-    this.#lapseTimer = time.at === Infinity ? null : this.#env.setTimer(lapse, this.#safeMs, false)
+    if (this.#leases.size > 0) this.#schedule(dueAt)
+    this.#updateTerm()
+  }
+
+  #updateTerm (): void {
+    let end = NEVER
+    for (const leases of this.#leases.values()) end = earlier(end, safeUntilOf(leases))
+    this.#term.setEnd(end)
     this.#changed.check()
   }
 
-  #lapse (reason: unknown): void {
-    const term = this.#term
-    this.#term = null
-    term?.abort(reason)
+  #placesOf (keys: readonly Lease[]): Term[] {
+    return keys.flatMap(({ name }) => this.#places.get(name) ?? [])
+  }
+
+  #set (name: string, leases: Lease[]): void {
+    const place = this.#places.get(name)
+    if (leases.length > 0) {
+      this.#leases.set(name, leases)
+      return place?.setEnd(safeUntilOf(leases))
+    }
+    this.#leases.delete(name)
+    this.#places.delete(name)
+    place?.close(undefined)
+  }
+
+  #safeAfter ({ at, wall }: Instant): Instant {
+    const ownedMs = OWNED_SHARE * this.#leaseMs
+    return { at: at + ownedMs, wall: wall + ownedMs }
   }
 }
 
-function safeAfter ({ at, wall }: Instant): Instant {
-  return { at: at + OWNED_MS, wall: wall + OWNED_MS }
+function safeUntilOf (leases: readonly Lease[]): Instant {
+  return leases.reduce((end, { safeUntil }) => earlier(safeUntil, end), NEVER)
 }
 
-function earlier (a: Instant, b: Instant): Instant {
-  return { at: Math.min(a.at, b.at), wall: Math.min(a.wall, b.wall) }
+function batchesOf (leases: readonly Lease[]): Lease[][] {
+  const batches: Lease[][] = []
+  let bytes = 0
+  for (const lease of leases) {
+    const last = batches.at(-1)
+    const fits = last !== undefined && last.length < RENEWAL_KEYS && bytes + lease.bytes <= RENEWAL_BYTES
+    if (fits) last.push(lease)
+    else batches.push([lease])
+    bytes = (fits ? bytes : 0) + lease.bytes
+  }
+  return batches
 }

@@ -14,6 +14,7 @@ export interface ClientSettings {
   readonly timeoutMs: number
   readonly failureTimeoutMs: number
   readonly logger: Logger | null
+  readonly leaseMs: number
 }
 
 /** What a simulator replaces, beside the option `transport`. */

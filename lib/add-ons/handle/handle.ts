@@ -13,6 +13,12 @@ export interface Outage {
   readonly canTransact: boolean
 }
 
+/** Tells for how long some ephemeral keys are safe. */
+export interface Owner {
+  readonly ownedMs: number
+  owning (): Promise<AbortSignal>
+}
+
 /**
  * All that differs between a replicator and a client, for the add-ons that take either. What both have in their public
  * API, such as `transaction()`, `changes()`, `task()` and `owning()`, the add-ons call directly.
@@ -31,7 +37,10 @@ export interface Handle {
   /** A position of the log that is committed, and not before the state that a transaction has just read. */
   readonly position: number
   /** The hidden space, as far as locks need it. */
-  readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'>
+  readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
+    /** Only on a client, which owns the place of each lock apart from its other keys. */
+    leaseOf? (key: Uint8Array): Owner
+  }
   follow (range: Parameters<Kernel['follow']>[0], signal: AbortSignal): ReturnType<Kernel['follow']>
   /** The present outage, if it has lasted at least `minMs`. */
   outage (minMs: number): Outage | null

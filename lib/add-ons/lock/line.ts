@@ -2,7 +2,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { hiddenKey, hiddenRange } from '../../replicator/kernel/hidden.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
-import type { Handle } from '../handle/index.ts'
+import type { Handle, Owner } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 
 type News = { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{ readonly type: string }> }
@@ -21,6 +21,8 @@ export interface Line {
   put (tx: any, key: string): void
   del (key: string): Promise<void>
   changes (key: string, signal: AbortSignal): AsyncIterable<News>
+  /** Undefined if the place goes with all other ephemeral keys of its node. */
+  leaseOf? (key: string): Owner | undefined
 }
 
 /** Below level 3: the sublevel `locks`. */
@@ -79,6 +81,8 @@ export class HiddenLine implements Line {
   changes (key: string, signal: AbortSignal): AsyncIterable<News> {
     return this.#handle.follow([keyOf(key), keyOf(`${key}\0`)], signal)
   }
+
+  leaseOf (key: string): Owner | undefined { return this.#handle.hidden.leaseOf?.(keyOf(key)) }
 }
 
 function keyOf (text: string): Uint8Array {

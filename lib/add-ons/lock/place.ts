@@ -4,6 +4,7 @@ import type { Environment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
 import { abortable, backoff, nextTurnOf, retry, withSignal } from '../../base/wait.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
+import type { Owner } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 import { Arrivals } from './arrivals.ts'
 import type { Line, Watched } from './line.ts'
@@ -42,6 +43,7 @@ export interface Spot {
 export class Place implements Spot {
   readonly key: string
   readonly line: Line
+  readonly owner: Owner
   readonly #replicator: Lockable
   readonly #name: string
   readonly #forget: () => void
@@ -80,7 +82,7 @@ export class Place implements Spot {
       return await Place.take(replicator, name, signal, forget)
     }
     const place = new Place(replicator, name, spot, forget)
-    place.#owning = await ownsNow(replicator)
+    place.#owning = await ownsNow(place.owner, handleOf(replicator).env)
     return place
   }
 
@@ -90,6 +92,7 @@ export class Place implements Spot {
     this.#forget = forget
     this.line = line
     this.key = key
+    this.owner = line.leaseOf?.(key) ?? replicator
   }
 
   /** The place before this one. 'lost': this node has lost its place. */
@@ -121,7 +124,7 @@ export class Place implements Spot {
     )
     if (!isThere) return null
     this.#owning = await withSignal([signal], done =>
-      Promise.race([this.#replicator.owning(), isGone(this, done).then(() => null)]))
+      Promise.race([this.owner.owning(), isGone(this, done).then(() => null)]))
     return this.#owning
   }
 
@@ -225,9 +228,9 @@ export function isLeaving (error: unknown): boolean {
 }
 
 /** Null unless this node owns its keys already: it may never do so again. */
-async function ownsNow (replicator: Lockable): Promise<AbortSignal | null> {
-  if (replicator.ownedMs === 0) return null
-  return await Promise.race([replicator.owning(), nextTurnOf(handleOf(replicator).env).then(() => null)])
+async function ownsNow (owner: Owner, env: Environment): Promise<AbortSignal | null> {
+  if (owner.ownedMs === 0) return null
+  return await Promise.race([owner.owning(), nextTurnOf(env).then(() => null)])
 }
 
 /** A program may close the database, and the replicator with it. */

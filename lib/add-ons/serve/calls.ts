@@ -48,13 +48,13 @@ export class Calls implements Methods {
   readonly #writes: Writes
   readonly #controller = new AbortController()
 
-  constructor (host: Host, rights: Rights, clientId: string, pace: Pace) {
+  constructor (host: Host, rights: Rights, clientId: string, leaseMs: number, pace: Pace) {
     const { kernel } = this.#host = host
     this.handles = new Handles(() => kernel.env.now(), error => { kernel.emitError(error) })
     this.#db = kernel.db
     this.#rights = rights
     this.#pace = pace
-    this.#writes = new Writes(host, rights, clientId, this.#controller.signal)
+    this.#writes = new Writes(host, rights, clientId, this.#controller.signal, leaseMs)
   }
 
   /** The connection has closed. */

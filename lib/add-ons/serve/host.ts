@@ -2,12 +2,14 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import type { Serving } from '../../replicator/kernel/serving.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
+import type { AgeCeiling } from './age-ceiling.ts'
 
 /** The node, as the code that answers clients sees it. */
 export interface Host {
   readonly replicator: DatabaseReplicator<AnyLevel>
   readonly kernel: Kernel
   readonly serving: Serving
+  readonly ageCeiling: AgeCeiling
   /** How many committed writes of clients have shared the position of another one in the log. */
   mergedWrites: number
 }

@@ -8,6 +8,7 @@ import { equalBytes } from '../../net/equal-bytes.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { Serving } from '../../replicator/kernel/serving.ts'
+import { AgeCeiling } from './age-ceiling.ts'
 import type { Host } from './host.ts'
 import { Rights } from './rights.ts'
 import type { Grant } from './server.ts'
@@ -90,8 +91,10 @@ export function serve (replicator: Replicator<any>, options: ServeOptions): Clie
   if (settings.secrets.length === 0) {
     throw new TypeError("serve() needs a replicator with the option 'secret': without one, any client could join")
   }
+  const serving = new Serving(db)
+  const ageCeiling = new AgeCeiling(kernel.env, serving)
   const host: Host = {
-    replicator: replicator as Host['replicator'], kernel, serving: new Serving(db), mergedWrites: 0
+    replicator: replicator as Host['replicator'], kernel, serving, ageCeiling, mergedWrites: 0
   }
   if (host.serving.acceptor !== null) {
     throw new ReplicatorError(codes.notSupported, 'This replicator serves clients already: use update() or close()')

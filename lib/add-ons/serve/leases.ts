@@ -1,16 +1,38 @@
+import { codes, notWritten, ReplicatorError } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
-import { transactedKeysOf } from '../../database/transacted-keys.ts'
-import type { TransactionView } from '../../database/transaction-view.ts'
+import type { Deadline } from '../../core/model/read-set.ts'
+import { PLAIN_LINK, readBytes, readHash } from '../../core/model/read-set.ts'
+import { tooLarge } from '../../database/too-large.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
+import type { Mark } from '../../replicator/kernel/serving.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { isOwnedBy } from '../../store/keys.ts'
+import { decodeGoing, goingKey } from '../../store/layout.ts'
 import type { ArgsOf, Ticket, Yielded } from '../../wire/client-messages.ts'
 import { nothingYielded } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
+import { toHex } from '../../wire/hex.ts'
 import type { Operation } from '../../wire/operations.ts'
+import { decodeOperations, encodeOperations } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
 import type { Receipts } from './receipts.ts'
 import type { Rights } from './rights.ts'
 
-const LEASE_MS = fixedLimits.clientLeaseMs.value
+/** The share of a lease that its client does not count on, even at the extremes of the clocks' rates. */
+const SPARE_SHARE = 0.005
+/** After so many conflicts, the client is told: it can renew fewer keys at a time. */
+const RENEWAL_TRIES = 2
+/** A renewal that has conflicted keeps its place among contending transactions until its client has tried again. */
+const CLAIM_MS = 1000
+/** With less than this share of a lease left, a renewal waits for no claim. */
+const URGENT_SHARE = 0.25
+
+/** What a renewal has found in one state. */
+interface Inspection {
+  readonly mark: Mark
+  readonly operations: Operation[]
+  readonly lost: number[]
+}
 
 /** The ephemeral keys of one connection. See `spec/client.md`, "Ephemeral keys". */
 export class Leases {
@@ -18,52 +40,118 @@ export class Leases {
   readonly #rights: Rights
   readonly #receipts: Receipts
   readonly #signal: AbortSignal
+  readonly #leaseMs: number
 
-  /** `signal` aborts when the connection closes. */
-  constructor (host: Host, rights: Rights, receipts: Receipts, signal: AbortSignal) {
+  /** `signal` aborts when the connection closes. `leaseMs`: what the client has asked for; 0 for the default. */
+  constructor (host: Host, rights: Rights, receipts: Receipts, signal: AbortSignal, leaseMs: number) {
     this.#host = host
     this.#rights = rights
     this.#receipts = receipts
     this.#signal = signal
+    this.#leaseMs = leaseMs || fixedLimits.clientLeaseMs.value
   }
 
   /** Turns ephemeral keys into keys with one deadline, which the client renews: they must outlast this node. */
-  grant (operations: Operation[]): Yielded {
-    let deadline = 0
-    for (const operation of operations) {
-      if (operation.type === 'del' || operation.lasts !== 'owned') continue
-      operation.lasts = LEASE_MS
-      operation.deadline = deadline ||= this.#host.serving.age + LEASE_MS
-    }
-    return deadline === 0 ? nothingYielded : { ...nothingYielded, deadline }
+  async grant (operations: readonly Operation[], deadline = Infinity): Promise<Yielded> {
+    return operations.some(isEphemeral) ? this.#lease(operations, await this.#expiry(deadline)) : nothingYielded
   }
 
-  /** The function of a transaction that extends, or deletes, the keys that still have their deadline and value. */
-  async renew (view: TransactionView, { ticket, isRelease, keys: leased }: ArgsOf<'renew'>): Promise<Yielded> {
-    const keys = leased.map(({ key }) => this.#rights.writableKey(key))
-    const transacted = transactedKeysOf(this.#host.kernel.db)
-    const [values, ttls] = await Promise.all([transacted.values(view, keys), transacted.ttls(view, keys)])
-    const [operations, lost]: [Operation[], number[]] = [[], []]
-    for (const [i, { deadline, checksum }] of leased.entries()) {
-      const [key, value, ttl] = [keys[i] as Uint8Array, values[i], ttls[i]]
-      if (value === undefined || ttl?.deadline !== deadline || crc32c(value) !== checksum) lost.push(i)
-      else operations.push(isRelease ? { type: 'del', key } : { type: 'put', key, value, lasts: 'owned' })
+  /**
+   * Extends, or deletes, the keys that still have their deadline and value. It is no transaction, which would wait for
+   * its turn at one key with all the others, and would conflict with the writers of keys that are lost anyway.
+   */
+  async renew ({ ticket, isRelease, keys: leased }: ArgsOf<'renew'>, deadline: number): Promise<Yielded> {
+    const { kernel: { settings }, serving, ageCeiling } = this.#host
+    const stored = leased.map(lease => ({ ...lease, key: this.#rights.writableKey(lease.key) }))
+    const expiry = isRelease ? 0 : await this.#expiry(deadline)
+    for (let tries = 1; ; tries++) {
+      const { mark, operations, lost } = await this.#inspect(ticket, stored, isRelease)
+        .catch(error => { throw notWritten(error) })
+      const yielded = { ...this.#lease(operations, expiry), lost }
+      const deadlines = isRelease ? [] : operations.map((_, index): Deadline => ({ index, age: expiry }))
+      operations.push(this.#receipts.put(ticket, yielded))
+      const keys = operations.map(({ key }) => readHash(key))
+      const isUrgent = isRelease || leased.some(lease => lease.deadline - serving.age < URGENT_SHARE * this.#leaseMs)
+      const turn = isUrgent ? { favourMs: 0, link: { number: PLAIN_LINK, follows: false } } : { favourMs: CLAIM_MS }
+      const reads = { ...mark, keys, ranges: [], ...turn, ...deadlines.length > 0 && { deadlines } }
+      const body = encodeOperations(operations)
+      if (body.length + readBytes(reads) > settings.writeBytesMax) throw tooLarge('These keys are too large to renew')
+      try {
+        await ageCeiling.sampling(() => serving.transact(body, reads, deadline))
+        return yielded
+      } catch (error) {
+        if ((error as ReplicatorError).code !== codes.conflict || tries === RENEWAL_TRIES) throw error
+      }
     }
-    const yielded = { ...this.grant(operations), lost }
-    view.write(operations, 0, false)
-    await this.#receipts.sign(view, ticket, yielded)
-    return yielded
   }
 
-  /** A keyed write with ephemeral keys. Its operations have a deadline, so no repetition could equal them. */
+  /** A keyed write with ephemeral keys. Its operations have a deadline, so no digest of a repetition could be equal. */
   async writeKeyed (
     ticket: Ticket, operations: Operation[], idempotencyKey: string, yielded: Yielded, deadline: number
   ): Promise<Yielded> {
-    const result = await this.#host.replicator.transaction(async tx => {
+    const { replicator, kernel, serving } = this.#host
+    const result = await replicator.transaction(async tx => {
       Transaction.viewOf(tx).write(operations, 0, false)
       await this.#receipts.sign(Transaction.viewOf(tx), ticket, yielded)
       return yielded
-    }, { idempotencyKey, timeoutMs: Math.max(1, deadline - this.#host.kernel.env.now()), signal: this.#signal })
-    return result ?? nothingYielded
+    }, { idempotencyKey, timeoutMs: Math.max(1, deadline - kernel.env.now()), signal: this.#signal })
+    if (result !== undefined) return result
+    const first = await serving.loggedUnder(idempotencyKey).catch(error => { throw notWritten(error) })
+    if (first === null || isRepetition(operations, decodeOperations(first))) return nothingYielded
+    const message = 'The write was not applied: another write has the same idempotencyKey'
+    throw new ReplicatorError(codes.keyReused, message, { outcome: 'aborted' })
   }
+
+  /** The age at which a lease ends that the client has asked for before this call. */
+  async #expiry (deadline: number): Promise<number> {
+    const { ageCeiling, serving } = this.#host
+    const ceiling = await ageCeiling.read(deadline).catch((cause: ReplicatorError) => {
+      // Whatever became of the probe, the client's write was not submitted.
+      throw new ReplicatorError(cause.code, cause.message, { cause, outcome: 'aborted' })
+    })
+    return Math.max(serving.age, ceiling - Math.floor(SPARE_SHARE * this.#leaseMs)) + this.#leaseMs
+  }
+
+  #lease (operations: readonly Operation[], expiry: number): Yielded {
+    const puts = operations.filter(isEphemeral)
+    for (const put of puts) Object.assign(put, { lasts: this.#leaseMs, deadline: expiry })
+    return puts.length === 0 ? nothingYielded : { ...nothingYielded, deadline: expiry }
+  }
+
+  async #inspect (ticket: Ticket, leased: ArgsOf<'renew'>['keys'], isRelease: boolean): Promise<Inspection> {
+    const snapshot = await this.#host.kernel.snapshot(this.#signal)
+    const keys = [this.#receipts.keyOf(ticket), ...leased.flatMap(({ key }) => [key, goingKey(key)])]
+    const [receipt, ...found] = await snapshot.getMany(keys).finally(() => snapshot.close())
+    this.#receipts.assertValid(ticket, receipt)
+    const [operations, lost]: [Operation[], number[]] = [[], []]
+    for (const [i, { key, deadline, checksum }] of leased.entries()) {
+      const [value, record] = [found[2 * i], found[2 * i + 1]]
+      const going = record === undefined ? null : decodeGoing(record)
+      const hasDeadline = going?.by === 'time' && going.at === deadline
+      if (value === undefined || !hasDeadline || crc32c(value) !== checksum) lost.push(i)
+      else operations.push(isRelease ? { type: 'del', key } : { type: 'put', key, value, lasts: 'owned' })
+    }
+    const { position } = snapshot
+    return { mark: { line: snapshot.placeAt(position + 1).line, position }, operations, lost }
+  }
+}
+
+function isEphemeral (operation: Operation): boolean {
+  return operation.type === 'put' && operation.lasts === 'owned'
+}
+
+/** Whether both leave the same, apart from receipts and from how long a lease lasts. */
+function isRepetition (operations: readonly Operation[], logged: readonly Operation[]): boolean {
+  const byKey = (all: readonly Operation[]): Map<string, Operation> =>
+    new Map(all.filter(({ key }) => !isOwnedBy('receipts', key)).map(operation => [toHex(operation.key), operation]))
+  const [own, first] = [byKey(operations), byKey(logged)]
+  return own.size === first.size && [...own].every(([name, operation]) => {
+    const other = first.get(name)
+    if (operation.type === 'del') return other?.type === 'del'
+    const isLease = operation.deadline !== undefined
+    // A put whose deadline had passed is logged as a deletion.
+    if (other?.type !== 'put') return other !== undefined && isLease
+    return equalBytes(operation.value, other.value) &&
+      (isLease ? other.lasts !== undefined : other.lasts === operation.lasts)
+  })
 }

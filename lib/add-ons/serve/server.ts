@@ -8,7 +8,9 @@ import type { RpcLink } from '../../net/rpc-link.ts'
 import { Secret } from '../../net/secret.ts'
 import { ByteReader } from '../../wire/bytes.ts'
 import type { Admission } from '../../wire/client-messages.ts'
-import { CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, greeting, welcome } from '../../wire/client-messages.ts'
+import {
+  CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, greeting, LEASE_MS_MAX, LEASE_MS_MIN, welcome
+} from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Host } from './host.ts'
@@ -119,8 +121,9 @@ export class Server implements SessionOwner {
 
   #accept (link: RpcLink, grant: Grant, payload: Uint8Array, reply: (payload: Uint8Array) => void): ErrorCode | null {
     const reader = new ByteReader(payload)
-    const { version, id, revision } = greeting.read(reader)
+    const { version, id, revision, leaseMs } = greeting.read(reader)
     if (id.length !== CLIENT_ID_BYTES) reader.fail('no id of a client')
+    if (leaseMs !== 0 && (leaseMs < LEASE_MS_MIN || leaseMs > LEASE_MS_MAX)) reader.fail('no length of a lease')
     const refusal = this.#refusalOf(version, grant)
     if (refusal !== null) {
       reply(encode(welcome, { refusal: failureOf(refusal), admission: undefined }))
@@ -135,7 +138,7 @@ export class Server implements SessionOwner {
       members: this.#members(),
       revision: Math.min(revision, CLIENT_REVISION)
     }
-    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id)), grant)
+    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id), leaseMs), grant)
     this.counts.connections++
     this.#sweeper ??= kernel.env.setTimer(this.#sweep, SWEEP_MS, false)
     reply(encode(welcome, { refusal: undefined, admission }))

@@ -51,11 +51,11 @@ export class ClientSession implements LinkHandler {
   #frameApplied = 0
   #heardAt: number
 
-  constructor (owner: SessionOwner, link: RpcLink, rights: Rights, clientId: string) {
+  constructor (owner: SessionOwner, link: RpcLink, rights: Rights, clientId: string, leaseMs: number) {
     this.rights = rights
     this.#owner = owner
     this.#link = link
-    this.#calls = new Calls(owner.host, rights, clientId, read => this.#pace(read))
+    this.#calls = new Calls(owner.host, rights, clientId, leaseMs, read => this.#pace(read))
     this.#heardAt = owner.host.kernel.env.now()
     link.handler = this
     // A client that only reads has no large calls.

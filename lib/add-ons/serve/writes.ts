@@ -30,11 +30,11 @@ export class Writes {
   #mark: Mark
 
   /** `signal` aborts when the connection closes. */
-  constructor (host: Host, rights: Rights, clientId: string, signal: AbortSignal) {
+  constructor (host: Host, rights: Rights, clientId: string, signal: AbortSignal, leaseMs: number) {
     this.#host = host
     this.#rights = rights
     this.#receipts = new Receipts(host, rights.root, clientId)
-    this.leases = new Leases(host, rights, this.#receipts, signal)
+    this.leases = new Leases(host, rights, this.#receipts, signal, leaseMs)
     this.#signal = signal
     this.#mark = host.serving.mark()
   }
@@ -54,7 +54,7 @@ export class Writes {
     const preparing = this.prepare()
     if (preparing !== null) await preparing
     if (operations.length >= OPERATIONS_MAX) throw tooManyOperations(operations.length + 1)
-    const yielded = this.leases.grant(operations)
+    const yielded = await this.leases.grant(operations, deadline)
     const key = this.#rights.idempotencyKey(idempotencyKey)
     if (key !== '' && yielded.deadline > 0) {
       return await this.leases.writeKeyed(ticket, operations, key, yielded, deadline)
@@ -97,8 +97,10 @@ export class Writes {
     return result
   }
 
-  renew (args: ArgsOf<'renew'>): Promise<Yielded> {
-    return this.#transact(args.timeoutMs, view => this.leases.renew(view, args))
+  async renew (args: ArgsOf<'renew'>): Promise<Yielded> {
+    const deadline = this.#host.kernel.env.now() + Math.min(args.timeoutMs, TIMEOUT_MS_MAX)
+    await this.prepare()
+    return await this.leases.renew(args, deadline)
   }
 
   settle ({ ticket, timeoutMs }: ArgsOf<'settle'>): Promise<ResultOf<'settle'>> {
@@ -117,7 +119,7 @@ export class Writes {
       if (!isValid) throw new WireError('a deadline of no TTL')
       operation.deadline = age
     }
-    const yielded = this.leases.grant(operations)
+    const yielded = await this.leases.grant(operations)
     view.write(operations, 0, false)
     await this.#receipts.sign(view, ticket, yielded)
     return yielded

@@ -67,6 +67,7 @@ export class Application {
 
   /** The digest of the write with this idempotency key, if that is applied, or being applied. */
   digestOf (key: string): number | undefined { return this.#keys.get(key)?.digest }
+  positionOf (key: string): number | undefined { return this.#keys.get(key)?.position }
 
   reveal (position: number): void { this.#visible = position }
 

@@ -1,11 +1,13 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { digestOf } from '../../core/model/idempotency.ts'
 import { lineAt } from '../../core/model/lineage.ts'
-import type { Deadline } from '../../core/model/read-set.ts'
-import { NO_LINE, PLAIN_LINK, readHash } from '../../core/model/read-set.ts'
+import type { Deadline, ReadSet } from '../../core/model/read-set.ts'
+import { NO_LINE, PLAIN_LINK, PROBE_POSITION, readHash } from '../../core/model/read-set.ts'
 import type { ClientAcceptor } from '../../net/client-acceptor.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
+
+const LOG_BYTES = 1 << 20
 
 /** A position of the log, with the name that the log has there. */
 export interface Mark {
@@ -35,6 +37,44 @@ export class Serving {
   }
 
   get applied (): number { return this.#runner.node.core?.applied ?? 0 }
+
+  /** Its id; empty if none is known. */
+  get coordinator (): string { return this.#runner.node.core?.knownView?.coordinator ?? '' }
+
+  /** Resolves when this node's log has a group that the coordinator has made after the call. */
+  async probe (deadline: number): Promise<void> {
+    const reads = { line: this.mark().line, position: PROBE_POSITION, keys: [], ranges: [], favourMs: 0 }
+    await this.#runner.node.requests.probe(reads, deadline).catch((error: ReplicatorError) => {
+      // A conflict is in the log, too.
+      if (error.code !== codes.conflict) throw error
+    })
+  }
+
+  /** Submits a write that rejects with LEVEL_CONFLICT unless its reads still hold. */
+  async transact (body: Uint8Array, reads: ReadSet, deadline: number): Promise<void> {
+    await this.#runner.node.requests.transact(body, '', false, reads, deadline)
+  }
+
+  /** The body of the write that has this key; null if the log no longer has it. */
+  async loggedUnder (idempotencyKey: string): Promise<Uint8Array | null> {
+    const { node } = this.#runner
+    await node.requests.sync()
+    const position = node.core?.positionOf(idempotencyKey) ?? 0
+    const isUpTo = ({ first }: { first: number }): boolean => first <= position
+    // The log is read from the start of a group, and that of this entry lies an unknown way back.
+    for (let back = 0; position > (node.core?.base.position ?? Infinity); back = 2 * back + 1) {
+      const from = Math.max(position - back, (node.core?.base.position ?? 0) + 1)
+      let group = (await node.readLog(from, LOG_BYTES)).filter(isUpTo).at(-1)
+      if (group === undefined && from > position - back) break
+      while (group !== undefined && group.first + group.entries.length <= position) {
+        const groups = await node.readLog(group.first + group.entries.length, LOG_BYTES)
+        group = groups.filter(isUpTo).at(-1)
+      }
+      const entry = group?.entries[position - group.first]
+      if (entry !== undefined) return entry.kind === 'write' ? entry.body : null
+    }
+    return null
+  }
 
   /** The end of what is visible on this node. */
   mark (): Mark {

@@ -3,7 +3,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Client, ConnectOptions } from '../../../lib/add-ons/client/index.ts'
 import type { Package } from '../../support/packages.ts'
-import { versionPairs } from '../../support/packages.ts'
+import { currentPackage, releasedPackage, versionPairs } from '../../support/packages.ts'
 import { readFeed } from '../../support/released-fixtures.ts'
 import type { SceneNode } from '../../support/scene.ts'
 import { casts, Scene } from '../../support/scene.ts'
@@ -31,8 +31,8 @@ async function startCluster (t: Test, versions: readonly Package[]) {
     network.wires.push(wire)
     return wire.client
   }
-  const client = ({ connect }: Package, secret = secrets.all): Client => {
-    const db = connect({ peers: names.map(name => `${name}:3000`), secret, transport, timeoutMs: 60_000, failureTimeoutMs: 30_000 })
+  const client = ({ connect }: Package, secret = secrets.all, options: Partial<ConnectOptions> = {}): Client => {
+    const db = connect({ peers: names.map(name => `${name}:3000`), secret, transport, timeoutMs: 60_000, failureTimeoutMs: 30_000, ...options })
     defer(t, () => db.close())
     return db
   }
@@ -139,3 +139,13 @@ for (const [ofClient, ofNodes] of versionPairs('0.5.0')) {
     await held.release()
   })
 }
+
+test('a client with the option leaseMs uses no node of 0.5.0', { timeout }, async t => {
+  const old = await releasedPackage('0.5.0')
+  const { client } = await startCluster(t, [currentPackage, old, old])
+  const db = client(currentPackage, secrets.all, { leaseMs: 600_000 })
+  await db.put('key', 'value', { ephemeral: true })
+  t.ok(Number(await db.timeLeft('key')) > 500_000, 'it finds the node that knows the option')
+  const refused = client(currentPackage, secrets.all, { leaseMs: 600_000, peers: ['b:3000', 'c:3000'] })
+  t.equal(await errorCode(currentPackage.acquire(refused, 'job')), 'LEVEL_UPGRADE_NEEDED')
+})

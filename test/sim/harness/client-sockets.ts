@@ -5,7 +5,8 @@ import { serve } from '../../../lib/add-ons/serve/index.ts'
 import type { NetworkHandler } from '../../../lib/net/network.ts'
 import { StreamNetwork } from '../../../lib/net/stream-network.ts'
 import { Serving } from '../../../lib/replicator/kernel/serving.ts'
-import type { MachineOptions, SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
+import type { MachineOptions, SimClusterOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
+import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { SimProcess } from '../../../lib/tools/sim/process.ts'
 import type { Random } from '../../../lib/tools/sim/random.ts'
 import { ownVersions } from '../../../lib/wire/handshake.ts'
@@ -200,4 +201,11 @@ export class ClientSockets {
     this.#pipes = this.#pipes.filter(({ isEnded }) => !isEnded)
     this.#cluster.world.schedule(REAP_MS, 'reaps', () => { this.#reap() })
   }
+}
+
+export async function readyCluster (options: SimClusterOptions): Promise<{ cluster: SimCluster, sockets: ClientSockets }> {
+  const cluster = new SimCluster(options)
+  const sockets = new ClientSockets(cluster)
+  await cluster.start().run(() => cluster.ready)
+  return { cluster, sockets }
 }

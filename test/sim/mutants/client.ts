@@ -2,6 +2,7 @@ import type { Mutant } from './index.ts'
 
 const [test, fuzz] = ['test/sim/clients.test.ts', 'test/fuzz/client.test.ts']
 const writes = 'test/sim/client-writes.test.ts'
+const leases = 'test/sim/client-leases.test.ts'
 const rights = 'lib/add-ons/serve/rights.ts'
 
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
@@ -85,10 +86,24 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client: it counts on its leases for longer than they last',
     file: 'lib/add-ons/client/leases.ts',
-    find: 'OWNED_MS = 0.9 * LEASE_MS',
-    replace: 'OWNED_MS = 2 * LEASE_MS',
+    find: 'OWNED_SHARE = 0.9',
+    replace: 'OWNED_SHARE = 2',
     test,
     slow: true
+  },
+  {
+    name: "client: a lease counts from a follower's estimate of the age",
+    file: 'lib/add-ons/serve/leases.ts',
+    find: 'Math.max(serving.age, ceiling - Math.floor(SPARE_SHARE * this.#leaseMs))',
+    replace: 'serving.age',
+    test: leases
+  },
+  {
+    name: 'client: a renewal that is too large is not split',
+    file: 'lib/add-ons/client/leases.ts',
+    find: 'keys.length > 1 && outcome',
+    replace: 'false && outcome',
+    test: leases
   },
   {
     name: 'client rights: a range may end outside the sublevel',

@@ -26,7 +26,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 /** A connection without the checks that `connect()` makes by itself. */
 function rawConnection (transport: Transport, secret: string): Promise<Connection> {
   const { signal } = new AbortController()
-  const dialling = { env, secret: new Secret(bytes(secret)), clientId: env.randomBytes(16), failureTimeoutMs: 60_000, signal }
+  const dialling = { env, secret: new Secret(bytes(secret)), clientId: env.randomBytes(16), leaseMs: 15_000, failureTimeoutMs: 60_000, signal }
   return dial(dialling, { host: '127.0.0.1', port: 1 }, transport, 60_000)
 }
 
