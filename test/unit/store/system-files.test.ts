@@ -236,13 +236,13 @@ if (existsSync('/dev/full')) {
     t.match(String(await file.write([bytesOf(10, 1)], 0).catch((error: Error) => error.message)), /^ENOSPC: no space left on device, write '.*\/some\/log\/0{15}2\.spare'$/)
     await file.close()
 
-    // It is made when the segment is half full, and missed when it is full.
+    // It is made when the segment is half full. The next segment is then made without it.
     await log.append(groups(1, 300, 10))
     const codes: string[] = []
-    for (let first = 301; codes.length === 0 && first < 10_000; first += 10) {
+    for (let first = 301; codes.length === 0 && first < 2000; first += 10) {
       await log.append([group(first, 10)]).catch((error: NodeJS.ErrnoException) => { codes.push(error.code ?? '') })
     }
-    t.deepEqual(codes, ['ENOSPC'])
+    t.deepEqual(codes, [], 'a spare that does not fit fails no append')
     t.notOk(readdirSync(directory).includes(fileName(2, 'spare')), 'what could not be made is not left there')
     await log.close()
   })
