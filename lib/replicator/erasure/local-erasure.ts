@@ -4,6 +4,7 @@ import { sleep } from '../../base/wait.ts'
 import type { Core } from '../../core/core.ts'
 import type { Disk } from '../../node/disk.ts'
 import type { Node } from '../../node/node.ts'
+import { diskSpaceOf } from '../../store/disk-space.ts'
 import { HIDDEN, HIDDEN_END, isOwnedBy, rangeFilter, RESERVED } from '../../store/keys.ts'
 import { baseKey, decodeBase, logEnd, logKey, logStart } from '../../store/layout.ts'
 import { decodeOverwritten, encodeOverwritten, overwrittenRange } from '../../store/scrub-records.ts'
@@ -64,10 +65,18 @@ export class LocalErasure implements Waiter {
     let deadline: number | undefined
     for (let pauseMs: number = RETRY_MS[0]; ; pauseMs = Math.min(1.5 * pauseMs, RETRY_MS[1])) {
       this.assertRunning()
+      await this.#assertRoom()
       if (await attempt()) return
       if (env.now() >= (deadline ??= env.now() + this.#request.waitMs)) throw new Error(obstacle)
       await sleep(env, pauseMs, this.#signal)
     }
+  }
+
+  /** New files are written before old ones go. All nodes erase at once, so this must not fill their disks. */
+  async #assertRoom (): Promise<void> {
+    const { directory } = this.#host.runner.interception
+    const disk = directory === null ? null : await diskSpaceOf(dirname(directory))
+    if (disk !== null && disk.free < MOVED_BYTES_MAX) throw new Error('Its disk has less than 64 MiB free')
   }
 
   get #core (): Core { return this.#node.core as Core }

@@ -1,6 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import fs from 'node:fs/promises'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -126,6 +128,19 @@ for (const others of [[], ['tenant/0', 'tenant/2']]) {
     t.deepEqual([filesWith(directory, secret), await db.get('tenant/1')], [[], 'new'])
   })
 }
+
+test('a node whose disk is nearly full is reported, and goes on', { timeout }, async t => {
+  const { a, b } = await cluster(t, { store: 'disk' })
+  await a.db.put('key', 'value')
+  await a.db.del('key')
+  const statfs = mock.method(fs, 'statfs', async (path: string) =>
+    ({ bavail: path === b.directory ? 10 * 2 ** 20 : 2 ** 30, blocks: 2 ** 30, bsize: 1 }))
+  defer(t, () => { statfs.mock.restore() })
+  const { complete, nodes } = await a.replicator.erase({ waitMs: 1000 })
+  t.deepEqual([complete, nodes[1]?.why, b.replicator.status], [false, 'Its disk has less than 64 MiB free', 'ready'])
+  statfs.mock.restore()
+  t.ok((await a.replicator.erase()).complete)
+})
 
 test('the records of repairs are erased, and set-aside data are reported', { timeout }, async t => {
   const { db, replicator, directory } = await single(t, { name: 'a' })
