@@ -4,6 +4,7 @@ import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { tooLarge } from '../../database/too-large.ts'
 import type { LinkHandler, RpcLink } from '../../net/rpc-link.ts'
+import { MessageStream } from '../../net/transports/message-stream.ts'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
 import type { Admission, ArgsOf, CallName, ResultOf } from '../../wire/client-messages.ts'
 import { addresses, callName, calls, failure, progress } from '../../wire/client-messages.ts'
@@ -29,6 +30,11 @@ const IDLE_CHECK_MS = 1000
 
 const noBytes = new Uint8Array(0)
 
+interface Refable {
+  ref? (): void
+  unref? (): void
+}
+
 interface Call {
   readonly id: number
   readonly name: CallName
@@ -49,7 +55,7 @@ export class Connection implements LinkHandler {
   onLost: (cause: ReplicatorError, failure: ReplicatorError | null) => void = () => {}
   readonly #env: ClientEnvironment
   readonly #link: RpcLink
-  readonly #socket: Duplex & { ref?(): void, unref?(): void }
+  readonly #socket: Refable
   readonly #failureTimeoutMs: number
   readonly #sent = new Map<number, Call>()
   /** The calls that wait for the end of this turn, or for room in the window. */
@@ -69,7 +75,7 @@ export class Connection implements LinkHandler {
     this.members = admission.members
     this.#env = env
     this.#link = link
-    this.#socket = stream
+    this.#socket = refableOf(stream)
     this.#failureTimeoutMs = failureTimeoutMs
     link.handler = this
     link.acceptPayloads(() => BYTES_MAX)
@@ -223,6 +229,13 @@ export class Connection implements LinkHandler {
       call.reject(new ReplicatorError(codes.timeout, 'The node has not answered this call in time'))
     }
   }
+}
+
+/** What keeps the process alive for a stream: itself, its MessagePort, or the TCP socket of its WebSocket of `ws`. */
+function refableOf (stream: Duplex): Refable {
+  if ('unref' in stream || !(stream instanceof MessageStream)) return stream as Refable
+  const socket = stream.socket as (Refable & { _socket?: Refable }) | undefined
+  return socket?._socket ?? socket ?? {}
 }
 
 function lostError (cause: ReplicatorError): ReplicatorError {

@@ -8,9 +8,6 @@ export interface MessagePortLike {
   postMessage (message: any, transfer: any[]): void
   start (): void
   close (): void
-  /** In Node.js: whether the port keeps the process alive. */
-  ref? (): void
-  unref? (): void
   addEventListener (type: 'message' | 'messageerror' | 'close', listener: (event: any) => void): void
 }
 
@@ -44,6 +41,7 @@ export function messagePortStream (port: MessagePortLike): Duplex {
     }
   })
 
+  stream.socket = port
   port.addEventListener('message', ({ data }) => {
     if (data === destroyed) stream.lose(new Error('The other end of the MessagePort was destroyed'))
     else stream.receive(data)
@@ -53,7 +51,6 @@ export function messagePortStream (port: MessagePortLike): Duplex {
   })
   port.addEventListener('close', () => { stream.lose(new Error('The MessagePort was closed')) })
   port.start()
-  stream.forwardRef(port)
   stream.open()
   return stream
 }

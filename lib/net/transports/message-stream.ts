@@ -26,6 +26,8 @@ const wideWindowBytes = 8 * windowBytes
 export class MessageStream extends Duplex {
   /** Like `net.Socket`: `connect` is emitted when it becomes false. */
   connecting = true
+  /** The WebSocket or MessagePort below this stream. A client unrefs it while no call waits. */
+  declare socket?: object
   readonly #channel: Channel
   #unsent: Uint8Array[] = []
   #onSent: Callback | null = null
@@ -60,11 +62,6 @@ export class MessageStream extends Duplex {
   /** The other side has shown that it takes the wide window, which a long line needs. Those of 0.1.0 do not. */
   widen (): void {
     this.#windowBytes = wideWindowBytes
-  }
-
-  /** Gives the stream the `ref()` and `unref()` of what keeps the process alive for it, if that has them. */
-  forwardRef (handle: { ref? (): void, unref? (): void } | undefined): void {
-    Object.assign(this, { ref: handle?.ref?.bind(handle), unref: handle?.unref?.bind(handle) })
   }
 
   /** Takes what came out of the channel, whatever it is. */

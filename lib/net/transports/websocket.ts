@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { checked, optional, optionsOf } from '../../base/options.ts'
 import type { Transport } from '../transport.ts'
@@ -66,13 +65,9 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
     }
   })
 
+  stream.socket = socket
   socket.binaryType = 'arraybuffer'
-  const open = (): void => {
-    // A WebSocket of `ws` has its TCP socket here, once it is open.
-    stream.forwardRef((socket as { _socket?: Socket })._socket)
-    stream.open()
-  }
-  socket.addEventListener('open', open)
+  socket.addEventListener('open', () => { stream.open() })
   socket.addEventListener('message', ({ data }) => {
     if (typeof data === 'string' && data.startsWith(WIDE)) stream.widen()
     stream.receive(decode(data))
@@ -83,7 +78,7 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
   })
   socket.addEventListener('close', ({ code }) => { stream.lose(new Error(`The WebSocket was closed (${code})`)) })
 
-  if (socket.readyState === OPEN) open()
+  if (socket.readyState === OPEN) stream.open()
   else if (socket.readyState !== CONNECTING) queueMicrotask(() => { stream.lose(new Error('The WebSocket is closed')) })
   return stream
 }
