@@ -213,8 +213,16 @@ export const fixedLimits = {
   clientBytes: { value: 32 * MIB },
   /** bytes of the calls, and of the unread answers, of all clients | LEVEL_QUEUE_FULL; the worst is disconnected */
   clientsBytes: { value: 256 * MIB },
-  /** open iterators, snapshots, feeds and transactions of a client | LEVEL_QUEUE_FULL */
+  /** bytes reserved for the running reads of all clients; one client gets half | the reads wait, and take turns */
+  clientsReadBytes: { value: 96 * MIB },
+  /** open iterators, snapshots and transactions of a client | LEVEL_QUEUE_FULL */
   clientHandles: { value: 1024 },
+  /** estimated bytes of those of all clients | for the client that holds most: LEVEL_QUEUE_FULL, LEVEL_SNAPSHOT_LOST */
+  clientsHandleBytes: { value: 256 * MIB },
+  /** open feeds of a client | LEVEL_QUEUE_FULL */
+  clientFeeds: { value: 32_768 },
+  /** estimated bytes of the feeds of all clients | LEVEL_QUEUE_FULL for the client that holds most */
+  clientsFeedBytes: { value: 128 * MIB },
   /** how long one of these, or a connection, may be unused | LEVEL_SNAPSHOT_LOST; feeds and connections resume */
   clientIdleMs: { value: 300_000 },
   /** how long the cluster remembers a client's last writes | the outcome of a lost write stays unknown */

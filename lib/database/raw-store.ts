@@ -78,6 +78,8 @@ export class RawStore implements Store {
   isShared: boolean
   /** Null unless the storage can report corruption. */
   readErrors: ReadErrors | null = null
+  /** Hears of each value before it is stored. */
+  onPut: ((key: Uint8Array, bytes: number) => void) | undefined
   /** `'released'`: nobody tells any more when the storage opens and closes. */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
@@ -128,6 +130,7 @@ export class RawStore implements Store {
     const { keep } = this.#native
     for (const op of operations) {
       if (noted !== null) this.#index.note(noted, op)
+      if (op.type === 'put') this.onPut?.(op.key, op.value.length)
       batch.add(keep(this.#rootKey(op.key)), op.type === 'put' ? keep(op.value) : null)
       if (batch.count % PIECE === 0 && batch.chain()) await nextTurnOf(realEnvironment)
     }

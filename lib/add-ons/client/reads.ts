@@ -2,6 +2,7 @@ import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
 import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
+import type { Connection } from './connection.ts'
 import type { Session } from './session.ts'
 import type { HeldState } from './state.ts'
 import { readState } from './state.ts'
@@ -10,7 +11,7 @@ type Value = Uint8Array | undefined
 
 interface Gathering {
   readonly keys: Uint8Array[]
-  readonly values: Promise<readonly Value[]>
+  readonly answer: Promise<{ readonly values: readonly Value[] | null, readonly deadline: number }>
 }
 
 /** A snapshot for a read that takes several calls. */
@@ -31,14 +32,35 @@ export class Reads {
   get (key: Uint8Array): Promise<Value> {
     if (this.#gathering === null || this.#gathering.keys.length === STEP_KEYS) {
       const keys: Uint8Array[] = []
-      const values = Promise.resolve().then(() => {
+      const answer = Promise.resolve().then(() => {
         if (this.#gathering?.keys === keys) this.#gathering = null
-        return this.getMany(keys, null)
+        return this.#getTogether(keys)
       })
-      this.#gathering = { keys, values: this.#session.track(values) }
+      this.#gathering = { keys, answer }
     }
     const index = this.#gathering.keys.push(key) - 1
-    return this.#gathering.values.then(values => values[index])
+    return this.#session.track(this.#gathering.answer.then(({ values, deadline }) =>
+      values === null ? this.#getAlone(key, deadline) : values[index]))
+  }
+
+  /**
+   * One attempt, with half of the time. Its failure may be due to one key, or to the size of all values, so then there
+   * are no values: each key is read alone, and gets its own error.
+   */
+  async #getTogether (keys: readonly Uint8Array[]): Gathering['answer'] {
+    const { connector } = this.#session
+    const deadline = connector.deadline()
+    if (keys.length === 1) return { values: null, deadline }
+    const last = connector.connection
+    const connection = last?.isOpen === true ? last : await connector.connected(deadline)
+    const halfway = (connector.env.now() + deadline) / 2
+    return { values: await connection.call('get', { state: 0, keys }, halfway).catch(() => null), deadline }
+  }
+
+  async #getAlone (key: Uint8Array, deadline: number): Promise<Value> {
+    const read = (connection: Connection): Promise<readonly Value[]> =>
+      connection.call('get', { state: 0, keys: [key] }, deadline)
+    return (await this.#session.connector.retry(read, deadline))[0]
   }
 
   getMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> {

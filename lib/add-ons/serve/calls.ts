@@ -1,31 +1,40 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { fixedLimits } from '../../config/limits.ts'
-import { tooLarge } from '../../database/too-large.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { ArgsOf, CallName, ResultOf, Verdict } from '../../wire/client-messages.ts'
-import { STEP_KEYS } from '../../wire/client-messages.ts'
+import type { ArgsOf, CallName, EntriesPiece, ResultOf, Verdict } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
 import { Conversation } from './conversation.ts'
-import { Cursor, PIECE_BYTES } from './cursor.ts'
+import { Cursor, ENTRY_BYTES, PIECE_BYTES } from './cursor.ts'
 import { Feed } from './feed.ts'
-import type { Handle } from './handles.ts'
+import type { Handle, HandleOwner } from './handles.ts'
 import { Handles } from './handles.ts'
 import type { Host } from './host.ts'
 import { asBytes } from './host.ts'
+import type { ReadAccount } from './read-budget.ts'
 import type { Rights } from './rights.ts'
+import type { ValueSizes } from './value-sizes.ts'
+import { SizeEstimator, SMALL_BYTES } from './value-sizes.ts'
+import type { GetMany, Value } from './values.ts'
+import { assertFits, packKeys, readAtOnce, readInSteps, stepEnd } from './values.ts'
 import { Writes } from './writes.ts'
 
 export type Methods = { [Name in CallName]: (args: ArgsOf<Name>) => Promise<ResultOf<Name>> }
 
-/** Runs a read whose answer may be large, once the client has room for that answer. */
-export type Pace = <Result>(read: () => Promise<Result>) => Promise<Result>
+/** What the calls of all clients share. */
+export interface CallsOwner extends HandleOwner {
+  readonly host: Host
+  readonly sizes: ValueSizes
+}
 
 /** What the database and a transaction have in common. */
 type Reader = Pick<Transaction, 'get' | 'getMany' | 'hasMany' | 'iterator'>
 
 const LOCKS = hiddenRange('locks')
+/** What a key, and a range, are taken to add to the read set of a transaction. */
+const [READ_KEY_BYTES, READ_RANGE_BYTES] = [128, 2048]
+const PRESENT = new Uint8Array(0)
 
 class HeldSnapshot implements Handle {
   readonly opened: Promise<AbstractSnapshot>
@@ -44,16 +53,19 @@ export class Calls implements Methods {
   readonly #host: Host
   readonly #db: AnyLevel
   readonly #rights: Rights
-  readonly #pace: Pace
+  readonly #account: ReadAccount
+  readonly #sizes: SizeEstimator
   readonly #writes: Writes
   readonly #controller = new AbortController()
 
-  constructor (host: Host, rights: Rights, clientId: string, leaseMs: number, pace: Pace) {
+  constructor (owner: CallsOwner, rights: Rights, clientId: string, leaseMs: number, account: ReadAccount) {
+    const { host } = owner
     const { kernel } = this.#host = host
-    this.handles = new Handles(() => kernel.env.now(), error => { kernel.emitError(error) })
+    this.handles = new Handles(owner, () => kernel.env.now(), error => { kernel.emitError(error) })
     this.#db = kernel.db
     this.#rights = rights
-    this.#pace = pace
+    this.#account = account
+    this.#sizes = new SizeEstimator(owner.sizes)
     this.#writes = new Writes(host, rights, clientId, this.#controller.signal, leaseMs)
   }
 
@@ -64,25 +76,22 @@ export class Calls implements Methods {
   }
 
   get ({ state, keys }: ArgsOf<'get'>): Promise<ResultOf<'get'>> {
-    const stored = keys.map(key => this.#rights.key(key))
-    return this.#read(state, async (reader, options) => {
-      if (state === 0 && keys.length === 1) return [await reader.get<unknown, Uint8Array>(stored[0], options)]
-      if (keys.length <= STEP_KEYS || !this.#db.supports.explicitSnapshots) {
-        return await readValues(reader, stored, options, keys.length)
-      }
-      if (state !== 0) return await readValues(reader, stored, options, STEP_KEYS)
-      await this.sync()
-      const snapshot = this.#db.snapshot()
-      return await readValues(reader, stored, { ...options, snapshot }, STEP_KEYS).finally(() => snapshot.close())
+    const stored = this.#keysOf(state, keys)
+    return this.#read(state, this.#estimateOf(stored, keys.length), async (reader, options) => {
+      const values = await this.#values(state, reader, options, stored())
+      assertFits(values.reduce((sum, value) => sum + (value?.length ?? 0), 0))
+      return values
     })
   }
 
   has ({ state, keys }: ArgsOf<'has'>): Promise<ResultOf<'has'>> {
-    const stored = keys.map(key => this.#rights.key(key))
-    // Not every store has `hasMany()`.
-    return this.#read(state, async (reader, options) => this.#db.supports.has
-      ? await reader.hasMany(stored, options)
-      : (await reader.getMany(stored, options)).map(value => value !== undefined))
+    const stored = this.#keysOf(state, keys)
+    if (this.#db.supports.has) {
+      const bytes = SMALL_BYTES + ENTRY_BYTES * keys.length
+      return this.#read(state, () => bytes, (reader, options) => reader.hasMany(stored(), options))
+    }
+    return this.#read(state, this.#estimateOf(stored, keys.length), async (reader, options) =>
+      (await this.#values(state, reader, options, stored(), value => value && PRESENT)).map(Boolean))
   }
 
   async timeLeft ({ key }: ArgsOf<'timeLeft'>): Promise<ResultOf<'timeLeft'>> {
@@ -90,14 +99,15 @@ export class Calls implements Methods {
     return await this.#host.replicator.timeLeft(this.#rights.key(key), { keyEncoding: 'view' }) ?? undefined
   }
 
-  async deadlines ({ state, keys }: ArgsOf<'deadlines'>): Promise<ResultOf<'deadlines'>> {
-    const stored = keys.map(key => this.#rights.key(key))
-    const view = Transaction.viewOf(await this.handles.get(state, Conversation).transaction())
-    return (await transactedKeysOf(this.#db).ttls(view, stored)).map(ttl => ttl?.deadline)
+  deadlines ({ state, keys }: ArgsOf<'deadlines'>): Promise<ResultOf<'deadlines'>> {
+    const [stored, bytes] = [this.#keysOf(state, keys), SMALL_BYTES + ENTRY_BYTES * keys.length]
+    return this.handles.get(state, Conversation).transaction().then(tx => this.#account.run(() => bytes, async () =>
+      (await transactedKeysOf(this.#db).ttls(Transaction.viewOf(tx), stored())).map(ttl => ttl?.deadline)))
   }
 
   async lastLock ({ state, range }: ArgsOf<'lastLock'>): Promise<ResultOf<'lastLock'>> {
     const stored = this.#rights.lockRange(range)
+    this.#onRead(state, READ_RANGE_BYTES + range.gte.length + range.lt.length)
     const tx = await this.handles.get(state, Conversation).transaction()
     const last = await this.#host.kernel.hidden.lastIn(tx, stored, LOCKS)
     return last && this.#rights.toClient(last)
@@ -118,27 +128,35 @@ export class Calls implements Methods {
   }
 
   iterate ({ handle, state, range, reverse, values, size }: ArgsOf<'iterate'>): Promise<ResultOf<'iterate'>> {
-    const [gte, lt] = this.#rights.range(range)
-    return this.#read(state, (reader, options) => {
+    const [from, to] = this.#rights.range(range)
+    // Views would keep the whole frame of the call.
+    const [gte, lt]: [Uint8Array, Uint8Array] = [new Uint8Array(from), new Uint8Array(to)]
+    const rangeBytes = range.gte.length + range.lt.length
+    this.#onRead(state, READ_RANGE_BYTES + rangeBytes)
+    return this.#read(state, () => this.#pieceBytes(size), (reader, options) => {
       const all = { ...options, gte, lt, reverse, values, highWaterMarkBytes: PIECE_BYTES }
-      const cursor = this.handles.add(handle, () => new Cursor(reader.iterator(all), this.#rights, values))
-      return this.#orClose(handle, cursor.next(size))
+      const open = (): Cursor => new Cursor(reader.iterator(all), this.#rights, this.#sizes, values)
+      return this.#orClose(handle, this.#piece(handle, this.handles.add(handle, open, 'states', 3 * rangeBytes), size))
     })
   }
 
   next ({ handle, target, size }: ArgsOf<'next'>): Promise<ResultOf<'next'>> {
-    return this.#pace(() => this.handles.get(handle, Cursor).next(size, target))
+    return this.#account.run(
+      () => this.#pieceBytes(size), () => this.#piece(handle, this.handles.get(handle, Cursor), size, target))
   }
 
   async follow (args: ArgsOf<'follow'>): Promise<null> {
-    this.handles.add(args.handle, () => new Feed(this.#host, this.#rights, args))
+    const open = (): Feed => new Feed(this.#host, this.#rights, this.#account, this.#sizes, args)
+    const { handle, range: { gte, lt }, since = '' } = args
+    this.handles.add(handle, open, 'feeds', 3 * (gte.length + lt.length) + since.length)
     return null
   }
 
   async pull ({ handle }: ArgsOf<'pull'>): Promise<ResultOf<'pull'>> {
     const feed = this.handles.get(handle, Feed)
-    await this.#orClose(handle, feed.wait())
-    return await this.#pace(() => feed.take())
+    const items = await this.#orClose(handle, feed.pull())
+    this.handles.hold(handle, feed.heldBytes)
+    return items
   }
 
   async close ({ handle }: ArgsOf<'close'>): Promise<null> {
@@ -147,9 +165,15 @@ export class Calls implements Methods {
   }
 
   write (args: ArgsOf<'write'>): Promise<ResultOf<'write'>> { return this.#writes.write(args) }
-  increment (args: ArgsOf<'increment'>): Promise<ResultOf<'increment'>> { return this.#writes.increment(args) }
   renew (args: ArgsOf<'renew'>): Promise<ResultOf<'renew'>> { return this.#writes.renew(args) }
   settle (args: ArgsOf<'settle'>): Promise<ResultOf<'settle'>> { return this.#writes.settle(args) }
+
+  /** A large value is no counter, but it has to be read to find that out. */
+  increment (args: ArgsOf<'increment'>): Promise<ResultOf<'increment'>> {
+    const bytes = this.#sizes.known(this.#rights.bound(args.key))
+    const increment = (): Promise<ResultOf<'increment'>> => this.#writes.increment(args)
+    return bytes === 0 ? increment() : this.#account.run(() => bytes, increment)
+  }
 
   /** The handle stays after an error, so that the calls that the client has sent behind this one get it, too. */
   begin ({ handle, timeoutMs, idempotencyKey }: ArgsOf<'begin'>): Promise<Verdict> {
@@ -165,16 +189,62 @@ export class Calls implements Methods {
   }
 
   /** Reads in a snapshot, in a transaction, or in the current state. */
-  async #read<Result> (state: number, read: (reader: Reader, options: object) => Promise<Result>): Promise<Result> {
+  async #read<Result> (
+    state: number, estimate: () => number, read: (reader: Reader, options: object) => Promise<Result>
+  ): Promise<Result> {
     if (state === 0) {
       if (this.#host.kernel.settings.reads === 'local') await this.sync()
-      return await this.#pace(() => read(this.#db as Reader, asBytes))
+      return await this.#account.run(estimate, () => read(this.#db as Reader, asBytes))
     }
     const held = this.handles.get(state, HeldSnapshot, Conversation)
     const [reader, options] = held instanceof Conversation
       ? [await held.transaction(), asBytes]
       : [this.#db as Reader, { ...asBytes, snapshot: await held.opened }]
-    return await this.#pace(() => read(reader, options))
+    return await this.#account.run(estimate, () => read(reader, options))
+  }
+
+  /** Checks the keys of a read, and keeps their stored form until it starts. */
+  #keysOf (state: number, keys: readonly Uint8Array[]): () => Uint8Array[] {
+    this.#onRead(state, READ_KEY_BYTES * keys.length)
+    return packKeys(keys.map(key => this.#rights.key(key)))
+  }
+
+  /** A transaction keeps a record of each read. */
+  #onRead (state: number, bytes: number): void {
+    if (state === 0 || this.handles.get(state, HeldSnapshot, Conversation) instanceof HeldSnapshot) return
+    this.handles.holdMore(state, bytes)
+  }
+
+  #estimateOf (stored: () => Uint8Array[], count: number): () => number {
+    const sizes = this.#sizes
+    return () => count > STEP_KEYS ? count * sizes.ofAny : stored().reduce((sum, key) => sum + sizes.of(key), 0)
+  }
+
+  /** Several steps need a snapshot, so a store without snapshots reads all keys at once. */
+  async #values (
+    state: number, reader: Reader, options: object, keys: Uint8Array[], keep?: (value: Value) => Value
+  ): Promise<Value[]> {
+    const sizes = this.#sizes
+    const getMany = (options: object): GetMany => async keys => state === 0 && keys.length === 1
+      ? [await reader.get<unknown, Uint8Array>(keys[0], options)]
+      : await reader.getMany<Uint8Array, Uint8Array>(keys, options)
+    if (!this.#db.supports.explicitSnapshots || stepEnd(keys, 0, sizes) >= keys.length) {
+      return await readAtOnce(getMany(options), keys, sizes)
+    }
+    if (state !== 0) return await readInSteps(getMany(options), keys, sizes, keep)
+    await this.sync()
+    const snapshot = this.#db.snapshot()
+    return await readInSteps(getMany({ ...options, snapshot }), keys, sizes, keep).finally(() => snapshot.close())
+  }
+
+  #pieceBytes (size: number): number {
+    return 2 * PIECE_BYTES + ENTRY_BYTES * Math.min(size, CALL_KEYS_MAX) + this.#sizes.ofAny
+  }
+
+  async #piece (handle: number, cursor: Cursor, size: number, target?: Uint8Array): Promise<EntriesPiece> {
+    const piece = await cursor.next(size, target)
+    this.handles.hold(handle, cursor.heldBytes)
+    return piece
   }
 
   async #orClose<Result> (handle: number, work: Promise<Result>): Promise<Result> {
@@ -185,19 +255,4 @@ export class Calls implements Methods {
       throw error
     }
   }
-}
-
-/** Reads `step` keys at a time, and stops as soon as the values are too large for one answer. */
-async function readValues (
-  reader: Reader, keys: Uint8Array[], options: object, step: number
-): Promise<Array<Uint8Array | undefined>> {
-  const values: Array<Uint8Array | undefined> = []
-  for (let [i, bytes] = [0, 0]; i < keys.length; i += step) {
-    for (const value of await reader.getMany<Uint8Array, Uint8Array>(keys.slice(i, i + step), options)) {
-      bytes += value?.length ?? 0
-      values.push(value)
-    }
-    if (bytes > fixedLimits.clientBytes.value) throw tooLarge(`Values of ${bytes} bytes are too large for one answer`)
-  }
-  return values
 }

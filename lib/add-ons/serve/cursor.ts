@@ -3,10 +3,15 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
 import type { Handle } from './handles.ts'
+import { lostError } from './handles.ts'
 import type { Rights } from './rights.ts'
+import type { SizeEstimator } from './value-sizes.ts'
 
 /** A piece ends with the entry that takes it beyond this. */
 export const PIECE_BYTES = 256 * 1024
+
+/** What an entry takes as objects, beside its bytes. */
+export const ENTRY_BYTES = 512
 
 const EMPTY = new Uint8Array(0)
 
@@ -14,17 +19,27 @@ const EMPTY = new Uint8Array(0)
 export class Cursor implements Handle {
   readonly #iterator: AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefined>
   readonly #rights: Rights
+  readonly #sizes: SizeEstimator
   readonly #hasValues: boolean
+  #readBytes = 0
+  #isClosed = false
   /** What was read and has not fitted into a piece, the next entry last. */
   #ahead: Array<[Uint8Array, Uint8Array | undefined]> = []
 
-  constructor (iterator: AbstractIterator<AnyLevel, Uint8Array, any>, rights: Rights, hasValues: boolean) {
+  constructor (
+    iterator: AbstractIterator<AnyLevel, Uint8Array, any>, rights: Rights, sizes: SizeEstimator, hasValues: boolean
+  ) {
+    this.#sizes = sizes
     this.#iterator = iterator
     this.#rights = rights
     this.#hasValues = hasValues
   }
 
+  /** The estimated bytes of the last read, which the store may keep, and of what is left of it here. */
+  get heldBytes (): number { return this.#readBytes + ENTRY_BYTES * this.#ahead.length }
+
   async next (size: number, target?: Uint8Array): Promise<EntriesPiece> {
+    if (this.#isClosed) throw lostError()
     if (target !== undefined) {
       this.#iterator.seek(this.#rights.bound(target))
       this.#ahead = []
@@ -35,7 +50,7 @@ export class Cursor implements Handle {
       if (this.#ahead.length === 0) {
         // Not every store limits the bytes of a read, so the reads grow only while the entries turn out to be small.
         const step = entries.length === 0 ? 16 : Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries.length))
-        this.#ahead = (await this.#iterator.nextv(Math.min(step, count - entries.length))).reverse()
+        await this.#read(Math.min(step, count - entries.length))
       }
       const entry = this.#ahead.pop()
       if (entry === undefined) return { entries, isEnd: true }
@@ -46,5 +61,20 @@ export class Cursor implements Handle {
     return { entries, isEnd: false }
   }
 
-  close (): Promise<void> { return this.#iterator.close() }
+  close (): Promise<void> {
+    this.#isClosed = true
+    return this.#iterator.close()
+  }
+
+  async #read (count: number): Promise<void> {
+    const entries = await this.#iterator.nextv(count)
+    if (this.#isClosed) throw lostError()
+    const [lastKey] = entries.at(-1) ?? []
+    if (lastKey === undefined) return
+    if (this.#hasValues) this.#sizes.onRead(entries.map(([key]) => key), entries.map(([, value]) => value))
+    // Without values, the store still holds the block of the last key.
+    this.#readBytes = entries.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0) +
+      (this.#hasValues ? 0 : this.#sizes.known(lastKey))
+    this.#ahead = entries.reverse()
+  }
 }

@@ -1,65 +1,120 @@
-import { nextTurnOf } from '../../base/wait.ts'
 import type { Change, Changed, Piece } from '../../replicator/feeds/changes.ts'
+import type { Pacer } from '../../replicator/feeds/follow.ts'
 import { isReserved } from '../../store/keys.ts'
 import { compareBytes, WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, FeedItem } from '../../wire/client-messages.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { PIECE_BYTES } from './cursor.ts'
 import type { Handle } from './handles.ts'
+import { lostError } from './handles.ts'
 import type { Host } from './host.ts'
 import { asBytes } from './host.ts'
+import type { ReadAccount } from './read-budget.ts'
 import type { Rights } from './rights.ts'
+import type { SizeEstimator } from './value-sizes.ts'
 
 type Item = Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>
 
-const ITEMS_MAX = 1024
+/** An answer takes all that one read of the log has found, unless that is more than this. */
+const ANSWER_BYTES = 4 * 2 ** 20
+/** As objects, small entries and operations take about so many times their encoded size. */
+const EXPANSION = 32
 
-/** The node's side of a client's `changes()`. It reads at most one item ahead of what the client has pulled. */
-export class Feed implements Handle {
+/** The node's side of a client's `changes()`. It reads only during a pull, and within the client's read budget. */
+export class Feed implements Handle, Pacer {
   isBusy = false
-  readonly #host: Host
+  buffered = 0
+  /** The estimated bytes of what it has read, and not given in the last pull. */
+  heldBytes = 0
   readonly #rights: Rights
+  readonly #account: ReadAccount
+  readonly #sizes: SizeEstimator
   readonly #range: KeyRange
   readonly #items: AsyncIterator<Item>
-  #ahead: Promise<IteratorResult<Item>> | null = null
+  /** The bytes that this pull has reserved. */
+  #reserved: number | null = null
+  /** A piece is read, and waits behind the writes that came before it. */
+  #hasPiece = false
+  /** An error that follows the items of the last pull. */
+  #failure: { readonly error: unknown } | null = null
+  #isClosed = false
 
-  constructor (host: Host, rights: Rights, { range, since, live }: ArgsOf<'follow'>) {
-    this.#host = host
+  constructor (host: Host, rights: Rights, account: ReadAccount, sizes: SizeEstimator, args: ArgsOf<'follow'>) {
+    const { range, since, live } = args
     this.#rights = rights
+    this.#account = account
+    this.#sizes = sizes
     // A range that begins in the reserved space and reaches further can only be that of a lock.
     const isHidden = isReserved(range.gte) && compareBytes(range.gte, range.lt) < 0
-    const [gte, lt] = this.#range = isHidden ? rights.lockRange(range) : rights.feedRange(range)
-    const items = isHidden
-      ? host.kernel.follow(this.#range)
-      : host.replicator.changes<Uint8Array, Uint8Array>({ ...asBytes, gte, lt, since, live })
-    this.#items = items[Symbol.asyncIterator]()
+    const [from, to] = isHidden ? rights.lockRange(range) : rights.feedRange(range)
+    // Views would keep the whole frame of the call.
+    const [gte, lt] = this.#range = [new Uint8Array(from), new Uint8Array(to)]
+    this.#items = isHidden
+      ? host.serving.feeds().follow<Uint8Array, Uint8Array>(asBytes, { range: this.#range, pacer: this })
+      : host.serving.feeds().follow<Uint8Array, Uint8Array>({ ...asBytes, gte, lt, since, live }, { pacer: this })
   }
 
-  /** Resolves when `take()` has something to give. */
-  async wait (): Promise<void> {
+  /** Waits for the next items; none if the feed has ended. */
+  async pull (): Promise<FeedItem[]> {
     if (this.isBusy) throw new WireError('a feed is pulled twice at a time')
+    if (this.#failure !== null) throw this.#failure.error
     this.isBusy = true
-    await (this.#ahead ??= this.#items.next())
-  }
-
-  /** The items that are at hand; none if the feed has ended. */
-  async take (): Promise<FeedItem[]> {
     const items: FeedItem[] = []
-    const turn = nextTurnOf(this.#host.kernel.env)
-    for (let bytes = 0; items.length < ITEMS_MAX && bytes < PIECE_BYTES;) {
-      // An error stays in `#ahead`, and so follows the items that came before it.
-      const next = await Promise.race([this.#ahead ??= this.#items.next(), turn]).catch(() => undefined)
-      if (next === undefined || next.done === true) break
-      this.#ahead = null
-      const item = this.#toClient(next.value)
-      items.push(item)
-      for (const { key, value } of item.changes) bytes += key.length + (value?.length ?? 0)
+    try {
+      for (let bytes = 0; items.length === 0 || this.#hasMore(bytes);) {
+        const next = await this.#items.next()
+        if (next.done === true) break
+        if (next.value.entries !== undefined) this.#onPiece(next.value.entries)
+        const item = this.#toClient(next.value)
+        items.push(item)
+        bytes += item.position.length
+        for (const { key, value } of item.changes) bytes += key.length + (value?.length ?? 0)
+      }
+    } catch (error) {
+      if (items.length === 0) throw error
+      this.#failure = { error }
+    } finally {
+      this.heldBytes = this.buffered > 0 || this.#hasPiece ? this.#reserved ?? this.heldBytes : 0
+      this.#release()
+      this.isBusy = false
     }
-    this.isBusy = false
+    // The client must not take this for the end of the feed.
+    if (this.#isClosed) throw lostError()
     return items
   }
 
-  async close (): Promise<void> { await this.#items.return?.() }
+  async beforeRead (logBytes?: () => number): Promise<void> {
+    // While a piece waits, the pull keeps its reservation. Any other read begins with nothing in hand.
+    if (!this.#hasPiece) this.#release()
+    this.#reserved ??= await this.#account.reserve(() =>
+      logBytes === undefined ? EXPANSION * PIECE_BYTES + this.#sizes.ofAny : EXPANSION * logBytes())
+    if (this.#isClosed) throw lostError()
+    if (logBytes === undefined) this.#hasPiece = true
+  }
+
+  onWait (): void {
+    this.#hasPiece = false
+    this.#release()
+  }
+
+  async close (): Promise<void> {
+    this.#isClosed = true
+    await this.#items.return?.()
+  }
+
+  #onPiece (entries: Piece<Uint8Array, Uint8Array>['entries']): void {
+    this.#hasPiece = false
+    this.#sizes.onRead(entries.map(([key]) => key), entries.map(([, value]) => value))
+  }
+
+  #hasMore (bytes: number): boolean {
+    return this.buffered > 0 ? bytes < ANSWER_BYTES : this.#hasPiece && bytes < PIECE_BYTES
+  }
+
+  #release (): void {
+    if (this.#reserved !== null) this.#account.release(this.#reserved)
+    this.#reserved = null
+  }
 
   #toClient (item: Item): FeedItem {
     const rights = this.#rights

@@ -9,31 +9,66 @@ export interface Handle {
   close (): Promise<unknown>
 }
 
+/** Feeds have limits of their own, so that the streams of `live()` leave room for all other calls. */
+export type Pool = 'feeds' | 'states'
+
+const pools = {
+  feeds: { max: fixedLimits.clientFeeds.value, handleBytes: 5 * 1024, what: 'feeds' },
+  states: {
+    max: fixedLimits.clientHandles.value, handleBytes: 16 * 1024, what: 'iterators, snapshots and transactions'
+  }
+}
+
+/** Limits the memory of the handles of all clients. */
+export interface HandleOwner {
+  /** The estimated bytes of all handles. */
+  readonly heldBytes: Record<Pool, number>
+  /** Closes handles of those who hold most until `bytes` more fit. Returns false instead if that is `spared`. */
+  makeRoom (pool: Pool, bytes: number, spared: Handles | null): boolean
+}
+
+interface Entry {
+  readonly handle: Handle
+  readonly pool: Pool
+  /** What it takes while it holds no data. */
+  readonly baseBytes: number
+  bytes: number
+  usedAt: number
+}
+
 /** The handles of one connection, by the numbers that the client gives them. */
 export class Handles {
-  readonly #open = new Map<number, { readonly handle: Handle, usedAt: number }>()
+  readonly counts = { feeds: 0, states: 0 }
+  readonly bytes = { feeds: 0, states: 0 }
+  readonly #open = new Map<number, Entry>()
+  readonly #owner: HandleOwner
   readonly #now: () => number
   readonly #onError: (error: Error) => void
   #isEnded = false
 
-  constructor (now: () => number, onError: (error: Error) => void) {
+  constructor (owner: HandleOwner, now: () => number, onError: (error: Error) => void) {
+    this.#owner = owner
     this.#now = now
     this.#onError = onError
   }
 
   get size (): number { return this.#open.size }
 
-  /** Calls `open` only if there is room. */
-  add<Kind extends Handle> (id: number, open: () => Kind): Kind {
+  /** Calls `open` only if there is room. `argumentBytes`: what the handle keeps of its call. */
+  add<Kind extends Handle> (id: number, open: () => Kind, pool: Pool = 'states', argumentBytes = 0): Kind {
     if (this.#isEnded) throw lostError()
     if (id === 0 || this.#open.has(id)) throw new WireError('a handle is in use')
-    const max = fixedLimits.clientHandles.value
-    if (this.#open.size >= max) {
-      const message = `This client has ${max} open iterators, snapshots, feeds and transactions: close some`
+    const { max, handleBytes, what } = pools[pool]
+    const baseBytes = handleBytes + argumentBytes
+    if (this.counts[pool] >= max || !this.#owner.makeRoom(pool, baseBytes, this)) {
+      const message = `This client has ${this.counts[pool]} open ${what}, and the node has no room for more: close some`
       throw new ReplicatorError(codes.queueFull, message, { outcome: 'aborted' })
     }
     const handle = open()
-    this.#open.set(id, { handle, usedAt: this.#now() })
+    const entry = { handle, pool, baseBytes, bytes: 0, usedAt: this.#now() }
+    this.#open.set(id, entry)
+    this.counts[pool]++
+    this.#resize(entry, baseBytes)
     return handle
   }
 
@@ -45,9 +80,35 @@ export class Handles {
     return entry.handle as InstanceType<Kinds[number]>
   }
 
+  /** The handle now holds so many bytes of data, which may cost this client or another one a handle. */
+  hold (id: number, bytes: number): void {
+    const entry = this.#open.get(id)
+    if (entry === undefined) return
+    this.#resize(entry, entry.baseBytes + bytes)
+    this.#owner.makeRoom(entry.pool, 0, null)
+  }
+
+  /** The same for bytes that come on top of what it holds. */
+  holdMore (id: number, bytes: number): void {
+    const entry = this.#open.get(id)
+    if (entry !== undefined) this.hold(id, entry.bytes - entry.baseBytes + bytes)
+  }
+
   close (id: number): void {
-    this.#open.get(id)?.handle.close().catch(this.#onError)
+    const entry = this.#open.get(id)
+    if (entry === undefined) return
     this.#open.delete(id)
+    this.counts[entry.pool]--
+    this.#resize(entry, 0)
+    entry.handle.close().catch(this.#onError)
+  }
+
+  closeLargest (pool: Pool): void {
+    let [largest, bytes] = [0, 0]
+    for (const [id, entry] of this.#open) {
+      if (entry.pool === pool && entry.bytes > bytes) [largest, bytes] = [id, entry.bytes]
+    }
+    this.close(largest)
   }
 
   closeUnusedSince (time: number): void {
@@ -61,9 +122,15 @@ export class Handles {
     this.#isEnded = true
     for (const id of this.#open.keys()) this.close(id)
   }
+
+  #resize (entry: Entry, bytes: number): void {
+    this.bytes[entry.pool] += bytes - entry.bytes
+    this.#owner.heldBytes[entry.pool] += bytes - entry.bytes
+    entry.bytes = bytes
+  }
 }
 
-function lostError (): ReplicatorError {
-  const message = 'The node no longer holds this iterator or snapshot: it was unused for too long'
+export function lostError (): ReplicatorError {
+  const message = 'The node no longer holds this iterator or snapshot: it was unused for too long, or held too much'
   return new ReplicatorError(codes.snapshotLost, message, { outcome: 'aborted' })
 }

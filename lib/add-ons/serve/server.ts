@@ -13,14 +13,20 @@ import {
 } from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { toHex } from '../../wire/hex.ts'
+import type { Handles, Pool } from './handles.ts'
 import type { Host } from './host.ts'
+import { ReadBudget } from './read-budget.ts'
 import type { Rights } from './rights.ts'
 import type { SessionOwner } from './session.ts'
 import { ClientSession, failureOf } from './session.ts'
 import type { ClientStats } from './stats.ts'
+import { ValueSizes } from './value-sizes.ts'
 
 const IDLE_MS = fixedLimits.clientIdleMs.value
 const BYTES_MAX = fixedLimits.clientsBytes.value
+const HELD_BYTES_MAX = { feeds: fixedLimits.clientsFeedBytes.value, states: fixedLimits.clientsHandleBytes.value }
+/** On a full node, a connection that holds nothing and was silent for so long gives way to a new one. */
+const SPARE_MS = 10_000
 const SWEEP_MS = 1000
 
 /** One entry of the option `clients`. */
@@ -33,6 +39,9 @@ export interface Grant {
 export class Server implements SessionOwner {
   readonly host: Host
   readonly counts = { connections: 0, calls: 0, refusals: { secret: 0, rights: 0, limit: 0, notReady: 0 } }
+  readonly budget: ReadBudget
+  readonly sizes = new ValueSizes()
+  readonly heldBytes = { feeds: 0, states: 0 }
   callBytes = 0
   /** Resolves after `close()`, or when the replicator has closed. */
   readonly stopped: Promise<void>
@@ -48,6 +57,8 @@ export class Server implements SessionOwner {
   constructor (host: Host, grants: readonly Grant[], clientsMax: number) {
     this.host = host
     this.#clientsMax = clientsMax
+    this.budget = new ReadBudget(host.kernel.env)
+    host.serving.watchPuts((key, bytes) => { this.sizes.note(key, bytes) })
     this.grant(grants)
     host.replicator.on('notready', this.#dropAll).on('view', this.#tellMembers)
     this.stopped = this.#work().catch((error: Error) => { host.kernel.emitError(error) })
@@ -64,7 +75,9 @@ export class Server implements SessionOwner {
       onWrongSecret: () => { this.counts.refusals.secret++ }
     }
     for (const [session, grant] of this.#sessions) {
-      if (this.#indexOf(grant) === -1) session.close(new ReplicatorError(codes.unauthorized, 'The secret was revoked'))
+      const current = grants[this.#indexOf(grant)]
+      if (current === undefined) session.close(new ReplicatorError(codes.unauthorized, 'The secret was revoked'))
+      else this.#sessions.set(session, current)
     }
   }
 
@@ -72,6 +85,7 @@ export class Server implements SessionOwner {
     if (this.isClosed) return
     this.#stop.abort()
     this.host.serving.acceptor = null
+    this.host.serving.watchPuts()
     this.host.replicator.off('notready', this.#dropAll).off('view', this.#tellMembers)
     this.#dropAll()
   }
@@ -82,10 +96,25 @@ export class Server implements SessionOwner {
     let [pending, handles] = [0, 0]
     for (const [session, grant] of this.#sessions) {
       pending += session.pending
-      handles += session.handles
+      handles += session.handles.size
       ;(secrets[this.#indexOf(grant)] as { clients: number }).clients++
     }
     return { clients: this.#sessions.size, connections, calls, pending, handles, refusals: { ...refusals }, secrets }
+  }
+
+  /** On a full node, a client still gets an equal share. */
+  hasRoomFor (callBytes: number): boolean {
+    return this.callBytes <= BYTES_MAX * (callBytes <= BYTES_MAX / this.#sessions.size ? 1.5 : 1)
+  }
+
+  makeRoom (pool: Pool, bytes: number, spared: Handles | null): boolean {
+    while (this.heldBytes[pool] + bytes > HELD_BYTES_MAX[pool]) {
+      const handles = this.#largest(session => session.handles.bytes[pool])?.handles
+      if (handles === undefined || handles === spared || handles.counts[pool] === 0) return false
+      this.counts.refusals.limit++
+      handles.closeLargest(pool)
+    }
+    return true
   }
 
   onUnread (bytes: number): void {
@@ -138,7 +167,7 @@ export class Server implements SessionOwner {
       members: this.#members(),
       revision: Math.min(revision, CLIENT_REVISION)
     }
-    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id), leaseMs), grant)
+    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id), leaseMs), this.#current(grant))
     this.counts.connections++
     this.#sweeper ??= kernel.env.setTimer(this.#sweep, SWEEP_MS, false)
     reply(encode(welcome, { refusal: undefined, admission }))
@@ -158,10 +187,13 @@ export class Server implements SessionOwner {
       const why = kernel.status === 'ready' ? 'it is closing' : `it is not ready: ${kernel.waitingFor}`
       return new ReplicatorError(codes.unreachable, why)
     }
-    if (this.#sessions.size < this.#clientsMax) return null
+    if (this.#sessions.size < this.#clientsMax || this.#dropSpare(grant)) return null
     refusals.limit++
     return new ReplicatorError(codes.queueFull, `it has ${this.#clientsMax} clients: raise clientsMax of serve()`)
   }
+
+  /** The equal entry of the current list, which may have replaced this one during a handshake. */
+  #current (grant: Grant): Grant { return this.#grants[this.#indexOf(grant)] ?? grant }
 
   #indexOf ({ secret, rights }: Grant): number {
     return this.#grants.findIndex(other => other.rights.equals(rights) && equalBytes(other.secret, secret))
@@ -197,9 +229,50 @@ export class Server implements SessionOwner {
     for (; partial > BYTES_MAX && this.#sessions.size > 0;) partial -= this.#dropLargest(session => session.partial)
   }
 
+  /**
+   * Makes room for a new client of `grant`, so that clients that were never closed lock nobody out. The connection that
+   * was silent for longest gives way: one that holds nothing, or else one of a secret that has more connections.
+   */
+  #dropSpare (grant: Grant): boolean {
+    const counts = this.#sumsBySecret(() => 1)
+    const own = counts.get(this.#current(grant)) ?? 0
+    const silentSince = this.host.kernel.env.now() - SPARE_MS
+    const isUnused = (session: ClientSession): boolean => session.pending + session.handles.size === 0
+    const rankOf = (session: ClientSession, other: Grant): number => {
+      if (isUnused(session) && session.heardAt <= silentSince) return 3
+      return (counts.get(other) ?? 0) <= own + 1 ? 0 : isUnused(session) ? 2 : 1
+    }
+    let [spare, best] = [null as ClientSession | null, 0]
+    for (const [session, other] of this.#sessions) {
+      const rank = rankOf(session, other)
+      const isBetter = rank === best ? spare !== null && session.heardAt < spare.heardAt : rank > best
+      if (isBetter) [spare, best] = [session, rank]
+    }
+    spare?.close(new ReplicatorError(codes.queueFull, 'The node needs this connection for another client'))
+    return spare !== null
+  }
+
+  #sumsBySecret (amountOf: (session: ClientSession) => number): Map<Grant, number> {
+    const sums = new Map<Grant, number>()
+    for (const [session, grant] of this.#sessions) sums.set(grant, (sums.get(grant) ?? 0) + amountOf(session))
+    return sums
+  }
+
+  /** The client that holds most, of the secret whose clients hold most: many connections are no way around a limit. */
+  #largest (bytesOf: (session: ClientSession) => number): ClientSession | undefined {
+    const sums = this.#sumsBySecret(bytesOf)
+    const most = Math.max(...sums.values())
+    let largest: ClientSession | undefined
+    for (const [session, grant] of this.#sessions) {
+      if (sums.get(grant) === most && (largest === undefined || bytesOf(session) > bytesOf(largest))) largest = session
+    }
+    return largest
+  }
+
   /** Disconnects the client that holds most, and returns how much that was. */
   #dropLargest (bytesOf: (session: ClientSession) => number): number {
-    const largest = [...this.#sessions.keys()].reduce((a, b) => bytesOf(b) > bytesOf(a) ? b : a)
+    const largest = this.#largest(bytesOf)
+    if (largest === undefined) return 0
     const bytes = bytesOf(largest)
     this.counts.refusals.limit++
     largest.close(new ReplicatorError(codes.queueFull, 'The clients hold too much memory'))

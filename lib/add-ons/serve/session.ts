@@ -3,30 +3,37 @@ import { fixedLimits } from '../../config/limits.ts'
 import type { LinkHandler, RpcLink } from '../../net/rpc-link.ts'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
 import type { Admission, CallName, Failure } from '../../wire/client-messages.ts'
-import { addresses, callName, calls, ERROR_CHARS_MAX, failure, progress } from '../../wire/client-messages.ts'
+import {
+  addresses, callName, calls, ERROR_CHARS_MAX, failure, progress, STEP_KEYS
+} from '../../wire/client-messages.ts'
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
 import { scratchSlab } from '../../wire/slab.ts'
+import type { CallsOwner } from './calls.ts'
 import { Calls } from './calls.ts'
-import type { Host } from './host.ts'
+import type { Handles } from './handles.ts'
+import type { ReadBudget } from './read-budget.ts'
+import { ReadAccount } from './read-budget.ts'
 import type { Rights } from './rights.ts'
 import type { ClientStats } from './stats.ts'
 
 const CALLS_MAX = fixedLimits.clientCalls.value
 const BYTES_MAX = fixedLimits.clientBytes.value
-/** So many reads of one client run at a time, and none begins while the client leaves answers unread. */
-const READS_MAX = 16
+/** What a waiting call, and each of its keys, take as objects. Many keys are packed: see `packKeys()`. */
+const [CALL_BYTES, KEY_BYTES] = [4096, 256]
 /** A frame of answers is sent as soon as it is larger than this. */
 const FRAME_BYTES = 256 * 1024
 
 const noBytes = new Uint8Array(0)
 
 /** What the sessions of a node share. */
-export interface SessionOwner {
-  readonly host: Host
+export interface SessionOwner extends CallsOwner {
+  readonly budget: ReadBudget
   readonly counts: Pick<ClientStats, 'calls' | 'refusals'>
-  /** The bytes of the unanswered calls of all clients. */
+  /** The estimated memory of the unanswered calls of all clients. */
   callBytes: number
+  /** Whether a client whose unanswered calls take so much memory may keep the last of them. */
+  hasRoomFor (callBytes: number): boolean
   /** The unread answers of a client have grown, or shrunk, by so many bytes. */
   onUnread (bytes: number): void
   onClosed (session: ClientSession): void
@@ -42,9 +49,10 @@ export class ClientSession implements LinkHandler {
   readonly #owner: SessionOwner
   readonly #link: RpcLink
   readonly #calls: Calls
-  /** The reads that wait for their turn. */
-  readonly #paced: Array<() => void> = []
-  #reads = 0
+  readonly #account: ReadAccount
+  /** The estimated memory of the unanswered calls. */
+  #callBytes = 0
+  /** Their encoded size. */
   #pendingBytes = 0
   #frame: ByteWriter | null = null
   /** The applied position that `#frame` begins with. */
@@ -55,14 +63,17 @@ export class ClientSession implements LinkHandler {
     this.rights = rights
     this.#owner = owner
     this.#link = link
-    this.#calls = new Calls(owner.host, rights, clientId, leaseMs, read => this.#pace(read))
+    this.#account = new ReadAccount(owner.budget, owner.budget.groupOf(rights))
+    this.#calls = new Calls(owner, rights, clientId, leaseMs, this.#account)
     this.#heardAt = owner.host.kernel.env.now()
     link.handler = this
     // A client that only reads has no large calls.
     link.acceptPayloads(() => rights.isReadOnly ? BYTES_MAX / 4 : BYTES_MAX)
   }
 
-  get handles (): number { return this.#calls.handles.size }
+  get handles (): Handles { return this.#calls.handles }
+  /** When the client has last sent something, by `env.now()`. */
+  get heardAt (): number { return this.#heardAt }
   /** The bytes of a frame that is still arriving. */
   get partial (): number { return this.#link.partial }
 
@@ -88,45 +99,62 @@ export class ClientSession implements LinkHandler {
       const [start, id, name] = [reader.offset, reader.varint(), callName.read(reader)]
       if (id === 0) reader.fail('a call without a number')
       const args: unknown = calls[name].args.read(reader)
-      void this.#run(id, name, args, reader.offset - start)
+      this.#run(id, name, args, reader.offset - start)
     }
   }
 
   onDrain (): void {
     this.#owner.onUnread(-this.unread)
     this.unread = 0
-    this.#startReads()
+    this.#account.setPaused(false)
   }
 
-  onClose (): void {
+  onClose (error: ReplicatorError): void {
     this.#owner.onClosed(this)
+    this.#account.end(error)
     this.#calls.stop()
     this.onDrain()
   }
 
-  async #run (id: number, name: CallName, args: unknown, bytes: number): Promise<void> {
-    const owner = this.#owner
-    owner.counts.calls++
-    this.pending++
-    this.#pendingBytes += bytes
-    owner.callBytes += bytes
+  /** Not async, so that nothing keeps `args` while the call waits. */
+  #run (id: number, name: CallName, args: unknown, bytes: number): void {
+    const keys = (args as { keys?: unknown[] } | null)?.keys?.length ?? 0
+    // The pull of a feed is part of what the feed takes.
+    const memory = name === 'pull' ? 0 : bytes + CALL_BYTES + (keys > STEP_KEYS ? bytes : KEY_BYTES * keys)
+    this.#owner.counts.calls++
+    this.#count(1, bytes, memory)
     try {
       // A client must always be able to give back what it holds.
       if (name !== 'close' || this.unread > 0) this.#assertRoom(bytes)
-      const result = await this.#calls[name](args as never)
-      this.#answer(id, calls[name].result as Codec<unknown>, result, true)
+      void this.#finish(id, name, this.#calls[name](args as never), bytes, memory)
     } catch (error) {
       this.#fail(id, error as Error)
-    } finally {
-      this.pending--
-      this.#pendingBytes -= bytes
-      owner.callBytes -= bytes
+      this.#count(-1, bytes, memory)
     }
   }
 
+  async #finish (id: number, name: CallName, result: Promise<unknown>, bytes: number, memory: number): Promise<void> {
+    try {
+      this.#answer(id, calls[name].result as Codec<unknown>, await result, true)
+    } catch (error) {
+      this.#fail(id, error as Error)
+    } finally {
+      this.#count(-1, bytes, memory)
+    }
+  }
+
+  #count (sign: 1 | -1, bytes: number, memory: number): void {
+    this.pending += sign
+    this.#pendingBytes += sign * bytes
+    this.#callBytes += sign * memory
+    this.#owner.callBytes += sign * memory
+  }
+
   #assertRoom (bytes: number): void {
-    const isFull = this.pending > CALLS_MAX || (this.#pendingBytes > BYTES_MAX && this.#pendingBytes > bytes)
-    if (!isFull && this.#owner.callBytes <= fixedLimits.clientsBytes.value) return
+    // Each feed may have a pull waiting.
+    const isFull = this.pending > CALLS_MAX + this.handles.counts.feeds ||
+      (this.#pendingBytes > BYTES_MAX && this.#pendingBytes > bytes)
+    if (!isFull && this.#owner.hasRoomFor(this.#callBytes)) return
     const whose = isFull ? 'this client' : 'all clients'
     const message = `Too many calls of ${whose} wait on the node: wait for some of them first`
     const error = new ReplicatorError(codes.queueFull, message, { outcome: 'aborted' })
@@ -176,27 +204,8 @@ export class ClientSession implements LinkHandler {
   #send (method: Method, payload: Uint8Array): void {
     if (this.#link.send(method, payload)) return
     this.unread += payload.length + 1
+    this.#account.setPaused(true)
     this.#owner.onUnread(payload.length + 1)
-  }
-
-  async #pace<Result> (read: () => Promise<Result>): Promise<Result> {
-    if (this.#reads < READS_MAX && this.unread === 0) this.#reads++
-    else await new Promise<void>(resolve => { this.#paced.push(resolve) })
-    try {
-      if (this.#link.error !== null) throw this.#link.error
-      return await read()
-    } finally {
-      this.#reads--
-      // After the answer of this read, which may fill the transport.
-      if (this.#paced.length > 0) this.#owner.host.kernel.env.nextTurn(() => { this.#startReads() })
-    }
-  }
-
-  #startReads (): void {
-    while (this.#reads < READS_MAX && this.unread === 0 && this.#paced.length > 0) {
-      this.#reads++
-      this.#paced.shift()?.()
-    }
   }
 }
 

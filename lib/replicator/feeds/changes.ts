@@ -15,7 +15,7 @@ import { bounds, optionsOf, signal, sublevelOptions, unchecked } from '../../bas
 import type { Settings } from '../../config/options.ts'
 import type { Store } from '../../store/store.ts'
 import type { Lasting, Operation } from '../../wire/operations.ts'
-import type { Followed, News } from './follow.ts'
+import type { Followed, News, Pacer } from './follow.ts'
 import { follow } from './follow.ts'
 import { Hub } from './hub.ts'
 import { sitesIn } from './imports.ts'
@@ -94,9 +94,10 @@ export const readChangesOptions = optionsOf<ChangesOptions<any, any>>('any argum
 /** What the kernel may ask of a feed. */
 interface Raw {
   /** Replaces the range of the options, and may be hidden. */
-  readonly range: KeyRange
+  readonly range?: KeyRange | undefined
   /** The state is compared with the other members as it is read. Keys and values are not copied: do not change them. */
-  readonly isCompared: boolean
+  readonly isCompared?: boolean
+  readonly pacer?: Pacer
 }
 
 interface Feed<K, V> {
@@ -177,17 +178,19 @@ export class Changes {
         const { node, news, ahead, range, decoder } = await begun
         if (isEnded) return
         try {
-          if (ahead.length === 0) for (const each of (await news.next()).value ?? []) ahead.push(each)
+          if (ahead.length === 0) for (const each of (await news.next()).value?.splice(0) ?? []) ahead.push(each)
         } catch (error) {
           if (!node.isRestarting) throw error
         }
         const next = ahead.shift()
+        if (raw?.pacer !== undefined) raw.pacer.buffered = ahead.length
         if (next !== undefined) {
           const item = toPublic(next, range, decoder)
           since = item.position
           return item
         }
         if (!node.isRestarting) return
+        raw?.pacer?.onWait()
         // Autopilot replaces the node: the feed goes on with the next one, after the last item.
         if (beginning === begun) beginning = null
       }
@@ -230,7 +233,7 @@ export class Changes {
     }
     const { node, ...followed } = await this.#followed(stop, live)
     const compared = raw?.isCompared === true ? node.scrubber.comparedReader(stop) : undefined
-    const news = follow({ ...followed, compared }, raw?.range ?? range, place, stop, live)
+    const news = follow({ ...followed, compared, pacer: raw?.pacer }, raw?.range ?? range, place, stop, live)
     // The positions of a raw range are those of the whole database.
     return { node, news, ahead: [], range, decoder }
   }

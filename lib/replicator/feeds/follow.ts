@@ -10,6 +10,7 @@ import type { Lasting, Operation } from '../../wire/operations.ts'
 import type { Hub } from './hub.ts'
 import { GapError } from './log-reader.ts'
 import type { Place } from './place.ts'
+import type { Touch } from './stretch.ts'
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lasting | undefined]
 
@@ -21,7 +22,18 @@ export type News = { readonly place: Place, readonly time: number } & (
   | { readonly from: Uint8Array, readonly entries: readonly DataEntry[] }
 )
 
+/** Lets the owner of many feeds limit how much they read at a time. */
+export interface Pacer {
+  /** How many items the feed has read and not given yet. */
+  buffered: number
+  /** Resolves when the feed may read about so many bytes of the log; without them, a piece of the state. */
+  beforeRead (logBytes?: () => number): Promise<void>
+  /** The feed has dropped what it has read, and may wait for long. */
+  onWait (): void
+}
+
 export interface Followed {
+  readonly pacer?: Pacer | undefined
   readonly hub: Hub
   readonly store: Store
   /** About how much of the state comes at once. */
@@ -41,7 +53,7 @@ export interface Followed {
 /**
  * All changes in a range after a place. Without a place that the log still has: the state, and then all changes. Unless
  * it is live, it ends when nothing more is there. Gives all that is at hand at once: each time costs some turns.
- * `stop` ends a wait with LEVEL_ABORTED.
+ * The caller empties each array, so that a suspended feed holds no data. `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
   followed: Followed,
@@ -50,7 +62,7 @@ export async function * follow (
   stop: AbortSignal,
   isLive = true
 ): AsyncGenerator<News[], void, void> {
-  const { hub, watchTrust, sync, lineAt } = followed
+  const { hub, watchTrust, sync, lineAt, pacer } = followed
   const watch = hub.watch(range)
   // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
   watch.isLate = since !== null && since.first <= hub.applied
@@ -81,6 +93,7 @@ export async function * follow (
         /** Others may write faster than the consumer reads. */
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
+          if (pacer !== undefined) await pacer.beforeRead()
           const piece: Piece = await readPiece(followed, [place.next, range[1]])
           if (!isTrusted()) {
             // Earlier pieces may be wrong too, and no repair is in the log: the state begins again.
@@ -91,7 +104,7 @@ export async function * follow (
           const from: Uint8Array = place.next
           place = at(piece.high + 1, 0, piece.next)
           hub.onTold(watch)
-          yield [{ place, time: piece.time, from, entries: piece.entries }]
+          yield takePiece(piece, place, from)
         }
         for (;;) {
           const { touched } = watch
@@ -104,6 +117,7 @@ export async function * follow (
               yield [{ place, time: hub.time, changes: [] }]
             }
             if (!isLive) return
+            pacer?.onWait()
             await hub.wait(watch, stop)
             continue
           }
@@ -112,6 +126,7 @@ export async function * follow (
         }
       } catch (error) {
         if (!(error instanceof GapError)) throw error
+        pacer?.onWait()
         await sync()
         // No group begins there: the position was damaged.
         if (place === gap) place = null
@@ -125,25 +140,32 @@ export async function * follow (
     /** The writes in a range from the place to a position. Moves the place behind that. */
     async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<News[], void, void> {
       while ((place as Place).first <= end) {
-        const { first, skip, next }: Place = place as Place
-        const { touches, last } = await hub.touches(first, end, range)
-        const news: News[] = []
-        place = at(last + 1, 0, next)
-        for (const { group, index, changes } of touches) {
-          if (group.first + index < first + skip) continue
-          const entry = group.entries[index] as Entry
-          const isLast = index + 1 === group.entries.length
-          news.push({
-            place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
-            time: group.stamp?.time ?? 0,
-            changes,
-            ...entry.kind === 'write' ? { key: entry.key, body: entry.body } : null
-          })
-        }
+        const { first }: Place = place as Place
+        if (pacer !== undefined) await pacer.beforeRead(() => hub.bytesFrom(first))
+        const news = takeWrites(await hub.touches(first, end, range))
         if (news.length === 0) continue
         hub.onTold(watch)
         yield news
       }
+    }
+
+    /** Empties `touches`, and moves the place behind them. */
+    function takeWrites ({ touches, last }: { touches: Touch[], last: number }): News[] {
+      const { first, skip, next }: Place = place as Place
+      const news: News[] = []
+      place = at(last + 1, 0, next)
+      for (const { group, index, changes } of touches.splice(0)) {
+        if (group.first + index < first + skip) continue
+        const entry = group.entries[index] as Entry
+        const isLast = index + 1 === group.entries.length
+        news.push({
+          place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
+          time: group.stamp?.time ?? 0,
+          changes,
+          ...entry.kind === 'write' ? { key: entry.key, body: entry.body } : null
+        })
+      }
+      return news
     }
   } finally {
     hub.unwatch(watch)
@@ -156,12 +178,19 @@ const NO_LINE = '0'.repeat(16)
 type Found = Omit<ComparedEntries, 'position'> & { readonly position?: number }
 
 interface Piece {
-  readonly entries: readonly DataEntry[]
+  entries: readonly DataEntry[]
   /** Where the next piece begins; null if this was the last. */
   readonly next: Uint8Array | null
   /** The entries are as they are when everything up to here is applied, and nothing else. */
   readonly high: number
   readonly time: number
+}
+
+/** Moves the entries out of `piece`. */
+function takePiece (piece: Piece, place: Place, from: Uint8Array): News[] {
+  const { time, entries } = piece
+  piece.entries = []
+  return [{ place, time, from, entries }]
 }
 
 /**

@@ -136,6 +136,9 @@ export class Hub implements LogWatcher {
     return this.#read(first, stretch => stretch.touches(first, end, range))
   }
 
+  /** About how much of the log `touches()` covers from this position. */
+  bytesFrom (first: number): number { return this.#reader.bytesFrom(first) }
+
   async #read<Result> (first: number, read: (stretch: Stretch) => Result): Promise<Result> {
     this.assertRunning()
     if (first <= this.base) throw new GapError()

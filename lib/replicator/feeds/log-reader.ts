@@ -57,10 +57,19 @@ export class LogReader {
     this.#chunks = []
   }
 
+  /** About how much of the log a read from this position covers. */
+  bytesFrom (first: number): number {
+    return this.#cached(first)?.bytesFrom(first) ?? CHUNK_BYTES
+  }
+
+  #cached (first: number): Stretch | undefined {
+    const has = (stretch: Stretch): boolean => stretch.first <= first && first <= stretch.last
+    return this.#recent.find(has) ?? this.#chunks.find(has)
+  }
+
   /** One with the group that begins at this position, which is applied. Rejects with a GapError if that is gone. */
   async stretch (first: number): Promise<Stretch> {
-    const has = (stretch: Stretch): boolean => stretch.first <= first && first <= stretch.last
-    const stretch = this.#recent.find(has) ?? this.#chunks.find(has) ?? await new Promise((resolve, reject) => {
+    const stretch = this.#cached(first) ?? await new Promise((resolve, reject) => {
       if (this.#requests.add({ first, resolve, reject }).size === 1) void this.#serve()
     })
     if (stretch?.group(first) === undefined) throw new GapError()

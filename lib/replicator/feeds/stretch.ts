@@ -38,6 +38,8 @@ const SCANS_MAX = 4
  */
 export class Stretch {
   readonly #groups: Group[] = []
+  /** For each group, the bytes of those before it. */
+  readonly #offsets: number[] = []
   readonly #nextTurn: () => Promise<void>
   readonly #runs: Run[] = []
   #bytes = 0
@@ -62,9 +64,13 @@ export class Stretch {
   add (group: Group): void {
     const bytes = groupBytes(group)
     this.#groups.push(group)
+    this.#offsets.push(this.#bytes)
     this.#bytes += bytes
     this.#tail.bytes += bytes
   }
+
+  /** The bytes of the groups from this position on. */
+  bytesFrom (first: number): number { return this.#bytes - (this.#offsets[this.#groupsBefore(first)] ?? this.#bytes) }
 
   /** The group that begins at this position. */
   group (first: number): Group | undefined {

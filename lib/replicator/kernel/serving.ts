@@ -4,6 +4,7 @@ import { lineAt } from '../../core/model/lineage.ts'
 import type { Deadline, ReadSet } from '../../core/model/read-set.ts'
 import { NO_LINE, PLAIN_LINK, PROBE_POSITION, readHash } from '../../core/model/read-set.ts'
 import type { ClientAcceptor } from '../../net/client-acceptor.ts'
+import type { Changes } from '../feeds/changes.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 
@@ -18,12 +19,19 @@ export interface Mark {
 /** The part of the kernel that only `serve()` needs. It stands apart, so that other add-ons do not load it. */
 export class Serving {
   readonly #runner: KernelParts['runner']
+  readonly feeds: () => Changes
 
   /** `db` must be wrapped by a replicator. */
   constructor (db: object) {
     const parts = kernelParts.get(db)
     if (parts === undefined) throw new ReplicatorError(codes.closed, 'The database was released')
     this.#runner = parts.runner
+    this.feeds = () => parts.feeds()
+  }
+
+  /** `listener` hears of each value that this node stores from now on. It replaces the previous one. */
+  watchPuts (listener?: (key: Uint8Array, bytes: number) => void): void {
+    this.#runner.interception.store.onPut = listener
   }
 
   /** Gets the clients that connect to the members' port. */

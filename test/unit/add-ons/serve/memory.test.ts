@@ -1,4 +1,5 @@
 /** What bounds the memory that clients cost their node. */
+import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
@@ -17,19 +18,19 @@ const timeout = 180_000
 const MIB = 2 ** 20
 
 /** One node, whose clock the test can set ahead. */
-async function servedNode (t: Test) {
+async function servedNode (t: Test, clientsMax?: number) {
   const [db, board, clock] = [new MemoryLevel<string, string>(), new Switchboard(), { aheadMs: 0 }]
   const env = { ...realEnvironment, now: () => realEnvironment.now() + clock.aheadMs }
   const options = { secret: secrets.members, writeTimeoutMs: 60_000 }
   const replicator = new DatabaseReplicator(db, options, { ...realInternals, env }) as unknown as MemoryReplicator
   defer(t, () => db.close())
   board.add({ db, replicator, address: addressOf(1) })
-  const server = serve(replicator, { clients })
+  const server = serve(replicator, { clients, clientsMax })
   await replicator.ready()
   const streams: Duplex[] = []
-  function client () {
+  function client (secret = secrets.all, options = {}, internals = {}) {
     const transport = (): Duplex => streams[streams.push(board.transport(0)(1, '127.0.0.1') as Duplex) - 1] as Duplex
-    const remote = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
+    const remote = connect({ secret, transport, timeoutMs: timeout, failureTimeoutMs: timeout, ...options }, internals)
     defer(t, () => remote.close())
     return remote
   }
@@ -58,48 +59,133 @@ test('a snapshot, an iterator and a connection end after five minutes without us
   t.equal(await remote.get('k1'), 'newer', 'the client connects again')
 })
 
-test('a read of many large values is refused before the node holds them', { timeout }, async (t) => {
-  const { db, streams, client } = await servedNode(t)
-  await db.put('large', 'x'.repeat(MIB))
-  const remote = client()
-  const small = Array.from({ length: 200 }, (_, i) => String(i))
-  await db.batch(small.map(key => ({ type: 'put' as const, key, value: key })))
-  t.deepEqual(await remote.getMany(small), small)
+/** Records how many keys each read of the store has. */
+function watchReads (db: MemoryLevel<string, string>): number[] {
+  const counts: number[] = []
+  const [get, getMany] = [db.get.bind(db), db.getMany.bind(db)]
+  db.get = ((key: string, options: object) => { counts.push(1); return get(key, options) }) as never
+  db.getMany = ((keys: string[], options: object) => { counts.push(keys.length); return getMany(keys, options) }) as never
+  return counts
+}
 
-  let count = 0
-  const getMany = db.getMany.bind(db)
-  db.getMany = ((keys: string[], options: object) => {
-    count += keys.length
-    // The client splits the refused call, and would go on to read 4 GiB.
-    if (count > 64) streams[0]?.destroy()
-    return getMany(keys, options)
-  }) as never
-  const atRefusal = new Promise(resolve => streams[0]?.once('data', () => { resolve(count) }))
-  const read = errorCode(remote.getMany(Array.from({ length: 4096 }, () => 'large')))
-  t.deepEqual([await atRefusal, await read], [64, 'LEVEL_SNAPSHOT_LOST'])
+test('small values are read 64 at a time, large ones 16 MiB at a time, and a repeated key once', { timeout }, async (t) => {
+  const { db, client } = await servedNode(t)
+  const [small, large] = [200, 6].map(length => Array.from({ length }, (_, i) => `${length}/${i}`)) as [string[], string[]]
+  await db.batch(small.map(key => ({ type: 'put' as const, key, value: key })))
+  for (const key of large) await db.put(key, 'x'.repeat(5 * MIB))
+  const [remote, counts] = [client(), watchReads(db)]
+  t.deepEqual(await remote.getMany(small), small)
+  t.deepEqual(counts.splice(0), [1, 4, 16, 64, 64, 51], 'a new connection starts slowly')
+  await remote.getMany(small.slice(0, 64))
+  t.deepEqual(counts.splice(0), [64], 'large values of other keys cost nothing')
+  await remote.getMany(large)
+  t.deepEqual(counts.splice(0), [3, 3])
+  t.deepEqual(await remote.getMany(['200/1', '200/2', '200/1']), ['200/1', '200/2', '200/1'])
+  t.deepEqual(counts, [2])
 })
 
 test('when all clients leave 256 MiB unread, the one that holds most is disconnected', { timeout }, async (t) => {
   const { db, server, streams, client } = await servedNode(t)
   await db.put('large', 'x'.repeat(15 * MIB))
-  const [most, less] = [client(), client()]
-  for (const remote of [most, less]) await remote.ready()
-  const read = async (remote: typeof most, stream: Duplex | undefined, count: number): Promise<void> => {
+  const remotes = Array.from({ length: 9 }, () => client())
+  for (const remote of remotes) await remote.ready()
+  const read = async (index: number, count: number): Promise<void> => {
+    const remote = remotes[index]!
     const snapshot = remote.snapshot()
     await remote.get('none', { snapshot })
     const { calls } = server.stats()
-    stream?.pause()
+    streams[index]?.pause()
     // In a snapshot, a read is not repeated on another connection.
     void Promise.allSettled(Array.from({ length: count }, () => remote.get('large', { snapshot })))
     await eventually(() => server.stats().calls === calls + count)
     await eventually(() => server.stats().pending === 0)
   }
-  await read(most, streams[0], 15)
-  t.deepEqual([server.stats().clients, server.stats().refusals.limit], [2, 0])
-  await read(less, streams[1], 4)
-  t.deepEqual([server.stats().clients, server.stats().refusals.limit], [1, 1])
-  streams[0]?.destroy()
-  streams[1]?.resume()
-  t.equal(await less.get('none'), undefined)
-  t.equal(server.stats().connections, 2, 'the other client has kept its connection')
+  for (let i = 0; i < 8; i++) await read(i, i === 0 ? 3 : 2)
+  t.deepEqual([server.stats().clients, server.stats().refusals.limit], [9, 0])
+  await read(8, 1)
+  t.deepEqual([server.stats().clients, server.stats().refusals.limit], [8, 1])
+  streams[8]?.resume()
+  await remotes[8]?.get('none')
+  t.equal(server.stats().connections, 9, 'the client that has exceeded the limit keeps its connection')
+  // Closing a client waits for its reads.
+  for (const stream of streams) stream.destroy()
+})
+
+test('iterators that hold too much are lost by the client that holds most', { timeout }, async (t) => {
+  const { db, client } = await servedNode(t)
+  await db.batch([{ type: 'put', key: 'a', value: 'small' }, { type: 'put', key: 'b', value: 'x'.repeat(15 * MIB) }])
+  const [modest, greedy] = [client(), client()]
+  const open = async (remote: typeof modest) => {
+    const iterator = remote.keys()
+    await iterator.next()
+    return iterator
+  }
+  const iterators = [await open(modest)]
+  for (let i = 0; i < 20; i++) iterators.push(await open(greedy))
+  const outcomes = await Promise.all(iterators.map(iterator => {
+    iterator.seek('a')
+    return errorCode(iterator.next())
+  }))
+  t.deepEqual([outcomes[0], outcomes[1], outcomes.at(-1)], ['resolved', 'LEVEL_SNAPSHOT_LOST', 'resolved'])
+})
+
+test('thousands of feeds leave a client its other handles and calls', { timeout }, async (t) => {
+  const { db, server, client } = await servedNode(t)
+  const remote = client()
+  const feeds = Array.from({ length: 2200 }, () => remote.changes({ gte: 'key', lte: 'key' }))
+  await Promise.all(feeds.map(feed => feed.next()))
+  const heard = Promise.all(feeds.map(feed => feed.next()))
+  await eventually(() => server.stats().pending === feeds.length)
+  t.deepEqual(await remote.keys().all(), [])
+  await remote.transaction(tx => { void tx.put('key', 'value') })
+  t.ok((await heard).every(({ value }) => value.changes[0].value === 'value'))
+  t.deepEqual([await db.get('key'), server.stats().refusals.limit], ['value', 0])
+})
+
+test('on a full node, unused connections and those of a busier secret give way', { timeout }, async (t) => {
+  const { server, clock, client } = await servedNode(t, 3)
+  const [holding, oldest, newest] = [client(), client(), client()]
+  await holding.ready()
+  const snapshot = holding.snapshot()
+  await holding.get('key', { snapshot })
+  for (const remote of [oldest, newest]) await remote.get('key')
+  t.equal(await errorCode(client().get('key')), 'LEVEL_QUEUE_FULL')
+  t.equal(await errorCode(client(secrets.reading).get('key')), 'resolved', 'another secret gets in at once')
+  clock.aheadMs += 10_000
+  t.equal(await errorCode(client().get('key')), 'resolved', 'the same secret after ten seconds')
+  t.equal(await errorCode(oldest.put('key', 'value')), 'resolved', 'a client that gave way connects again')
+  t.deepEqual([await holding.get('key', { snapshot }), server.stats().clients], [undefined, 3])
+})
+
+test('gets that travel together have their own errors, and need no snapshot', { timeout }, async (t) => {
+  const { db, server, client } = await servedNode(t)
+  await db.batch([{ type: 'put', key: 'a', value: 'small' }, { type: 'put', key: 'b', value: 'x'.repeat(12 * MIB) }])
+  const remote = client()
+  await remote.ready()
+  const [get, getMany] = [db.get.bind(db), db.getMany.bind(db)]
+  const refuse = () => Promise.reject(Object.assign(new Error('unreadable'), { code: 'LEVEL_DECODE_ERROR' }))
+  db.get = ((key: Uint8Array, options: object) => String.fromCharCode(...key) === 'bad' ? refuse() : get(key, options)) as never
+  db.getMany = ((keys: Uint8Array[], options: object) => keys.some(key => key.length === 3) ? refuse() : getMany(keys, options)) as never
+  t.deepEqual(await Promise.all(['a', 'bad', 'a'].map(key => errorCode(remote.get(key)))), ['resolved', 'LEVEL_DECODE_ERROR', 'resolved'])
+
+  const { calls } = server.stats()
+  const values = await Promise.all(['b', 'b', 'b', 'a'].map(key => remote.get(key)))
+  t.deepEqual([values.map(value => value?.length), server.stats().calls - calls], [[12 * MIB, 12 * MIB, 12 * MIB, 5], 5])
+})
+
+test('a get does not wait out its time behind another key', { timeout }, async (t) => {
+  const { db, clock, client } = await servedNode(t)
+  await db.put('a', 'value')
+  const env = { ...realEnvironment, now: () => realEnvironment.now() + clock.aheadMs }
+  const remote = client(secrets.all, { failureTimeoutMs: 2000 }, { env })
+  for (let i = 0; i < 4; i++) await remote.get('a')
+  const released = new AbortController()
+  const getMany = db.getMany.bind(db)
+  db.getMany = (async (keys: string[], options: object) => {
+    clock.aheadMs += 0.6 * timeout
+    await once(released.signal, 'abort')
+    return await getMany(keys, options)
+  }) as never
+  t.deepEqual(await Promise.all([remote.get('a'), remote.get('b')]), ['value', undefined])
+  released.abort()
 })

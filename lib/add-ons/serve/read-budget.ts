@@ -1,0 +1,157 @@
+import type { Environment } from '../../base/env.ts'
+import { fixedLimits } from '../../config/limits.ts'
+
+const BYTES_MAX = fixedLimits.clientsReadBytes.value
+/** One client reserves at most this much, so that others need not wait for it. */
+const CLIENT_BYTES_MAX = BYTES_MAX / 2
+/** So many reads of one client run at a time, whatever their size. */
+const READS_MAX = 32
+/** No read reserves more: that is the largest answer. */
+const READ_BYTES_MAX = fixedLimits.clientBytes.value
+
+interface Waiter {
+  readonly estimate: () => number
+  readonly resolve: (bytes: number) => void
+  readonly reject: (error: Error) => void
+}
+
+/** The clients of one secret. */
+interface Group {
+  reserved: number
+  /** The accounts with waiting reads, the next in turn first. */
+  readonly waiting: Set<ReadAccount>
+}
+
+/**
+ * The memory for the running reads of all clients. The secret that has reserved least goes first, and its clients take
+ * turns, one read each.
+ */
+export class ReadBudget {
+  reserved = 0
+  /** The groups with waiting reads. */
+  readonly waiting = new Set<Group>()
+  readonly #groups = new WeakMap<object, Group>()
+  readonly #env: Pick<Environment, 'nextTurn'>
+  #isDue = false
+
+  constructor (env: Pick<Environment, 'nextTurn'>) {
+    this.#env = env
+  }
+
+  /** `key` is the same for all clients of a secret. */
+  groupOf (key: object): Group {
+    const group = this.#groups.get(key) ?? { reserved: 0, waiting: new Set() }
+    this.#groups.set(key, group)
+    return group
+  }
+
+  /** Starts waiting reads in the next turn: by then, the answers of those that have ended are sent. */
+  schedule (): void {
+    if (this.#isDue || this.waiting.size === 0) return
+    this.#isDue = true
+    this.#env.nextTurn(() => {
+      this.#isDue = false
+      while (this.waiting.size > 0) {
+        const group = [...this.waiting].reduce((a, b) => b.reserved < a.reserved ? b : a)
+        const account = group.waiting.values().next().value as ReadAccount
+        const bytes = account.nextBytes()
+        // Smaller reads do not overtake it, or it could wait for ever.
+        if (bytes !== null && this.reserved + bytes > BYTES_MAX) return
+        group.waiting.delete(account)
+        this.waiting.delete(group)
+        if (group.waiting.size > 0) this.waiting.add(group)
+        if (bytes !== null) account.startNext(bytes)
+      }
+    })
+  }
+}
+
+/** One client's share of the budget. Its reads start in the order of their calls. */
+export class ReadAccount {
+  readonly #budget: ReadBudget
+  readonly #group: Group
+  readonly #waiters: Waiter[] = []
+  #reserved = 0
+  #reads = 0
+  #isPaused = false
+  #error: Error | null = null
+
+  constructor (budget: ReadBudget, group: Group) {
+    this.#budget = budget
+    this.#group = group
+  }
+
+  /** Runs `read` once there is room for the bytes that `estimate` then returns. */
+  async run<Result> (estimate: () => number, read: () => Promise<Result>): Promise<Result> {
+    const reserving = this.reserve(estimate)
+    const bytes = typeof reserving === 'number' ? reserving : await reserving
+    try {
+      return await read()
+    } finally {
+      this.release(bytes)
+    }
+  }
+
+  /** Gives the bytes that the caller must release. */
+  reserve (estimate: () => number): number | Promise<number> {
+    if (this.#error !== null) throw this.#error
+    const budget = this.#budget
+    const bytes = this.#waiters.length + budget.waiting.size === 0 ? this.#admissible(estimate) : null
+    if (bytes !== null && budget.reserved + bytes <= BYTES_MAX) return this.#take(bytes)
+    return new Promise((resolve, reject) => {
+      if (this.#waiters.push({ estimate, resolve, reject }) === 1) this.#enqueue()
+    })
+  }
+
+  release (bytes: number): void {
+    this.#reads--
+    this.#reserved -= bytes
+    this.#group.reserved -= bytes
+    this.#budget.reserved -= bytes
+    this.#enqueue()
+  }
+
+  /** No read starts while the client leaves answers unread. */
+  setPaused (isPaused: boolean): void {
+    this.#isPaused = isPaused
+    this.#enqueue()
+  }
+
+  end (error: Error): void {
+    this.#error = error
+    for (const { reject } of this.#waiters.splice(0)) reject(error)
+    this.#budget.schedule()
+  }
+
+  /** What the next waiting read needs; null if there is none, or this client may not start it yet. */
+  nextBytes (): number | null {
+    return this.#waiters[0] === undefined ? null : this.#admissible(this.#waiters[0].estimate)
+  }
+
+  startNext (bytes: number): void {
+    this.#waiters.shift()?.resolve(this.#take(bytes))
+    this.#enqueue()
+  }
+
+  #admissible (estimate: () => number): number | null {
+    if (this.#isPaused || this.#reads >= READS_MAX) return null
+    const bytes = Math.min(READ_BYTES_MAX, estimate())
+    return this.#reserved + bytes <= CLIENT_BYTES_MAX ? bytes : null
+  }
+
+  #take (bytes: number): number {
+    this.#reads++
+    this.#reserved += bytes
+    this.#group.reserved += bytes
+    this.#budget.reserved += bytes
+    return bytes
+  }
+
+  #enqueue (): void {
+    if (this.#waiters.length > 0) {
+      this.#group.waiting.add(this)
+      this.#budget.waiting.add(this.#group)
+    }
+    this.#budget.schedule()
+  }
+}

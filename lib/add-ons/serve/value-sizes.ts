@@ -1,0 +1,62 @@
+import { readHash } from '../../core/model/read-set.ts'
+
+/** Larger values are remembered. A read reserves this much for any other. */
+export const SMALL_BYTES = 128 * 1024
+/** What a new connection expects of a value that the node has not seen: the default of `writeBytesMax`. */
+const UNKNOWN_BYTES = 16 * 2 ** 20
+const BUCKETS = 2 ** 18
+
+/**
+ * Upper bounds for the large values that this node has stored or read since `serve()`, by the hash of the key. A store
+ * tells the size of a value only by reading it. Bounds never fall, so they hold for snapshots, too.
+ */
+export class ValueSizes {
+  largest = 0
+  /** In units of SMALL_BYTES. Null until there is a large value. */
+  #bounds: Uint16Array | null = null
+
+  /** 0 unless the key may have a large value. */
+  of (key: Uint8Array): number {
+    return this.#bounds === null ? 0 : SMALL_BYTES * (this.#bounds[readHash(key) % BUCKETS] as number)
+  }
+
+  /** Returns whether the value exceeds the bound that its key had. */
+  note (key: Uint8Array, bytes: number): boolean {
+    if (bytes <= SMALL_BYTES || bytes <= this.of(key)) return false
+    this.#bounds ??= new Uint16Array(BUCKETS)
+    this.#bounds[readHash(key) % BUCKETS] = Math.ceil(bytes / SMALL_BYTES)
+    this.largest = Math.max(this.largest, bytes)
+    return true
+  }
+}
+
+/**
+ * The sizes that the reads of one client are expected to find. Values from before `serve()` are unknown, so it starts
+ * slowly: it expects the largest size, less after each read without a surprise, and more after one with.
+ */
+export class SizeEstimator {
+  readonly #sizes: ValueSizes
+  #unknown = UNKNOWN_BYTES
+
+  constructor (sizes: ValueSizes) {
+    this.#sizes = sizes
+  }
+
+  /** For a value in a range. */
+  get ofAny (): number { return Math.max(this.#sizes.largest, this.#unknown) }
+
+  of (key: Uint8Array): number { return this.#sizes.of(key) || this.#unknown }
+
+  /** 0 unless the node has seen a large value for this key. */
+  known (key: Uint8Array): number { return this.#sizes.of(key) }
+
+  /** One read of the store has found these values. */
+  onRead (keys: readonly Uint8Array[], values: ReadonlyArray<Uint8Array | undefined>): void {
+    let expected = Math.max(SMALL_BYTES, this.#unknown / 4)
+    for (let i = 0; i < keys.length; i++) {
+      const bytes = values[i]?.length ?? 0
+      if (this.#sizes.note(keys[i] as Uint8Array, bytes)) expected = Math.max(expected, bytes)
+    }
+    this.#unknown = expected
+  }
+}

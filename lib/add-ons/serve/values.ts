@@ -1,0 +1,75 @@
+/** Point reads for clients, in steps of bounded size. */
+import { fixedLimits } from '../../config/limits.ts'
+import { readHash } from '../../core/model/read-set.ts'
+import { tooLarge } from '../../database/too-large.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
+import { decode, STEP_KEYS } from '../../wire/client-messages.ts'
+import { bytes, encode, list } from '../../wire/codec.ts'
+import type { SizeEstimator } from './value-sizes.ts'
+
+export type Value = Uint8Array | undefined
+export type GetMany = (keys: Uint8Array[]) => Promise<Value[]>
+
+/** One read of the store has one key, or values that are expected to fit into this. */
+const STEP_BYTES = 16 * 2 ** 20
+
+const keyList = list(bytes)
+
+/** Keeps the keys of a call that may wait. Many are kept encoded: as objects, they take up to 100 times as much. */
+export function packKeys (keys: Uint8Array[]): () => Uint8Array[] {
+  return keys.length <= STEP_KEYS ? () => keys : unpacker(encode(keyList, keys))
+}
+
+function unpacker (packed: Uint8Array): () => Uint8Array[] {
+  return () => decode(keyList, packed) as Uint8Array[]
+}
+
+/** Where the step that begins at `start` ends. */
+export function stepEnd (keys: readonly Uint8Array[], start: number, sizes: SizeEstimator): number {
+  const last = Math.min(keys.length, start + STEP_KEYS)
+  let end = start + 1
+  for (let sum = sizes.of(keys[start] ?? new Uint8Array(0)); end < last; end++) {
+    sum += sizes.of(keys[end] as Uint8Array)
+    if (sum > STEP_BYTES) break
+  }
+  return end
+}
+
+/** Reads step by step, and stops as soon as the values are too large for one answer. `keep` may drop a value. */
+export async function readInSteps (
+  getMany: GetMany, keys: Uint8Array[], sizes: SizeEstimator, keep = (value: Value): Value => value
+): Promise<Value[]> {
+  const values: Value[] = []
+  for (let sum = 0; values.length < keys.length;) {
+    const step = keys.slice(values.length, stepEnd(keys, values.length, sizes))
+    for (const value of await readAtOnce(getMany, step, sizes)) {
+      const kept = keep(value)
+      sum += kept?.length ?? 0
+      values.push(kept)
+    }
+    assertFits(sum)
+  }
+  return values
+}
+
+/** One read of the store, in which a repeated key counts once. */
+export async function readAtOnce (getMany: GetMany, keys: Uint8Array[], sizes: SizeEstimator): Promise<Value[]> {
+  const [distinct, byHash] = [[] as Uint8Array[], new Map<number, number>()]
+  const indexes = keys.map(key => {
+    // Keys with equal hashes take the next free ones. Below 2^30, a number is no object.
+    for (let hash = readHash(key) >>> 2; ; hash++) {
+      const index = byHash.get(hash)
+      if (index === undefined) byHash.set(hash, distinct.length)
+      if (index === undefined) return distinct.push(key) - 1
+      if (equalBytes(distinct[index] as Uint8Array, key)) return index
+    }
+  })
+  const values = await getMany(distinct)
+  sizes.onRead(distinct, values)
+  return distinct.length === keys.length ? values : indexes.map(index => values[index])
+}
+
+/** Throws before values are copied into an answer that could not be sent. */
+export function assertFits (sum: number): void {
+  if (sum > fixedLimits.clientBytes.value) throw tooLarge(`Values of ${sum} bytes are too large for one answer`)
+}
