@@ -82,8 +82,9 @@ export class ClientEvents {
     this.#emit('notready')
   }
 
+  /** Not the event `error`, which would reject each `events.once()` of a program, although the client goes on. */
   onError (error: ReplicatorError): void {
-    if (this.#emitter.listenerCount('error') > 0) this.#emit('error', error)
+    if (this.#emitter.listenerCount('connectionError') > 0) this.#emit('connectionError', error)
     else this.#notices?.error(error)
   }
 

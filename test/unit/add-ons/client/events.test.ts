@@ -26,7 +26,8 @@ test('a client emits the events of a node, and logs them', { timeout }, async (t
     db.on(name, (...args) => { if (args[0] !== '127.0.0.1') events.push([name, ...args].join(' ')) })
   }
   const errors: string[] = []
-  db.on('error', ({ code, message }) => errors.push(`${code} ${message}`))
+  db.on('error', t.error)
+  db.on('connectionError', ({ code, message }) => errors.push(`${code} ${message}`))
   await db.put('private key', 'private value', { ttl: 5 } as object)
   isDown = true
   wires.at(-1)?.dropClient()
