@@ -24,8 +24,8 @@ async function takeOver (cluster: SimCluster, holder: SimClient, waiter: SimClie
   }, 120_000)
 }
 
-for (const [delayMs, last] of [[2000, 'renewal'], [3200, 'renewal'], [2000, 'first put']] as const) {
-  tape(`leases: a lock has one holder although its ${last} went through a follower that is ${delayMs} ms behind`, timeout, async (t) => {
+for (const delayMs of [2000, 3200]) {
+  tape(`leases: a lock has one holder although its renewal went through a follower that is ${delayMs} ms behind`, timeout, async (t) => {
     const { cluster, sockets } = await readyCluster({ seed: delayMs, replicator: { failureTimeoutMs: 10_000, writeTimeoutMs: 60_000 } })
     const congestion = new Congestion(cluster)
     const coordinator = congestion.coordinator as SimMachine
@@ -33,17 +33,11 @@ for (const [delayMs, last] of [[2000, 'renewal'], [3200, 'renewal'], [2000, 'fir
     const [holder, waiter] = [follower, coordinator].map(({ name }) =>
       sockets.connect(`client of ${name}`, { peers: [`${name}:1`], timeoutMs: 60_000 })) as [SimClient, SimClient]
     await cluster.until(holder.db.put('first', 'x'))
-    if (last === 'first put') {
-      congestion.begin(follower, delayMs)
-      await pass(cluster, 4 * delayMs)
-    }
     const lock = await cluster.until(acquire(holder.db, 'job'))
-    if (last === 'renewal') {
-      congestion.begin(follower, delayMs)
-      for (const renewal of ['first', 'second']) {
-        const end = cluster.world.now + holder.db.ownedMs
-        t.ok(await cluster.run(() => cluster.world.now + holder.db.ownedMs > end + 1000, 13_000), `the ${renewal} renewal`)
-      }
+    congestion.begin(follower, delayMs)
+    for (const renewal of ['first', 'second']) {
+      const end = cluster.world.now + holder.db.ownedMs
+      t.ok(await cluster.run(() => cluster.world.now + holder.db.ownedMs > end + 1000, 13_000), `the ${renewal} renewal`)
     }
     t.deepEqual([lock.held, holder.connections.length], [true, 1], 'it holds the lock through the follower')
     congestion.end()

@@ -94,6 +94,7 @@ export class ClientSockets {
   readonly #cluster: SimCluster
   readonly #random: Random
   readonly #ports = new WeakMap<SimProcess, StreamNetwork>()
+  readonly #cutUntil = new Map<string, number>()
   #pipes: Pipe[] = []
 
   /** Call it before the machines start. */
@@ -112,12 +113,19 @@ export class ClientSockets {
     const transport = async (_port: number, host: string): Promise<Duplex> => {
       await new Promise<void>(resolve => { process.schedule(2 * fabric.delay(name, host, 0), 'dials', resolve) })
       const machine = this.#cluster.machine(host)
-      if (!machine.up) throw new Error('connection refused')
+      if (!machine.up || world.now < (this.#cutUntil.get(name) ?? 0)) throw new Error('connection refused')
       return this.#open(process, machine, connections)
     }
     const peers = names.map(host => ({ host, port: 1 }))
     const db = connect({ peers, secret: secrets.clients, transport, ...options }, { env: process })
     return { name, process, db, connections }
+  }
+
+  /** For this time, the client reaches no node and hears of none. */
+  cutOff ({ name, connections }: SimClient, ms: number): void {
+    const until = this.#cluster.world.now + ms
+    this.#cutUntil.set(name, until)
+    for (const { calls, answers } of connections.slice(-1)) calls.stalledUntil = answers.stalledUntil = until
   }
 
   /** No further fault begins. */

@@ -32,6 +32,8 @@ interface Holder {
 export class Locks {
   readonly problems: string[] = []
   held = 0
+  /** For how long a caller holds a lock, at least and at most. */
+  heldMs: readonly [number, number] = [1, HELD_MS]
   readonly #cluster: SimCluster
   readonly #settings: SimSettings
   readonly #random: Random
@@ -69,6 +71,10 @@ export class Locks {
   /** Who waits, or holds something. */
   get busy (): string[] {
     return [...this.#callers].filter(({ process }) => process.alive).map(({ name, machine }) => `${machine.name} for ${name}`)
+  }
+
+  isHolder (contender: Contender): boolean {
+    return this.#holders.some(({ machine }) => machine === contender)
   }
 
   /** At most one may act on each lock. */
@@ -129,7 +135,7 @@ export class Locks {
     this.#holders.push(holder)
     this.check()
     const lost = new Promise<void>(resolve => { lock.signal.addEventListener('abort', () => { resolve() }) })
-    await Promise.race([wait(this.#random.skewed(1, this.#active ? HELD_MS : 10)), lost])
+    await Promise.race([wait(this.#active ? this.#random.skewed(...this.heldMs) : this.#random.skewed(1, 10)), lost])
     this.#cluster.world.say(`${machine.name} ${lock.signal.aborted ? 'has lost' : 'releases'} ${name}`)
     if (lock.signal.aborted && this.#isCalm) this.problems.push(`locks: at ${this.#cluster.world.now.toFixed(0)} ms, ${machine.name} loses ${name} for nothing`)
     this.#holders = this.#holders.filter(other => other !== holder)

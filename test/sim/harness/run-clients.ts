@@ -6,10 +6,11 @@ import { Groups } from '../checkers/groups.ts'
 import { NodeErrors } from '../checkers/node-errors.ts'
 import { OneOrder } from '../checkers/one-order.ts'
 import { entriesOf } from '../checkers/verdicts.ts'
-import type { SimClient } from './client-sockets.ts'
+import type { SimClient, SimConnection } from './client-sockets.ts'
 import { ClientSockets } from './client-sockets.ts'
 import { ClientWorkload } from './client-workload.ts'
 import { clusterOf } from './cluster-of.ts'
+import { Congestion } from './congestion.ts'
 import { setFixedLimits } from './fixed-limits.ts'
 import type { Contender } from './locks.ts'
 import { Locks } from './locks.ts'
@@ -25,7 +26,8 @@ const LIMIT_MS = 300_000
 
 /** What a run is about, by its seed: faults of nodes, of connections alone, a replaced node, or faults that outlast locks. */
 const themes = ['nodes', 'connections', 'nodes', 'replacement', 'locks'] as const
-type Theme = typeof themes[number]
+/** 'delays' is run by name: a follower is seconds behind its coordinator, and its clients are cut off. */
+type Theme = typeof themes[number] | 'delays'
 
 export interface ClientsResult {
   readonly theme: Theme
@@ -39,10 +41,11 @@ export interface ClientsResult {
 }
 
 /** One run with clients that hold no copy: a safety phase under faults, then everything is healed, and all calls must end. */
-export async function runClients (seed: number, onLine: ((line: string) => void) | null = null): Promise<ClientsResult> {
+export async function runClients (
+  seed: number, onLine: ((line: string) => void) | null = null, theme = themes[seed % themes.length] as Theme
+): Promise<ClientsResult> {
   setFixedLimits({})
   const random = new Random(seed ^ 0xc11e)
-  const theme = themes[seed % themes.length] as Theme
   const settings = drawSettings(seed, theme, random)
   const cluster = clusterOf(settings)
   const { world, machines } = cluster
@@ -60,9 +63,15 @@ export async function runClients (seed: number, onLine: ((line: string) => void)
     errors.watch(machine)
   }
 
+  if (theme === 'delays') locks.heldMs = [60_000, 90_000]
+
+  const congestion = new Congestion(cluster)
+  const followers = (): string[] => machines.filter(machine => machine !== congestion.coordinator).map(({ name }) => `${name}:1`)
+
   const clients: Array<SimClient & Contender> = []
   const addClient = (): SimClient => {
-    const connected = sockets.connect(`client${clients.length}`, { timeoutMs: random.pick([2000, 10_000, 60_000]) })
+    const timeoutMs = random.pick([2000, 10_000, 60_000])
+    const connected = sockets.connect(`client${clients.length}`, { timeoutMs, ...theme === 'delays' && { peers: followers() } })
     const client = { ...connected, replicator: connected.db }
     clients.push(client)
     workload.follow(client)
@@ -72,15 +81,16 @@ export async function runClients (seed: number, onLine: ((line: string) => void)
   await cluster.start().run(() => cluster.ready)
   for (let i = 0; i < CLIENTS; i++) addClient()
   await cluster.run(() => workload.claims.feeds.every(({ items }) => items.length > 0))
-  for (const client of clients) workload.add(client)
+  // Behind delays of seconds, other writes would only keep the renewals from getting through.
+  if (theme !== 'delays') for (const client of clients) workload.add(client)
 
   // One node competes with the clients, until its process ends.
-  locks.add(random.pick(machines))
+  if (theme !== 'delays') locks.add(random.pick(machines))
   const look = (): void => {
     locks.check()
     world.schedule(LOOK_MS, 'looks at the locks', look)
   }
-  if (theme === 'locks') look()
+  if (theme === 'locks' || theme === 'delays') look()
 
   let isSafetyPhase = true
   const troubleClient = (): void => {
@@ -100,11 +110,22 @@ export async function runClients (seed: number, onLine: ((line: string) => void)
     }
     world.schedule(random.next() * 40 * settings.thinkMs, 'trouble for a client', troubleClient)
   }
+  const delayClient = async (): Promise<void> => {
+    const [client] = clients.filter(({ db, connections }) => db.ownedMs > 0 && connections.at(-1)?.machine !== congestion.coordinator)
+      .sort((a, b) => Number(locks.isHolder(b)) - Number(locks.isHolder(a)))
+    if (client === undefined) return
+    congestion.begin((client.connections.at(-1) as SimConnection).machine, 1800 + 1400 * random.next())
+    await cluster.run(() => false, 12_000 + 5000 * random.next())
+    sockets.cutOff(client, 20_000)
+    congestion.end()
+    await cluster.run(() => false, 22_000)
+  }
+  if (theme === 'delays') for (let i = 0; i < 2; i++) await cluster.run(() => false, 3000).then(delayClient)
   world.schedule(random.next() * 20 * settings.thinkMs, 'trouble for a client', troubleClient)
   const rate = theme === 'connections' ? 0.02 : random.pick([0, 0.005])
   sockets.faults = { stall: rate, stallsMs: stallsOf(theme), reset: rate }
   nemesis.start()
-  const end = world.events + SAFETY_EVENTS
+  const end = world.events + (theme === 'delays' ? 0 : SAFETY_EVENTS)
   if (theme === 'replacement') {
     await cluster.run(() => world.events > end - 0.7 * SAFETY_EVENTS)
     const machine = (random.pick(clients).connections.at(-1) ?? { machine: random.pick(machines) }).machine
@@ -140,7 +161,7 @@ function stallsOf (theme: Theme): number[] {
 }
 
 function drawSettings (seed: number, theme: Theme, random: Random): SimSettings {
-  const kinds = theme === 'connections' ? [] : theme === 'replacement' ? ['pause', 'reset'] as const : faultKinds
+  const kinds = theme === 'connections' || theme === 'delays' ? [] : theme === 'replacement' ? ['pause', 'reset'] as const : faultKinds
   const faults = kinds.length === 0 ? [] : Array.from({ length: 3 }, () => [random.pick(kinds), theme === 'locks' ? 0.03 : random.pick([0.1, 0.3])])
   const nodes = random.pick([3, 3, 3, 5])
   return readSettings(JSON.stringify({
@@ -148,8 +169,8 @@ function drawSettings (seed: number, theme: Theme, random: Random): SimSettings 
     nodes,
     minConsensus: Array.from({ length: nodes }, () => (nodes - 1) / 2),
     thinkMs: theme === 'locks' ? 10_000 : random.pick([100, 1000]),
-    writeTimeoutMs: random.pick([2000, 10_000]),
-    failureTimeoutMs: theme === 'locks' ? 2000 : random.pick([300, 1000]),
+    writeTimeoutMs: theme === 'delays' ? 30_000 : random.pick([2000, 10_000]),
+    failureTimeoutMs: theme === 'delays' ? 10_000 : theme === 'locks' ? 2000 : random.pick([300, 1000]),
     delayMaxMs: random.pick([0.5, 2, 20]),
     bandwidth: 100_000,
     syncMs: random.pick([0.1, 1, 10]),
@@ -158,7 +179,7 @@ function drawSettings (seed: number, theme: Theme, random: Random): SimSettings 
     log: random.pick(['store', 'files']),
     queueMax: 100_000,
     localReads: random.chance(0.3),
-    locks: theme === 'locks' ? 1 : 0,
+    locks: theme === 'locks' || theme === 'delays' ? 1 : 0,
     brief: random.chance(0.5),
     faults: Object.fromEntries(faults)
   }))
