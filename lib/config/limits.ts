@@ -221,8 +221,8 @@ export const fixedLimits = {
   clientsHandleBytes: { value: 256 * MIB },
   /** open feeds of a client | LEVEL_QUEUE_FULL */
   clientFeeds: { value: 32_768 },
-  /** estimated bytes of the feeds of all clients | LEVEL_QUEUE_FULL for the client that holds most */
-  clientsFeedBytes: { value: 128 * MIB },
+  /** estimated bytes of the feeds of all clients, at most 40% of the heap | LEVEL_QUEUE_FULL for who holds most */
+  clientsFeedBytes: { value: 768 * MIB },
   /** how long one of these, or a connection, may be unused | LEVEL_SNAPSHOT_LOST; feeds and connections resume */
   clientIdleMs: { value: 300_000 },
   /** how long the cluster remembers a client's last writes | the outcome of a lost write stays unknown */

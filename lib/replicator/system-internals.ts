@@ -20,7 +20,7 @@ import { MoveCheck } from './move-check.ts'
 import { sharedMemoryTickets } from './shared-memory-tickets.ts'
 import type { ReadGuard, ReadGuardHost } from './split-keys/read-guard.ts'
 import { readGuardOf } from './split-keys/read-guard.ts'
-import { HeapBudget } from './transactions/heap-budget.ts'
+import { HeapBudget, heapLimit } from './transactions/heap-budget.ts'
 import type { HandoverHost } from './writer-handover.ts'
 import { WriterHandover } from './writer-handover.ts'
 
@@ -48,6 +48,8 @@ export interface SystemInternals {
   readonly eraser?: (host: ErasureHost) => Eraser
   /** One for each run of a transaction. Default: the heap is not watched. */
   readonly heapBudget?: () => HeapBudget
+  /** The size to which the heap may grow, in bytes. Default: unknown. */
+  readonly heapLimit?: () => number
   /** One for each run of an exchange. Null, and the default: its writer ends with the process. */
   readonly handover?: (db: AnyLevel, host: HandoverHost) => WriterHandover | null
   /** One for each node, also in a simulator. In a browser, a node always dials its stored addresses. */
@@ -75,6 +77,7 @@ export const systemInternals: SystemInternals = {
   restarter: host => new ShortageRestarter(host),
   eraser: host => new Eraser(host),
   heapBudget: () => new HeapBudget(),
+  heapLimit,
   links: linkExtensions,
   handover (db, host) {
     const { location } = db as { readonly location?: unknown }

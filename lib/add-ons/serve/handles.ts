@@ -13,7 +13,7 @@ export interface Handle {
 export type Pool = 'feeds' | 'states'
 
 const pools = {
-  feeds: { max: fixedLimits.clientFeeds.value, handleBytes: 5 * 1024, what: 'feeds' },
+  feeds: { max: fixedLimits.clientFeeds.value, handleBytes: 12 * 1024, what: 'feeds' },
   states: {
     max: fixedLimits.clientHandles.value, handleBytes: 16 * 1024, what: 'iterators, snapshots and transactions'
   }

@@ -24,7 +24,8 @@ import { ValueSizes } from './value-sizes.ts'
 
 const IDLE_MS = fixedLimits.clientIdleMs.value
 const BYTES_MAX = fixedLimits.clientsBytes.value
-const HELD_BYTES_MAX = { feeds: fixedLimits.clientsFeedBytes.value, states: fixedLimits.clientsHandleBytes.value }
+/** Feeds live in the heap, and may take this share of it. */
+const FEEDS_HEAP_SHARE = 0.4
 /** On a full node, a connection that holds nothing and was silent for so long gives way to a new one. */
 const SPARE_MS = 10_000
 const SWEEP_MS = 1000
@@ -46,6 +47,7 @@ export class Server implements SessionOwner {
   /** Resolves after `close()`, or when the replicator has closed. */
   readonly stopped: Promise<void>
   readonly #clientsMax: number
+  readonly #heldBytesMax: Record<Pool, number>
   readonly #sessions = new Map<ClientSession, Grant>()
   readonly #stop = new AbortController()
   #grants: readonly Grant[] = []
@@ -57,6 +59,11 @@ export class Server implements SessionOwner {
   constructor (host: Host, grants: readonly Grant[], clientsMax: number) {
     this.host = host
     this.#clientsMax = clientsMax
+    const heapBytes = host.kernel.internals.heapLimit?.() ?? Infinity
+    this.#heldBytesMax = {
+      feeds: Math.min(fixedLimits.clientsFeedBytes.value, FEEDS_HEAP_SHARE * heapBytes),
+      states: fixedLimits.clientsHandleBytes.value
+    }
     this.budget = new ReadBudget(host.kernel.env)
     host.serving.watchPuts((key, bytes) => { this.sizes.note(key, bytes) })
     this.grant(grants)
@@ -108,7 +115,7 @@ export class Server implements SessionOwner {
   }
 
   makeRoom (pool: Pool, bytes: number, spared: Handles | null): boolean {
-    while (this.heldBytes[pool] + bytes > HELD_BYTES_MAX[pool]) {
+    while (this.heldBytes[pool] + bytes > this.#heldBytesMax[pool]) {
       const handles = this.#largest(session => session.handles.bytes[pool])?.handles
       if (handles === undefined || handles === spared || handles.counts[pool] === 0) return false
       this.counts.refusals.limit++

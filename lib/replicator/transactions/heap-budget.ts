@@ -57,7 +57,7 @@ function heapUsed (): number {
  * The limit of the old generation, where a transaction's writes end up. V8 reports only its sum with that of the young
  * generation, which is under 5% of it unless the program has set a limit.
  */
-function heapLimit (): number {
+export function heapLimit (): number {
   const total = v8.getHeapStatistics().heap_size_limit
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ')
   const mib = /.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1] ?? resourceLimits.maxOldGenerationSizeMb
