@@ -140,13 +140,13 @@ export class Programs {
     return this.#random.chance(0.3) ? `follow("feed${this.#slot()}", ${options})` : `follow("feed${this.#slot()}")`
   }
 
-  /** Calls of one turn whose order is promised. That of a plain write and a transaction is not. */
+  /** Calls of one turn. The order of a transaction among other writes is not promised. */
   #burst (): string {
     return `together(${this.#oneOf([
       () => this.#list(6, () => `() => ${this.#level()}.${this.#pick(`put(${this.#key()}, ${this.#value()})`, `del(${this.#key()})`)}`),
       () => this.#list(6, () => `() => ${this.#read(this.#level(), {})}`),
       () => `[() => ${this.#iterator('db', {})}.all(), () => db.put(${this.#key()}, ${this.#value()})]`,
-      () => this.#list(4, () => `() => r.increment("n", ${this.#or('2', '"2"')})`)
+      () => `[() => anyOrder(${this.#list(4, () => `() => r.increment("n", ${this.#or('2', '"2"')})`)})]`
     ])})`
   }
 

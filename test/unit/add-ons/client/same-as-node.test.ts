@@ -64,6 +64,7 @@ function runnerOn (db: any, r: any, isWatched: boolean): (step: string) => Promi
     attempt,
     hours: async (leftMs: Promise<number | null>) => hoursOf(await leftMs),
     together: (calls: Array<() => unknown>) => Promise.all(calls.map(attempt)),
+    anyOrder: async (calls: Array<() => unknown>) => (await Promise.all(calls.map(attempt))).map(each => inspect(each)).sort(),
     async hold (name: string, resource: unknown) {
       const before = held[name]
       held[name] = resource
