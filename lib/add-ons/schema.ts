@@ -1,5 +1,7 @@
 import type { IEncoding, MixedEncoding } from 'level-transcoder'
 import { Transcoder } from 'level-transcoder'
+import type { Handle } from './handle/handle.ts'
+import { HANDLE } from './handle/handle.ts'
 
 /** One version of the values: how they are stored, and the way from and to the version before. */
 export interface SchemaVersion {
@@ -21,6 +23,7 @@ let count = 0
  * A `valueEncoding` for data whose shape changes while old and new programs run side by side. The program always has
  * values of the newest version. What it writes is stored as the version that `replicator.schema` gives, which all
  * members can read, and it reads all. A version that is left out is like the one before: other data have changed there.
+ * It also takes a client in place of the replicator.
  */
 export function versioned<T = any> (
   replicator: { readonly schema: number },
@@ -39,6 +42,8 @@ export function versioned<T = any> (
       throw new TypeError(`Version ${number} needs 'up' and 'down'`)
     }
   }
+  const learned = (replicator as { [HANDLE]?: Handle } | undefined)?.[HANDLE]?.schema
+  learned?.deferWrites()
   const transcoder = new Transcoder<Uint8Array>(['view'])
   const encodings = new Map(
     numbers.map(number => [
@@ -57,6 +62,9 @@ export function versioned<T = any> (
     name: `versioned-${++count}`,
     format: 'view',
     encode (value) {
+      if (learned?.value === 0) {
+        throw new RangeError("This client does not know the cluster's schema yet: await its ready() before this call")
+      }
       const version = listed(replicator.schema)
       if (version === 0) {
         throw new RangeError(

@@ -53,10 +53,16 @@ const leaseMs = revision
 /** The payload of a client's `start`. A later version may add to it. */
 export const greeting = struct({ version: uint, id: bytes, revision, leaseMs })
 
+/** From revision 1 on: the version of the data that all members read. At revision 0 it is 0, and left out. */
+const schema = revision
+
 export const admission = struct({
-  cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses, revision
+  cluster: name, isReadOnly: flag, hasSnapshots: flag, progress, members: addresses, revision, schema
 })
 export type Admission = ValueOf<typeof admission>
+
+/** Answer 0 from revision 1 on. Before, it is only the members. */
+export const viewUpdate = struct({ members: addresses, schema: uint })
 
 /** The answer to `start`: one of the two. */
 export const welcome = struct({ refusal: optional(failure), admission: optional(admission) })

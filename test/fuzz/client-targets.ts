@@ -187,7 +187,7 @@ export const clientTargets: readonly Target[] = [
           hasSnapshots: generator.flag(),
           progress: { age: generator.integer(), applied: generator.integer() },
           members: generator.list(() => ({ host: generator.text(20), port: generator.integer() })),
-          revision: generator.integer()
+          ...generator.flag() ? { revision: 0, schema: 0 } : { revision: 1, schema: generator.integer() }
         }
       })
 ]

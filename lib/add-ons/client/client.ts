@@ -29,6 +29,7 @@ import { RemoteIterator } from './iterator.ts'
 import { ClientKernel, clientKernels } from './kernel.ts'
 import { Pipeline } from './pipeline.ts'
 import { Reads } from './reads.ts'
+import { ClientSchema } from './schema.ts'
 import { Session } from './session.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 import type { HeldState } from './state.ts'
@@ -75,6 +76,7 @@ export class Client<KDefault = string, VDefault = string>
   readonly #toData: ToData
   readonly #events: ClientEvents
   readonly #trace: Trace
+  readonly #schema: ClientSchema
   #parts: Parts | null = null
   /** Resolves when the tasks have ended, while a `close()` waits for that. */
   #draining: Promise<unknown> | null = null
@@ -102,8 +104,13 @@ export class Client<KDefault = string, VDefault = string>
       db: this.#level, env: internals.env, settings, current: () => this.#parts, opened: () => this.#opened()
     })
     clientKernels.set(this, kernel)
-    Object.defineProperty(this, HANDLE, { value: new ClientHandle(kernel, () => this.ready()) })
+    const connect = (): Promise<void> => this.ready()
+    this.#schema = new ClientSchema(this.#level, () => this.#parts?.session.connector.connection?.schema, connect)
+    Object.defineProperty(this, HANDLE, { value: new ClientHandle(kernel, connect, this.#schema) })
   }
+
+  /** Like `replicator.schema`. It is 1 until a node has admitted this client, and with nodes of 0.5.0. */
+  get schema (): number { return this.#schema.value || 1 }
 
   /** Resolves when a node that is ready has admitted this client. No other call needs it: each connects by itself. */
   async ready (): Promise<void> {

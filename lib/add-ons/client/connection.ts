@@ -51,6 +51,8 @@ export class Connection implements LinkHandler {
   /** The age of the log and the node's applied position, as of the last answer. */
   progress: Admission['progress']
   members: Admission['members']
+  /** The version of the data that all members read; 1 if the node does not tell. */
+  schema: number
   /** Called once when the connection closes. `failure`: the error of the calls that were waiting, if any. */
   onLost: (cause: ReplicatorError, failure: ReplicatorError | null) => void = () => {}
   readonly #env: ClientEnvironment
@@ -73,6 +75,7 @@ export class Connection implements LinkHandler {
     this.admission = admission
     this.progress = admission.progress
     this.members = admission.members
+    this.schema = admission.schema || 1
     this.#env = env
     this.#link = link
     this.#socket = refableOf(stream)
@@ -161,6 +164,7 @@ export class Connection implements LinkHandler {
     const [id, isResult] = [reader.varint(), reader.flag()]
     if (id === 0) {
       this.members = addresses.read(reader)
+      if (this.admission.revision > 0) this.schema = Math.max(this.schema, reader.varint())
       return
     }
     const call = this.#sent.get(id) ?? reader.fail('an answer to no call')

@@ -4,6 +4,7 @@ import type { KeyRange } from '../../core/model/read-set.ts'
 import type { Handle, Outage } from '../handle/handle.ts'
 import { isOfNode } from './errors.ts'
 import type { ClientKernel } from './kernel.ts'
+import type { ClientSchema } from './schema.ts'
 
 /** What lets locks, stores and `live()` take a client in place of a replicator. */
 export class ClientHandle implements Handle {
@@ -15,11 +16,13 @@ export class ClientHandle implements Handle {
   readonly env: Environment
   readonly writeTimeoutMs: number
   readonly hidden: Handle['hidden']
+  readonly schema: ClientSchema
   readonly #kernel: ClientKernel
   readonly #connect: () => Promise<void>
   #isProbing = false
 
-  constructor (kernel: ClientKernel, connect: () => Promise<void>) {
+  constructor (kernel: ClientKernel, connect: () => Promise<void>, schema: ClientSchema) {
+    this.schema = schema
     this.db = kernel.db
     this.env = kernel.env
     this.writeTimeoutMs = kernel.settings.timeoutMs

@@ -40,6 +40,12 @@ export interface ConnectOptions<K = string, V = string>
    * @defaultValue 1000
    */
   failureTimeoutMs?: number | undefined
+  /**
+   * Refuses all writes with LEVEL_UNAUTHORIZED, whatever the secret allows.
+   *
+   * @defaultValue false
+   */
+  readOnly?: boolean | undefined
   /** Gets events and warnings, as for a replicator; never keys or values. */
   logger?: ReplicatorOptions['logger']
   /**
@@ -57,6 +63,7 @@ const declarations = {
   transport: optional(callback, null),
   timeoutMs: optional(number({ min: 1 }), 10_000),
   failureTimeoutMs: optional(number({ min: 10 }), 1000),
+  readOnly: unchecked,
   logger: unchecked,
   leaseMs: optional(integer({ min: LEASE_MS_MIN, max: LEASE_MS_MAX }), fixedLimits.clientLeaseMs.value),
   keyEncoding: unchecked,
@@ -95,5 +102,5 @@ export function connect (
   const { env = clientEnvironment, resolver = systemResolver } = internals
   for (const warning of warnings) warn(warning)
   const forLevel = { ...forHooks, ...'logger' in options && { logger: options.logger }, keyEncoding, valueEncoding }
-  return new Client({ ...settings, logger }, forLevel, { env, resolver })
+  return new Client({ ...settings, logger, readOnly: Boolean(options.readOnly) }, forLevel, { env, resolver })
 }

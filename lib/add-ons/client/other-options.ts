@@ -11,7 +11,7 @@ const protective = new Map([
   ...['tls', 'ssl', 'secure', 'ca', 'cert', 'pfx', 'securecontext', 'rejectunauthorized', 'checkserveridentity']
     .map(name => [name, forEncryption] as const),
   ...['sublevel', 'prefix', 'keyprefix', 'namespace'].map(name => [name, forConfinement] as const),
-  ['readonly', "the client could write. Use a secret that serve() confines with its option 'readOnly'"],
+  ['readonly', "the client could write. Say 'readOnly'"],
   ['cluster', 'the client would use any cluster that knows its secret. Give each cluster its own secrets']
 ])
 

@@ -13,6 +13,7 @@ export interface ClientSettings {
   readonly transport: Transport | null
   readonly timeoutMs: number
   readonly failureTimeoutMs: number
+  readonly readOnly: boolean
   readonly logger: Logger | null
   readonly leaseMs: number
 }

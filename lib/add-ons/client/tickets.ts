@@ -96,6 +96,9 @@ export class Tickets {
   async attempt<Answer> (
     connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
   ): Promise<Attempt<Answer>> {
+    if (this.#connector.settings.readOnly) {
+      throw new ReplicatorError(codes.unauthorized, "This client has the option 'readOnly'", { outcome: 'aborted' })
+    }
     if (!connection.isOpen) return 'void'
     const ticket = { slot, number: ++this.#number, age: connection.progress.age }
     try {

@@ -36,6 +36,8 @@ export interface Handle {
   readonly writeTimeoutMs: number
   /** A position of the log that is committed, and not before the state that a transaction has just read. */
   readonly position: number
+  /** Only a client has to learn its schema: `value` is 0 until then, and `deferWrites()` makes writes wait for it. */
+  readonly schema?: { readonly value: number, deferWrites (): void }
   /** The hidden space, as far as locks need it. */
   readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
     /** Only on a client, which owns the place of each lock apart from its other keys. */

@@ -172,9 +172,11 @@ export class Server implements SessionOwner {
       hasSnapshots: kernel.db.supports.explicitSnapshots === true,
       progress: { age: serving.age, applied: serving.applied },
       members: this.#members(),
-      revision: Math.min(revision, CLIENT_REVISION)
+      revision: Math.min(revision, CLIENT_REVISION),
+      schema: revision > 0 ? kernel.schema : 0
     }
-    this.#sessions.set(new ClientSession(this, link, grant.rights, toHex(id), leaseMs), this.#current(grant))
+    const session = new ClientSession(this, link, grant.rights, toHex(id), leaseMs, admission.revision)
+    this.#sessions.set(session, this.#current(grant))
     this.counts.connections++
     this.#sweeper ??= kernel.env.setTimer(this.#sweep, SWEEP_MS, false)
     reply(encode(welcome, { refusal: undefined, admission }))
@@ -216,7 +218,7 @@ export class Server implements SessionOwner {
   readonly #tellMembers = (): void => {
     if (this.#sessions.size === 0) return
     const members = this.#members()
-    for (const session of this.#sessions.keys()) session.tellMembers(members)
+    for (const session of this.#sessions.keys()) session.tellView(members, this.host.kernel.schema)
   }
 
   readonly #dropAll = (): void => {

@@ -4,7 +4,7 @@ import type { LinkHandler, RpcLink } from '../../net/rpc-link.ts'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
 import type { Admission, CallName, Failure } from '../../wire/client-messages.ts'
 import {
-  addresses, callName, calls, ERROR_CHARS_MAX, failure, progress, STEP_KEYS
+  addresses, callName, calls, ERROR_CHARS_MAX, failure, progress, STEP_KEYS, viewUpdate
 } from '../../wire/client-messages.ts'
 import type { Codec } from '../../wire/codec.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
@@ -48,6 +48,7 @@ export class ClientSession implements LinkHandler {
   unread = 0
   readonly #owner: SessionOwner
   readonly #link: RpcLink
+  readonly #revision: number
   readonly #calls: Calls
   readonly #account: ReadAccount
   /** The estimated memory of the unanswered calls. */
@@ -59,8 +60,11 @@ export class ClientSession implements LinkHandler {
   #frameApplied = 0
   #heardAt: number
 
-  constructor (owner: SessionOwner, link: RpcLink, rights: Rights, clientId: string, leaseMs: number) {
+  constructor (
+    owner: SessionOwner, link: RpcLink, rights: Rights, clientId: string, leaseMs: number, revision: number
+  ) {
     this.rights = rights
+    this.#revision = revision
     this.#owner = owner
     this.#link = link
     this.#account = new ReadAccount(owner.budget, owner.budget.groupOf(rights))
@@ -84,8 +88,9 @@ export class ClientSession implements LinkHandler {
     else this.#calls.handles.closeUnusedSince(time)
   }
 
-  tellMembers (members: Admission['members']): void {
-    this.#answer(0, addresses, members, true)
+  tellView (members: Admission['members'], schema: number): void {
+    if (this.#revision === 0) this.#answer(0, addresses, members, true)
+    else this.#answer(0, viewUpdate, { members, schema }, true)
   }
 
   onCall (method: Method, payload: Uint8Array): void {

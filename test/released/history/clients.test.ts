@@ -2,6 +2,7 @@
 import test from 'tape'
 import type { Test } from 'tape'
 import type { Client, ConnectOptions } from '../../../lib/add-ons/client/index.ts'
+import { versioned } from '../../../lib/add-ons/schema.ts'
 import type { Package } from '../../support/packages.ts'
 import { currentPackage, releasedPackage, versionPairs } from '../../support/packages.ts'
 import { readFeed } from '../../support/released-fixtures.ts'
@@ -46,6 +47,12 @@ for (const [ofClient, ofNodes] of versionPairs('0.5.0')) {
     const [db, rival] = [client(lib), client(other)]
 
     await db.batch(Array.from({ length: 3000 }, (_, i) => ({ type: 'put', key: `k${1000 + i}`, value: 'größer' })))
+    if ('schema' in db) {
+      const encoding = versioned(db, { 1: {}, 2: { up: Number, down: String } })
+      await db.put('versioned', 7, { valueEncoding: encoding })
+      t.equal(await a.db.get('versioned'), '"7"', 'nodes that tell no schema get version 1')
+      await db.del('versioned')
+    }
     await db.del('k1000')
     t.deepEqual([await db.getMany(['k1000', 'k1001']), await db.has('k1001')], [[undefined, 'größer'], true], 'reads and writes')
     const snapshot = db.snapshot()

@@ -1,8 +1,9 @@
 import { mock } from 'node:test'
 import test from 'tape'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
-import { secrets } from '../../../support/served.ts'
-import { defer } from '../../../support/toolkit.ts'
+import { acquire } from '../../../../lib/add-ons/lock/index.ts'
+import { secrets, servedCluster } from '../../../support/served.ts'
+import { defer, errorCode } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 const required = { secret: secrets.all, transport: (): never => { throw new Error('This client does not connect') } }
@@ -27,13 +28,29 @@ test('an option that would protect the caller is refused, unless it is switched 
   t.equal(warn.mock.callCount(), 0)
 })
 
+test('with readOnly, a client reads, and no kind of write reaches the cluster', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  await a.db.put('n', '1')
+  const db = client({ readOnly: true })
+  const writes = [
+    () => db.put('key', 'value'), () => db.del('n', { ifValue: '1' }), () => db.clear(), () => db.increment('n'),
+    () => db.batch().del('n').write({ idempotencyKey: 'once' }), () => db.transaction(tx => tx.del('n')),
+    () => db.put('key', 'value', { ephemeral: true }), () => acquire(db, 'lock')
+  ]
+  for (const write of writes) t.equal(await errorCode(write), 'LEVEL_UNAUTHORIZED', String(write))
+  t.deepEqual([await db.transaction(tx => tx.get('n')), await db.iterator().all()], ['1', [['n', '1']]])
+})
+
 test('another unknown option gets a warning, and still reaches the hooks', { timeout }, async (t) => {
   const warn = mock.method(console, 'warn', () => {})
   defer(t, () => { warn.mock.restore() })
-  const db = connect({ ...required, colour: 'red', unset: undefined } as typeof required)
+  const db = connect({ ...required, colour: 'red', loger: console, unset: undefined } as typeof required)
   defer(t, () => db.close())
   const seen = await new Promise<any>(resolve => { db.hooks.postopen.add(async options => { resolve(options) }) })
   t.equal(seen.colour, 'red')
-  t.deepEqual(warn.mock.calls.map(call => call.arguments), [["quorum-level: The option 'colour' of connect() has no effect"]])
+  t.deepEqual(warn.mock.calls.map(call => call.arguments[0]), [
+    "quorum-level: The option 'colour' of connect() has no effect",
+    "quorum-level: The option 'loger' of connect() has no effect: did you mean 'logger'?"
+  ])
   t.throws(() => connect({ ...required, timeout: 5 } as typeof required), /TypeError.*did you mean 'timeoutMs'/)
 })

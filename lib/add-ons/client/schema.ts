@@ -1,0 +1,73 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { OwnProperties } from '../../database/own-properties.ts'
+import { withOutcome } from './errors.ts'
+
+type Method = (...args: unknown[]) => unknown
+
+/**
+ * The version of the data that all members read, as the nodes have told it. Values are encoded when a write is called,
+ * so `versioned()` makes the writes wait for the first connection: a guess that is too low would drop new fields.
+ */
+export class ClientSchema {
+  readonly #db: AnyLevel
+  readonly #told: () => number | undefined
+  readonly #connect: () => Promise<void>
+  /** The writes that wait, in the order of their calls. */
+  readonly #deferred = new Set<() => void>()
+  /** 0 until a node has admitted this client. */
+  #known = 0
+  #isDeferring = false
+
+  /** `told` gives the schema of the last connection. */
+  constructor (db: AnyLevel, told: () => number | undefined, connect: () => Promise<void>) {
+    this.#db = db
+    this.#told = told
+    this.#connect = connect
+  }
+
+  /** It never falls, although the next node may lag. */
+  get value (): number { return (this.#known = Math.max(this.#known, this.#told() ?? 0)) }
+
+  /** Applies to the client, and to the sublevels that are made from now on. */
+  deferWrites (): void {
+    if (this.#isDeferring || this.value > 0) return
+    this.#isDeferring = true
+    this.#wrap(this.#db)
+  }
+
+  readonly #wrap = (level: AnyLevel): void => {
+    if (this.value > 0) return
+    const properties = new OwnProperties(level)
+    for (const name of ['put', 'del', 'batch', 'clear']) {
+      const original = properties.original(name) as () => Method
+      properties.wrap(name, (...args) => {
+        const isChained = name === 'batch' && args.length === 0
+        const isOpen = this.#db.status === 'open' || this.#db.status === 'opening'
+        if (this.value === 0 && !isChained && isOpen) return this.#defer(async () => original().apply(level, args))
+        if (this.value > 0) {
+          this.#flush()
+          properties.restore()
+        }
+        return original().apply(level, args)
+      })
+    }
+    level.hooks.newsub.add(this.#wrap)
+  }
+
+  /** Each write waits for its own timeout. The first one that sees the connection starts them all. */
+  #defer (write: () => Promise<unknown>): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const start = (): void => { resolve(write()) }
+      this.#deferred.add(start)
+      this.#connect().then(() => { this.#flush() }, (error: unknown) => {
+        if (this.#deferred.delete(start)) reject(withOutcome(error, 'aborted'))
+      })
+    })
+  }
+
+  #flush (): void {
+    const starts = [...this.#deferred]
+    this.#deferred.clear()
+    for (const start of starts) start()
+  }
+}
