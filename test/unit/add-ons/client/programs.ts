@@ -12,8 +12,6 @@ export class Programs {
   readonly #random: Random
   /** Whether the step that is being generated may have wrong arguments. */
   #isCareless = false
-  /** Row "idempotency keys": a step has those, or ephemeral keys, but not both. */
-  #isKeyed = false
 
   constructor (random: Random) {
     this.#random = random
@@ -22,7 +20,6 @@ export class Programs {
   /** An expression. The steps of a program run one after the other. */
   step (): string {
     this.#isCareless = this.#random.chance(0.25)
-    this.#isKeyed = this.#random.chance(0.5)
     return this.#oneOf([
       () => this.#write(this.#level()),
       () => this.#write(this.#level()),
@@ -190,11 +187,11 @@ export class Programs {
 
   #ofPut (share = 1): Options {
     const flag = (chance: number): Option => [chance * share, () => this.#or('true', '1', 'false')]
-    return { ...this.#conditions(share), ...this.#encodings(), ttlMs: this.#ttl(0.25), keepTtl: flag(0.15), ephemeral: flag(this.#isKeyed ? 0 : 0.2), sync: flag(0.05) }
+    return { ...this.#conditions(share), ...this.#encodings(), ttlMs: this.#ttl(0.25), keepTtl: flag(0.15), ephemeral: flag(0.1), sync: flag(0.05) }
   }
 
   #keyed (): Options {
-    return { idempotencyKey: [this.#isKeyed ? 0.4 : 0, () => this.#or(`"key${this.#random.below(12)}"`, '""', '5', '"k".repeat(128)', '"k".repeat(129)')] }
+    return { idempotencyKey: [0.2, () => this.#or(`"key${this.#random.below(12)}"`, '""', '5', '"k".repeat(128)', '"k".repeat(129)')] }
   }
 
   #signal (): Option {

@@ -83,7 +83,7 @@ function runnerOn (db: any, r: any, isWatched: boolean): (step: string) => Promi
       // Rows "feeds" and "ephemeral keys": not where one item ends and the next begins, and not `ephemeral`.
       for await (const { position, entries = [], changes = [], idempotencyKey } of r.changes({ ...feed, live: false })) {
         for (const [key, value, lasts] of entries) seen.push({ key, value, hours: hoursOf(lasts?.ttlMs) })
-        // Row "idempotency keys": under a sublevel, a long one is not shown.
+        // Row "feeds": under a sublevel, a long idempotency key is not shown.
         const shown = idempotencyKey?.length === 128 ? undefined : idempotencyKey
         for (const { type, key, value, ttlMs } of changes) {
           // Concurrent increments may be one write, also on a node.
@@ -118,7 +118,8 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
     return near
   }
   const secret = isConfined ? secrets.sublevel : secrets.all
-  const client = connect({ secret, transport, timeoutMs: 60_000, failureTimeoutMs: 60_000 })
+  // No renewal shows in a feed, however slow the machine is.
+  const client = connect({ secret, transport, leaseMs: HOUR / 3, timeoutMs: 60_000, failureTimeoutMs: 60_000 })
   try {
     await Promise.all([node.ready(), server.ready()])
     const [onNode, onClient] = [runnerOn(node.db, node, isWatched), runnerOn(client, client, isWatched)]
