@@ -51,6 +51,8 @@ export class Programs {
       () => `${on}.put(${this.#key()}, ${this.#value()}, ${this.#options({ ...this.#ofPut(), ...call })})`,
       () => `${on}.put(${this.#key()}, ${this.#value()}, ${this.#options({ ...this.#ofPut(), ...call })})`,
       () => `${on}.del(${this.#key()}, ${this.#options({ ...this.#conditions(), ...call })})`,
+      // Row "ephemeral keys": they have a name of their own, which no `keepTtl` or `increment()` uses.
+      () => `${on}.put("e", ${this.#value()}, ${this.#options({ ephemeral: [0.8, () => this.#or('true', '1')], ttlMs: this.#ttl(0.1), ...this.#conditions(), ...call })})`,
       () => `${on}.batch(${this.#list(5, () => this.#operation())}, ${this.#options({ ttlMs: this.#ttl(0.1), ...call })})`
     ])
   }
@@ -187,7 +189,7 @@ export class Programs {
 
   #ofPut (share = 1): Options {
     const flag = (chance: number): Option => [chance * share, () => this.#or('true', '1', 'false')]
-    return { ...this.#conditions(share), ...this.#encodings(), ttlMs: this.#ttl(0.25), keepTtl: flag(0.15), ephemeral: flag(0.1), sync: flag(0.05) }
+    return { ...this.#conditions(share), ...this.#encodings(), ttlMs: this.#ttl(0.25), keepTtl: flag(0.15), sync: flag(0.05) }
   }
 
   #keyed (): Options {
