@@ -107,7 +107,8 @@ export class Programs {
       () => `held.${iterator}?.${this.#move()}`,
       () => `held.${iterator}?.${this.#move()}`,
       () => `held.${iterator}?.${this.#move()}`,
-      () => this.#random.chance(0.3) ? `held.${snapshot}?.close()` : this.#read('db', { snapshot: [1, () => `held.${snapshot}`] })
+      // No iterator is made on a closed snapshot: its seek() reads freed memory in classic-level.
+      () => this.#random.chance(0.3) ? `hold("${snapshot}", undefined)` : this.#read('db', { snapshot: [1, () => `held.${snapshot}`] })
     ])
   }
 
