@@ -200,7 +200,11 @@ export class Calls implements Methods {
     const [reader, options] = held instanceof Conversation
       ? [await held.transaction(), asBytes]
       : [this.#db as Reader, { ...asBytes, snapshot: await held.opened }]
-    return await this.#account.run(estimate, () => read(reader, options))
+    return await this.#account.run(estimate, async () => {
+      // The snapshot may have closed meanwhile, and classic-level would make an iterator on its freed memory.
+      if (held instanceof HeldSnapshot) this.handles.get(state, HeldSnapshot)
+      return await read(reader, options)
+    })
   }
 
   /** Checks the keys of a read, and keeps their stored form until it starts. */
