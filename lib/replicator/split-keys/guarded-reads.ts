@@ -1,3 +1,4 @@
+import type { AbstractSnapshot } from 'abstract-level'
 import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import { rangeFilter } from '../../store/keys.ts'
@@ -101,7 +102,7 @@ export class GuardedReads {
     const watch = this.#watch()
     if (watch === null) return native.call._iterator(options)
     const view = options.snapshot == null ? watch.track(native.snapshot()) : watch.viewOf(options)?.retain()
-    if (view === undefined) return native.call._iterator(options)
+    if (view === undefined) return native.call._iterator(withoutClosedSnapshot(options))
     const { snapshot } = view
     try {
       const iterator = native.call._iterator(options.snapshot == null ? { ...options, snapshot } : options)
@@ -228,6 +229,18 @@ function isFound (keys: readonly Data[], since: Finding): boolean {
 function rangeOf ({ gte, gt, lte, lt }: PrivateRangeOptions): ByteRange {
   const [from, to] = [gte ?? gt, lte ?? lt]
   return { ...from != null && { gte: bufferOf(from) }, ...to != null && { lte: bufferOf(to) } }
+}
+
+/** classic-level would use the freed memory of a closed snapshot. Its stand-in only makes each read fail. */
+function withoutClosedSnapshot (options: PrivateRangeOptions): PrivateRangeOptions {
+  const snapshot = options.snapshot as AbstractSnapshot
+  try {
+    snapshot.ref()
+  } catch (error) {
+    return { ...options, snapshot: { ref () { throw error } } }
+  }
+  snapshot.unref()
+  return options
 }
 
 /** For the iterator of a subclass, which may use its snapshot later. */

@@ -300,6 +300,22 @@ test('a check that is interrupted again and again goes on where it was', { timeo
   t.ok(firstKeys.length > 1 && firstKeys.length < 10, `each run begins further on: ${firstKeys.join(', ')}`)
 })
 
+test('an iterator on a closed snapshot can seek, and then rejects', { timeout }, async t => {
+  const { db } = await start(t, await tempDirectory(t))
+  const codes = new Set<string>()
+  for (let i = 0; i < 200; i++) {
+    await db.put('key', String(i))
+    const snapshot = db.snapshot()
+    await snapshot.close()
+    await db.get('key')
+    const iterator = db.iterator({ snapshot })
+    iterator.seek('key')
+    codes.add(await errorCode(iterator.next()))
+    await iterator.close()
+  }
+  t.deepEqual([...codes], ['LEVEL_SNAPSHOT_NOT_OPEN'])
+})
+
 test('getSync() reads the whole of a long key that is not ASCII', { timeout }, async t => {
   const { db } = await start(t, await tempDirectory(t))
   const keys = Array.from({ length: 60 }, (_, i) => `${'k'.repeat(i % 3)}${'€'.repeat(i + 1)}`)
