@@ -70,7 +70,8 @@ test('a process that wakes after a deadline reads the answers that have arrived'
   await db.ready()
   const wire = wires.at(-1) as Wire
   for (const [name, call] of Object.entries(calls)) {
-    await db.sync()
+    // After the last pause, the first write would ask for the log's age, and the held answer would be that one.
+    await db.put('recent', 'write')
     wire.hold('answers')
     const result = call(db).then(() => 'ok', ({ code }) => code)
     await eventually(() => wire.held('answers') > 0)
