@@ -21,6 +21,8 @@ import { errorOf } from './errors.ts'
 
 /** The welcome lists the members. */
 const WELCOME_BYTES_MAX = 128 * 1024
+/** Any node drops a handshake that has taken `handshakeMs`, as when one side was paused. */
+const PROMPT_MS = 0.9 * fixedLimits.handshakeMs.value
 
 export interface Dialling {
   readonly env: ClientEnvironment
@@ -40,6 +42,8 @@ export async function dial (
   dialling: Dialling, { host, port }: Address, transport: Transport, patienceMs: number
 ): Promise<Connection> {
   const { env, signal } = dialling
+  const [beganAt, beganWall] = [env.now(), env.wall()]
+  const isPrompt = (): boolean => Math.max(env.now() - beganAt, env.wall() - beganWall) < PROMPT_MS
   let link: RpcLink | undefined
   const opening = Promise.resolve().then(async () => {
     const stream = await transport(port, host)
@@ -52,7 +56,7 @@ export async function dial (
   try {
     const opened = await withSignal([signal], done => abortable(opening, done), { env, ms: patienceMs, error })
     link = opened.link
-    return await shakeHands(dialling, link, opened.stream, patienceMs)
+    return await shakeHands(dialling, link, opened.stream, patienceMs, isPrompt)
   } catch (cause) {
     const failure = cause instanceof ReplicatorError
       ? cause
@@ -69,8 +73,10 @@ export async function dial (
   }
 }
 
+/** `isPrompt`: whether the node's own timeout cannot have ended the handshake yet. */
 async function shakeHands (
-  { env, secret, clientId, failureTimeoutMs, leaseMs }: Dialling, link: RpcLink, stream: Duplex, patienceMs: number
+  { env, secret, clientId, failureTimeoutMs, leaseMs }: Dialling,
+  link: RpcLink, stream: Duplex, patienceMs: number, isPrompt: () => boolean
 ): Promise<Connection> {
   /** `read` runs before the next frame is decoded, and what it throws rejects the step. */
   const step = <Result>(method: Method, payload: Uint8Array, read: (reply: Uint8Array) => Result): Promise<Result> =>
@@ -94,7 +100,7 @@ async function shakeHands (
   if (code !== null) throw new ReplicatorError(code, 'it shares no version of the protocol with this client')
 
   const isServed = await step('open', new Uint8Array(0), reply => reply[0] === 1).catch((cause: ReplicatorError) => {
-    if (cause.code !== codes.connectionLost) throw cause
+    if (cause.code !== codes.connectionLost || !isPrompt()) throw cause
     const message = 'it is a node, and hangs up on clients: upgrade it to quorum-level 0.5.0 or later, and call serve()'
     throw new ReplicatorError(codes.upgrade, message, { cause })
   })

@@ -6,6 +6,7 @@ import { Handles } from '../../../../lib/add-ons/serve/handles.ts'
 import type { Environment } from '../../../../lib/base/env.ts'
 import { realEnvironment } from '../../../../lib/base/env.ts'
 import { codes, ReplicatorError } from '../../../../lib/base/errors.ts'
+import { fixedLimits } from '../../../../lib/config/limits.ts'
 import type { Wire } from '../../../support/served.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
@@ -136,4 +137,25 @@ test('a client leaves its only peer for another member if the peer is silent, or
   a.replicator.timeLeft = () => Promise.reject(new ReplicatorError(codes.damaged, 'Damaged by a test'))
   t.equal(await other.timeLeft('key'), null)
   t.notEqual(wires.at(-1)?.port, a.port)
+})
+
+test('a node that drops a stalled handshake is not taken for an old one', { timeout }, async (t) => {
+  const { client, transport } = await servedCluster(t)
+  let [skippedMs, dials] = [0, 0]
+  const db = client({
+    peers: ['127.0.0.1:1'],
+    transport (port, host) {
+      const stream = transport(port, host) as Duplex
+      if (++dials > 3) return stream
+      // After the challenge, and before the answer to `open`.
+      return stream.once('data', () => {
+        skippedMs += fixedLimits.handshakeMs.value
+        stream.destroy()
+      })
+    }
+  }, { env: { ...realEnvironment, now: () => realEnvironment.now() + skippedMs } })
+  const errors: unknown[] = []
+  db.on('connectionError', ({ code }) => errors.push(code))
+  await db.put('key', 'value')
+  t.deepEqual(errors, Array(3).fill('LEVEL_CONNECTION_LOST'))
 })
