@@ -195,7 +195,7 @@ export class Client<KDefault = string, VDefault = string>
 
   protected async _open (): Promise<void> {
     const session = new Session(this.#settings, this.#internals, this.#events, this.#trace)
-    const pipeline = new Pipeline(session)
+    const pipeline = new Pipeline(session, this.#schema)
     this.#parts = {
       session,
       pipeline,

@@ -5,6 +5,7 @@ import { optionLimits } from '../../config/limits.ts'
 import type { Ticket } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import { refuseLater, withOutcome } from './errors.ts'
+import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import { PLAIN_SLOT } from './tickets.ts'
 
@@ -30,6 +31,7 @@ interface Write {
  */
 export class Pipeline {
   readonly #session: Session
+  readonly #schema: ClientSchema
   /** The unsettled writes of the current attempt. They precede those of the queue. */
   #batch: Write[] = []
   #queue: Write[] = []
@@ -42,11 +44,13 @@ export class Pipeline {
   /** The promise of the newest write, while there are writes. */
   #last: Promise<void> | null = null
 
-  constructor (session: Session) {
+  constructor (session: Session, schema: ClientSchema) {
     this.#session = session
+    this.#schema = schema
   }
 
   write (body: Uint8Array, idempotencyKey: string): Promise<void> {
+    if (this.#schema.holdsWrites()) return this.#schema.defer(() => this.write(body, idempotencyKey))
     const session = this.#session
     const { length } = this.#queue
     if (length >= QUEUE_MAX || (length > 0 && this.#queueBytes + body.length > QUEUE_BYTES_MAX)) {
@@ -64,7 +68,8 @@ export class Pipeline {
 
   /** Null, or resolves when the writes that were called so far have settled. */
   settled (): Promise<unknown> | null {
-    return this.#last && Promise.allSettled([this.#last])
+    const deferred = this.#schema.settled()
+    return (deferred ?? this.#last) && Promise.allSettled([deferred, this.#last])
   }
 
   async #pump (): Promise<void> {
@@ -149,7 +154,8 @@ export class Pipeline {
       if ((error as ReplicatorError).outcome !== 'aborted') throw error
       this.#unsettled = unsettled
       for (const write of batch) write.isInDoubt = wasInDoubt
-      if (bodies.length === 1 || connection.admission.isReadOnly || env.now() >= deadline) throw error
+      const isReadOnly = connector.settings.readOnly || connection.admission.isReadOnly
+      if (bodies.length === 1 || isReadOnly || env.now() >= deadline) throw error
       this.#batchMax = Math.ceil(bodies.length / 2)
     }
   }

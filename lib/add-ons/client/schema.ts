@@ -7,13 +7,14 @@ type Method = (...args: unknown[]) => unknown
 /**
  * The version of the data that all members read, as the nodes have told it. Values are encoded when a write is called,
  * so `versioned()` makes the writes wait for the first connection: a guess that is too low would drop new fields.
+ * Later writes, transactions and `close()` keep their place behind them.
  */
 export class ClientSchema {
   readonly #db: AnyLevel
   readonly #told: () => number | undefined
   readonly #connect: () => Promise<void>
-  /** The writes that wait, in the order of their calls. */
-  readonly #deferred = new Set<() => void>()
+  /** What starts each write that waits, and its promise, in the order of their calls. */
+  readonly #deferred = new Map<() => void, Promise<unknown>>()
   /** 0 until a node has admitted this client. */
   #known = 0
   #isDeferring = false
@@ -35,6 +36,30 @@ export class ClientSchema {
     this.#wrap(this.#db)
   }
 
+  /** Whether writes wait for the schema, so that a later one must be deferred, too. Starts them if it is known. */
+  holdsWrites (): boolean {
+    if (this.#deferred.size > 0 && this.value > 0) this.#flush()
+    return this.#deferred.size > 0
+  }
+
+  /** Null, or resolves when the writes that wait for the schema have settled. */
+  settled (): Promise<unknown> | null {
+    return this.holdsWrites() ? Promise.allSettled(this.#deferred.values()) : null
+  }
+
+  /** Each write waits for its own timeout. The first one that sees the connection starts them all. */
+  defer<Result> (write: () => Promise<Result>): Promise<Result> {
+    let start!: () => void
+    const written = new Promise<Result>((resolve, reject) => {
+      start = () => { resolve(write()) }
+      this.#connect().then(() => { this.#flush() }, (error: unknown) => {
+        if (this.#deferred.delete(start)) reject(withOutcome(error, 'aborted'))
+      })
+    })
+    this.#deferred.set(start, written)
+    return written
+  }
+
   readonly #wrap = (level: AnyLevel): void => {
     if (this.value > 0) return
     const properties = new OwnProperties(level)
@@ -43,7 +68,7 @@ export class ClientSchema {
       properties.wrap(name, (...args) => {
         const isChained = name === 'batch' && args.length === 0
         const isOpen = this.#db.status === 'open' || this.#db.status === 'opening'
-        if (this.value === 0 && !isChained && isOpen) return this.#defer(async () => original().apply(level, args))
+        if (this.value === 0 && !isChained && isOpen) return this.defer(async () => original().apply(level, args))
         if (this.value > 0) {
           this.#flush()
           properties.restore()
@@ -51,22 +76,16 @@ export class ClientSchema {
         return original().apply(level, args)
       })
     }
+    const original = properties.original('close') as () => Method
+    properties.wrap('close', (...args) => {
+      const close = (): unknown => original().apply(level, args)
+      return this.settled()?.then(close) ?? close()
+    })
     level.hooks.newsub.add(this.#wrap)
   }
 
-  /** Each write waits for its own timeout. The first one that sees the connection starts them all. */
-  #defer (write: () => Promise<unknown>): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      const start = (): void => { resolve(write()) }
-      this.#deferred.add(start)
-      this.#connect().then(() => { this.#flush() }, (error: unknown) => {
-        if (this.#deferred.delete(start)) reject(withOutcome(error, 'aborted'))
-      })
-    })
-  }
-
   #flush (): void {
-    const starts = [...this.#deferred]
+    const starts = [...this.#deferred.keys()]
     this.#deferred.clear()
     for (const start of starts) start()
   }

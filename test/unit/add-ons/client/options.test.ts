@@ -38,6 +38,12 @@ test('with readOnly, a client reads, and no kind of write reaches the cluster', 
     () => db.put('key', 'value', { ephemeral: true }), () => acquire(db, 'lock')
   ]
   for (const write of writes) t.equal(await errorCode(write), 'LEVEL_UNAUTHORIZED', String(write))
+  let [refused, refusedInTurn] = [0, 0]
+  await Promise.all(Array.from({ length: 100 }, (_, i) => db.put(`k${i}`, 'v').catch(() => {
+    if (refused++ === 0) setImmediate(() => { refusedInTurn = refused })
+  })))
+  await new Promise(resolve => setImmediate(resolve))
+  t.equal(refusedInTurn, 100, 'a batch is refused as a whole, not write by write')
   t.deepEqual([await db.transaction(tx => tx.get('n')), await db.iterator().all()], ['1', [['n', '1']]])
 })
 

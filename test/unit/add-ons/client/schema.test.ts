@@ -29,6 +29,30 @@ test('the first writes of a client have the schema of the cluster, and keep thei
   }
 })
 
+test('no later call overtakes a write that waits for the schema', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t, { schema: 2 })
+  const onNode = a.db.sublevel<string, object>('people', { valueEncoding: versioned(a.replicator, versions) })
+  const laterCalls: Array<[(db: any, people: any) => Promise<unknown>, unknown, unknown]> = [
+    [(db, people) => db.transaction((tx: any) => tx.get('ada', { db: people })), ada, ada],
+    [(db, people) => db.batch().del('ada', { sublevel: people }).write(), undefined, undefined],
+    [db => db.increment('n'), 6, ada],
+    [db => db.close(), undefined, ada],
+    [(_, people) => people.close(), undefined, ada]
+  ]
+  for (const isOpen of [false, true]) {
+    for (const [call, result, stored] of laterCalls) {
+      const db = client()
+      const people = db.sublevel<string, object>('people', { valueEncoding: versioned(db, versions) })
+      if (isOpen) await people.open()
+      // Only an open database makes a chained batch.
+      else if (stored === undefined) continue
+      const [,, got] = await Promise.all([people.put('ada', ada), db.put('n', '5'), call(db, people)])
+      t.deepEqual([got, await onNode.get('ada')], [result, stored], String(call))
+      await a.db.clear()
+    }
+  }
+})
+
 test('a write that cannot learn the schema fails, and guesses none', { timeout }, async (t) => {
   const { client } = await servedCluster(t, { schema: 2 })
   const db = client({ secret: 'a secret that no node knows' })
