@@ -11,6 +11,8 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
+import type { Environment } from '../../../../lib/base/env.ts'
+import { realEnvironment } from '../../../../lib/base/env.ts'
 import { duplexPair } from '../../../../lib/net/duplex-pair.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { clients, secrets } from '../../../support/served.ts'
@@ -27,6 +29,13 @@ const reversed = {
   format: 'utf8',
   encode: (data: unknown) => [...String(data)].reverse().join(''),
   decode: (text: string) => [...text].reverse().join('')
+}
+
+/** A client renews its keys every 5 s, which feeds show. With this clock, no program lasts so long. */
+const slowEnvironment: Environment = {
+  ...realEnvironment,
+  now: () => realEnvironment.now() / 100,
+  setTimer: (fn, delayMs, keepsAlive) => realEnvironment.setTimer(fn, delayMs * 100, keepsAlive)
 }
 
 /** Messages are free to differ. */
@@ -118,8 +127,8 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
     return near
   }
   const secret = isConfined ? secrets.sublevel : secrets.all
-  // No renewal shows in a feed, however slow the machine is.
-  const client = connect({ secret, transport, leaseMs: HOUR / 3, timeoutMs: 60_000, failureTimeoutMs: 60_000 })
+  const options = { secret, transport, leaseMs: HOUR / 3, timeoutMs: 60_000, failureTimeoutMs: 60_000 }
+  const client = connect(options, { env: slowEnvironment })
   try {
     await Promise.all([node.ready(), server.ready()])
     const [onNode, onClient] = [runnerOn(node.db, node, isWatched), runnerOn(client, client, isWatched)]
