@@ -8,6 +8,7 @@ export class UsageError extends Error {}
 const presets = {
   rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
+  costMs: { full: 600, quick: 200, about: 'for which one round of the scenario costs is measured' },
   warmUpWrites: { full: 10_000, quick: 10_000, about: 'lone writes after the start of a cluster; the warm-up of each row is in proportion' },
   mixedKeys: { full: 10_000, quick: 10_000, about: 'that the mixed workloads read and overwrite' },
   warmUpMs: { full: 300, quick: 150, about: 'before writes are measured' },
@@ -80,14 +81,14 @@ const latest = fileURLToPath(new URL('../../.tmp/bench/latest.json', import.meta
 export const optionsHelp = `npm run bench -- [OPTIONS]
 
   --only A,B                these scenarios
-  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare or client 1
+  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare, client or costs 1
   --quick                   short measurements
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it
   --resume                  goes on with the runs that FILE has
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
   --help
 
-For the scenario compare. Without --only, each of these runs nothing else:
+For the scenario compare; the last two also choose the commits of costs. Without --only, each of these runs nothing else:
 
   --rows A,B                these rows
   --with A,B                these contenders beside this tree; default etcd,redis,bare; "--with tree" for none
@@ -107,10 +108,10 @@ export function parseOptions (args: string[]): BenchOptions {
   const [rows, others, against] = [list('rows'), list('with'), list('against')]
   const hasLineup = (rows ?? others ?? against) !== null
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
-  if (hasLineup && !scenarios.includes('compare')) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
+  if (hasLineup && !scenarios.includes('compare') && !(rows === null && scenarios.includes('costs'))) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
-    // These two have their repetitions within a run.
-    runs: number('runs', quick || ['compare', 'client'].includes(scenarios.join()) ? 1 : runsDefault),
+    // These have their repetitions within a run.
+    runs: number('runs', quick || ['compare', 'client', 'costs'].includes(scenarios.join()) ? 1 : runsDefault),
     scenarios,
     lineup: { rows: rows ?? [], with: others, against: against ?? (others === null ? [baseline] : []) },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,

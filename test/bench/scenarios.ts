@@ -6,6 +6,7 @@ import { catchUp } from './scenarios/catch-up.ts'
 import { changes } from './scenarios/changes.ts'
 import { client } from './scenarios/client.ts'
 import { compare } from './scenarios/compare.ts'
+import { costs } from './scenarios/costs.ts'
 import { exchange, exchangeMemory } from './scenarios/exchange.ts'
 import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
@@ -24,4 +25,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]

@@ -11,7 +11,7 @@ export function watchCpu (pids: readonly number[]): () => Map<number, number> {
   return () => new Map(before.map(({ pid, ms, at }) => [pid, (cpuMs(pid) - ms) / (performance.now() - at)]))
 }
 
-function cpuMs (pid: number): number {
+export function cpuMs (pid: number): number {
   return sum(readdirSync(`/proc/${pid}/task`).map((thread) => parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1')))) / 1e6
 }
 

@@ -6,6 +6,8 @@ import type { ReplicaDigest, ReplicatorOptions, ReplicatorStats, SyncProgress } 
 import { freshKey, numberedKey, valueOf } from './entries.ts'
 import { archiveMethods } from './archives.ts'
 import type { ArchiveMethods } from './archives.ts'
+import { costMethods } from './costs.ts'
+import type { CostMethods } from './costs.ts'
 import { feedMethods } from './feeds.ts'
 import type { FeedMethods } from './feeds.ts'
 import { footprintMethods } from './footprint.ts'
@@ -57,7 +59,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, CostMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -128,7 +130,8 @@ const methods: NodeMethods = {
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
   ...scrubMethods(replicator),
-  ...servingMethods(replicator),
+  ...servingMethods(replicator, config.library),
+  ...costMethods(db, replicator),
   ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {

@@ -1,6 +1,6 @@
 /** What the scenario `client` needs in a node, and in the process of a client. */
 import type { Replicator } from '../../../index.ts'
-import type { ClientServer } from '../../../lib/add-ons/serve/index.ts'
+import type * as Serve from '../../../lib/add-ons/serve/index.ts'
 
 export const clientSecret = 'the secret of the clients'
 
@@ -29,12 +29,17 @@ export async function measureRate (call: () => Promise<unknown>, callers: number
   return { calls, perSecond: calls / (performance.now() - begun) * 1000 }
 }
 
-export function servingMethods (replicator: Replicator<any>): ServingMethods {
-  let server: ClientServer | undefined
+/** The URL of an add-on, in the build with this index.js. Default: this tree. */
+export function addOnOf (name: 'client' | 'serve', library = new URL('../../../index.js', import.meta.url).href): string {
+  return new URL(`lib/add-ons/${name}/index.js`, library).href
+}
+
+export function servingMethods (replicator: Replicator<any>, library: string | undefined): ServingMethods {
+  let server: Serve.ClientServer | undefined
   return {
     async serveClients () {
       // Loaded here, so that it counts in no other scenario's memory.
-      const { serve } = await import('../../../lib/add-ons/serve/index.ts')
+      const { serve } = await import(addOnOf('serve', library)) as typeof Serve
       server = serve(replicator, { clients: [{ secret: clientSecret }] })
     },
     clientCount: () => server?.stats().clients ?? 0,

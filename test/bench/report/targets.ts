@@ -2,6 +2,7 @@
  * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
+import { costComparisons } from '../scenarios/costs.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import type { Compute } from './figures.ts'
 
@@ -118,4 +119,6 @@ const clients: Target[] = [
   { name: 'memory of 1,000 idle clients', unit: 'MB', digits: 0, atMost: 100, compute: (find) => find('client', '1,000 idle clients', 'megabytes') }
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...exchanging, ...archiving]
+const transacting: Target[] = costComparisons.map(({ name, target }) => ratio(name, (find) => find('costs', name, 'ratio'), target))
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...exchanging, ...archiving]

@@ -1,0 +1,140 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { buildCommit, resolveCommit } from '../build.ts'
+import { Child } from '../child.ts'
+import { Cluster } from '../cluster.ts'
+import { cpuMs, hasCpuTimes } from '../compare/cpu.ts'
+import { sum } from '../measure-load.ts'
+import { baseline, clientBaseline } from '../parameters.ts'
+import type { CostedCall, CostMethods } from '../processes/costs.ts'
+import { median } from '../report/statistics.ts'
+import type { Bench, Row, Scenario } from '../scenario.ts'
+
+type Place = 'node' | 'client'
+type Side = readonly [place: Place, call: CostedCall]
+
+/** The figure of the row is that of `over`, divided by that of `under`. */
+interface Comparison {
+  name: string
+  callers: number
+  over: Side
+  under: Side
+  figure: 'cpuUs' | 'perSecond'
+  target: { atMost: number } | { atLeast: number }
+}
+
+/** One build of the library: a cluster and a client. */
+interface Contender {
+  /** Follows the names of its rows. */
+  suffix: string
+  cluster: Cluster
+  callers: Record<Place, Pick<Child<CostMethods>, 'call' | 'pid'>>
+  counts: number
+}
+
+const inBothPlaces = (name: string, callers: number, over: CostedCall, under: CostedCall, atMost: number): Comparison[] =>
+  (['node', 'client'] as const).map(place =>
+    ({ name: `${name}, ${place}`, callers, over: [place, over], under: [place, under], figure: 'cpuUs', target: { atMost } }))
+
+/** Lone callers come last: by then V8 has optimised what they run. */
+export const costComparisons: readonly Comparison[] = [
+  ...inBothPlaces('iterator of 20, in a transaction / outside', 64, 'iterator in a transaction', 'iterator', 1.3),
+  { name: 'iterator of 20, client / node', callers: 64, over: ['client', 'iterator'], under: ['node', 'iterator'], figure: 'cpuUs', target: { atMost: 3 } },
+  ...inBothPlaces('getMany of 20, in a transaction / outside', 64, 'getMany in a transaction', 'getMany', 1.3),
+  ...inBothPlaces('3 gets and 3 puts / batch of 3, c=64', 64, 'gets and puts', 'batch', 1.7),
+  { name: 'rate on one key, client / node', callers: 64, over: ['client', 'count'], under: ['node', 'count'], figure: 'perSecond', target: { atLeast: 0.3 } },
+  ...inBothPlaces('3 gets and 3 puts / batch of 3, c=1', 1, 'gets and puts', 'batch', 1.5)
+]
+
+/** For the other members to apply what was acknowledged, which belongs to the cost. */
+const settleMs = 20
+const warmUpRounds = 3
+
+export const costs: Scenario = {
+  name: 'costs',
+  title: 'What transactions cost',
+  about: 'Three nodes, and one client of the coordinator; 64 callers unless c=1; JSON rows of 200 bytes in sublevels. ' +
+    'Each row divides one figure by another: the CPU time of all four processes for one call, in µs, or calls a second where it says "rate". ' +
+    'Figures are medians of alternating rounds, and ratios are medians of those of each round.',
+  columns: [
+    { key: 'over', title: 'first', digits: 0 },
+    { key: 'under', title: 'second', digits: 0 },
+    { key: 'ratio', title: 'ratio', digits: 2, range: true },
+    { key: 'overGain', title: 'first: tree / this', digits: 2, range: true },
+    { key: 'underGain', title: 'second: tree / this', digits: 2, range: true }
+  ],
+  async measure (bench) {
+    if (!hasCpuTimes) {
+      bench.note('left out: the CPU times of processes need Linux')
+      return []
+    }
+    const builds: Array<{ suffix: string, library?: string }> = [{ suffix: '' }]
+    for (const commit of bench.lineup.against.map(commit => commit === baseline ? clientBaseline : commit)) {
+      builds.push({ suffix: ` at ${commit}`, library: await buildCommit(resolveCommit(commit)) })
+    }
+    const startRest = (started: Contender[]): Promise<Row[]> => {
+      const next = builds[started.length]
+      return next === undefined ? measureAll(bench, started) : withContender(bench, next, one => startRest([...started, one]))
+    }
+    return await startRest([])
+  }
+}
+
+function withContender<T> (
+  bench: Bench, { suffix, ...build }: { suffix: string, library?: string }, use: (contender: Contender) => Promise<T>
+): Promise<T> {
+  return Cluster.use(bench, { replicator: { secret: 'the secret of the members' }, ...build }, async cluster => {
+    const { coordinator } = cluster
+    await coordinator.call('serveClients')
+    await cluster.untilAllLive()
+    await coordinator.call('fillRows')
+    const client = await Child.start<CostMethods>('cost-client', { port: coordinator.config.port, ...build })
+    try {
+      return await use({ suffix, cluster, callers: { node: coordinator.child, client }, counts: 0 })
+    } finally {
+      await client.kill()
+    }
+  })
+}
+
+async function measureAll (bench: Bench, contenders: readonly Contender[]): Promise<Row[]> {
+  const rows: Row[] = []
+  for (const comparison of costComparisons) rows.push(...await alternate(bench, comparison, contenders))
+  for (const { cluster, counts } of contenders) {
+    const counted = await cluster.participant.call('transactionCount')
+    if (counted !== counts) throw new Error(`${counts} transactions have counted, and the count is ${counted}`)
+  }
+  return rows
+}
+
+async function alternate ({ settings, note }: Bench, comparison: Comparison, contenders: readonly Contender[]): Promise<Row[]> {
+  note(comparison.name)
+  const results = contenders.map(contender => ({ contender, over: [] as number[], under: [] as number[] }))
+  const turns = results.flatMap(result => (['over', 'under'] as const).map(side => ({ result, side })))
+  for (let round = -warmUpRounds; round < settings.rounds; round++) {
+    for (const { result, side } of round % 2 === 0 ? turns : [...turns].reverse()) {
+      const figures = await measureRound(result.contender, comparison[side], comparison.callers, settings.costMs)
+      if (round >= 0) result[side].push(figures[comparison.figure])
+    }
+  }
+  const ratio = (a: number[], b: number[]): number => median(a.map((value, i) => value / b[i]!))
+  const tree = results[0]!
+  return results.map(({ contender, over, under }, i) => ({
+    name: comparison.name + contender.suffix,
+    values: {
+      over: median(over),
+      under: median(under),
+      ratio: ratio(over, under),
+      ...i > 0 && { overGain: ratio(tree.over, over), underGain: ratio(tree.under, under) }
+    }
+  }))
+}
+
+async function measureRound (contender: Contender, [place, call]: Side, count: number, ms: number): Promise<Record<Comparison['figure'], number>> {
+  const { cluster, callers } = contender
+  const usedMs = (): number => sum([...cluster.nodes.map(({ child }) => child.pid), callers.client.pid].map(cpuMs))
+  const before = usedMs()
+  const { calls, perSecond } = await callers[place].call('callRate', call, count, ms)
+  await delay(settleMs)
+  if (call === 'count') contender.counts += calls
+  return { perSecond, cpuUs: (usedMs() - before) * 1000 / calls }
+}
