@@ -46,8 +46,8 @@ export class Lock {
   /** The listeners of `signal` run in the async context of the holder. */
   readonly #context = captureContext()
 
-  /** `owning`: aborts when what this node owns may be gone. */
-  constructor (name: string, place: Place, token: number, owning: AbortSignal) {
+  /** `owning`: aborts when what this node owns may be gone. The parameters are part of the released types. */
+  constructor (_replicator: Lockable, name: string, place: Place, token: number, owning: AbortSignal) {
     this.name = name
     this.#place = place
     this.token = token
@@ -58,7 +58,7 @@ export class Lock {
 
   /** Checks the clocks: right also just after this process was paused, when `signal` could not abort yet. */
   get held (): boolean {
-    return !this.signal.aborted && this.#place.owner.ownedMs > 0
+    return !this.signal.aborted && Place.ownerOf(this.#place).ownedMs > 0
   }
 
   /** Passes the lock on. Resolves when that is done. */
@@ -276,7 +276,7 @@ async function comeFirst (
         const token = handle.position
         const owning = await place.own(signal)
         const isStill = await place.before(signal) === 'none' && owning?.aborted === false
-        if (isStill) return new Lock(name, place, token, owning)
+        if (isStill) return new Lock(replicator, name, place, token, owning)
       } else if (waits) {
         await isGone(before, signal)
       } else {

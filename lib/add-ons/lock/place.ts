@@ -43,7 +43,7 @@ export interface Spot {
 export class Place implements Spot {
   readonly key: string
   readonly line: Line
-  readonly owner: Owner
+  readonly #owner: Owner
   readonly #replicator: Lockable
   readonly #name: string
   readonly #forget: () => void
@@ -82,7 +82,7 @@ export class Place implements Spot {
       return await Place.take(replicator, name, signal, forget)
     }
     const place = new Place(replicator, name, spot, forget)
-    place.#owning = await ownsNow(place.owner, handleOf(replicator).env)
+    place.#owning = await ownsNow(place.#owner, handleOf(replicator).env)
     return place
   }
 
@@ -92,8 +92,11 @@ export class Place implements Spot {
     this.#forget = forget
     this.line = line
     this.key = key
-    this.owner = line.leaseOf?.(key) ?? replicator
+    this.#owner = line.leaseOf?.(key) ?? replicator
   }
+
+  /** Tells for how long the place is safe. */
+  static ownerOf (place: Place): Owner { return place.#owner }
 
   /** The place before this one. 'lost': this node has lost its place. */
   async before (signal: AbortSignal | undefined): Promise<Spot | 'none' | 'lost'> {
@@ -124,7 +127,7 @@ export class Place implements Spot {
     )
     if (!isThere) return null
     this.#owning = await withSignal([signal], done =>
-      Promise.race([this.owner.owning(), isGone(this, done).then(() => null)]))
+      Promise.race([this.#owner.owning(), isGone(this, done).then(() => null)]))
     return this.#owning
   }
 
