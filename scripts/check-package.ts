@@ -36,6 +36,7 @@ try {
     import { exchange, s3 } from '${name}/exchange'
     import { connect } from '${name}/client'
     import { serve } from '${name}/serve'
+    import { table } from '${name}/table'
     import { messagePortTransport } from '${name}/transport/message-port'
     import { suite } from '${name}/transport/test'
     import { webSocketTransport } from '${name}/transport/websocket'
@@ -43,6 +44,7 @@ try {
       if (typeof fn !== 'function') throw new Error('import gives no transport')
     }
     if (typeof connect !== 'function' || typeof serve !== 'function') throw new Error('import gives no client')
+    if (typeof table !== 'function') throw new Error('import gives no table')
     for (const fn of [EventualReplicator, exchange, s3]) {
       if (typeof fn !== 'function') throw new Error('import gives no exchange')
     }
@@ -130,6 +132,7 @@ function checkTypes (): void {
     import { exchange } from '${name}/exchange'
     import { connect } from '${name}/client'
     import { serve } from '${name}/serve'
+    import { table } from '${name}/table'
     import { KeyvStore } from '${name}/keyv'
     import { RateLimitStore } from '${name}/rate-limit'
     import { SessionStore } from '${name}/session'
@@ -153,6 +156,7 @@ function checkTypes (): void {
     export const isError = (err: unknown): boolean => err instanceof ReplicatorError
     export const listener = monitor(overClassic, { path: '/monitor' })
     export const sync = exchange(overClassic, { folder: 'shared', merge: (_key, values) => values.join() })
+    export const page = table(overClassic, 'users', { key: ['id'], indexes: { byName: ['name'] } }).find('byName')
     export const eventual = Eventual(classic)
     export const picked = Replicator(classic, { consistency: 'eventual' })
     export const conflicts = [eventual.exchange.conflicts(), picked.exchange.conflicts()]

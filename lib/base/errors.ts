@@ -27,6 +27,14 @@ export const codes = {
   condition: 'LEVEL_CONDITION_FAILED',
   /** `increment()` found a value that is not a number, or the sum would not be exact. */
   notANumber: 'LEVEL_NOT_A_NUMBER',
+  /** A row does not fit the schema, the key or an index of its table. */
+  invalidRow: 'LEVEL_INVALID_ROW',
+  /** The cursor of a query is damaged, or belongs to another query. */
+  invalidCursor: 'LEVEL_INVALID_CURSOR',
+  /** An index of a table is not built yet, or was dropped. */
+  indexNotReady: 'LEVEL_INDEX_NOT_READY',
+  /** A program declares a table's key or an index otherwise than it is stored. */
+  tableMismatch: 'LEVEL_TABLE_MISMATCH',
   /** A transaction was used after its function had returned. */
   transactionEnded: 'LEVEL_TRANSACTION_ENDED',
   /** This node holds the lock already, or waits for it. */

@@ -21,6 +21,7 @@ const COMMIT_MS = 10_000
 /** Errors of the database that the mutation itself causes, so that a retry would meet them again. */
 const permanent = new Set<unknown>([
   codes.tooLarge, codes.reservedKey, codes.condition, codes.notANumber, codes.notSupported, codes.keyReused,
+  codes.invalidRow, codes.invalidCursor,
   'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE', 'LEVEL_INVALID_PREFIX', 'LEVEL_DECODE_ERROR', 'LEVEL_HOOK_ERROR',
   'LEVEL_ENCODING_NOT_FOUND', 'LEVEL_ENCODING_NOT_SUPPORTED', 'LEVEL_ITERATOR_BUSY'
 ])

@@ -1,0 +1,99 @@
+/** Gives rows the entries that they lack. Builds and checks share this step. */
+import type { Ttl } from '../../database/transaction-view.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { liveEntries } from './entries.ts'
+import type { Entry, Index } from './keys.ts'
+import { entriesOf, isRowKey, keyOfRow, parseRow } from './keys.ts'
+import { STEP_SIZE } from './steps.ts'
+import type { Storage } from './storage.ts'
+import { entryAt, rowAt } from './storage.ts'
+import type { Duplicate } from './types.ts'
+
+/** The most duplicates, and invalid rows, that a build or a check lists. */
+export const LISTED_MAX = 100
+
+export interface Backfill {
+  readonly indexes: readonly Index[]
+  /** The last key of the previous step. */
+  readonly after: string | undefined
+  /** The last key of the table when the job began; undefined if it was empty. Later rows have their entries. */
+  readonly until: string | undefined
+  readonly limit: number
+  /** `'build'` writes entries without reading them, unless they are exclusive. */
+  readonly mode: 'build' | 'repair' | 'report'
+}
+
+export interface Backfilled {
+  /** Undefined if this was the last step. */
+  last: string | undefined
+  rows: number
+  size: number
+  missing: number
+  readonly duplicates: Duplicate[]
+  readonly invalid: string[]
+  readonly tooLong: string[]
+}
+
+export async function lastKeyOf (storage: Storage): Promise<string | undefined> {
+  return (await storage.keys(undefined, 'rows', { reverse: true, limit: 1 }).all())[0]
+}
+
+export async function backfill (storage: Storage, tx: Transaction, job: Backfill): Promise<Backfilled> {
+  const { indexes, after, until, limit, mode } = job
+  const result: Backfilled = { last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [], tooLong: [] }
+  if (until === undefined) return result
+  const found = await storage.scan(tx, 'rows', { ...after === undefined ? {} : { gt: after }, lte: until, limit })
+  if (found.length === limit) result.last = found.at(-1)?.[0]
+  result.size = found.reduce((sum, [key, text]) => sum + key.length + text.length, 0)
+
+  const wanted: Array<Entry & { readonly entry: string, readonly key: string }> = []
+  let written = 0
+  for (const [key, text] of found.filter(([key]) => isRowKey(key))) {
+    const [row, fields] = [parseRow(text), storage.declared.key]
+    result.rows++
+    if (row === undefined || (fields !== null && keyOfRow(fields, row) !== key)) result.invalid.push(key)
+    for (const [entry, details] of entriesOf(indexes, key, row, () => result.tooLong.push(key))) {
+      wanted.push({ ...details, entry, key })
+      written += entry.length + key.length
+    }
+    if (written < STEP_SIZE) continue
+    result.last = key
+    break
+  }
+
+  const keys = [...new Set(wanted.map(({ key }) => key))]
+  const toRead = wanted.filter(({ isExclusive }) => isExclusive || mode !== 'build').map(({ entry }) => entry)
+  const [values, rowTtls, entryTtls] = await Promise.all([
+    storage.read(tx, toRead.map(entryAt)),
+    storage.ttls(tx, keys.map(rowAt)),
+    storage.ttls(tx, mode === 'build' ? [] : toRead.map(entryAt))
+  ])
+  const owners = new Map(toRead.map((entry, i) => [entry, values[i]]))
+  const ttlOfRow = new Map(keys.map((key, i) => [key, rowTtls[i]]))
+  const contested = wanted.flatMap(({ entry, key }) => {
+    const owner = owners.get(entry) ?? key
+    return owner === key ? [] : [[entry, owner] as const]
+  })
+  const { live: taken } = await liveEntries(storage, tx, indexes, contested)
+
+  const writes: Array<Promise<void>> = []
+  for (const [i, { entry, key, index, terms }] of wanted.entries()) {
+    const [owner, ttl] = [owners.get(entry), ttlOfRow.get(key) ?? null]
+    // A row whose time is up is about to be deleted.
+    if (ttl?.leftMs === 0 || (owner === key && (mode === 'build' || isSameTtl(entryTtls[i] ?? null, ttl)))) continue
+    if (owner !== key && taken.has(entry)) {
+      result.duplicates.push({ index: index.name, values: terms, keys: [owner as string, key] })
+      continue
+    }
+    result.missing++
+    owners.set(entry, key)
+    taken.add(entry)
+    if (mode !== 'report') writes.push(storage.put(tx, entryAt(entry), key, ttl))
+  }
+  await Promise.all(writes)
+  return result
+}
+
+function isSameTtl (a: Ttl | null, b: Ttl | null): boolean {
+  return a === null || b === null ? a === b : a.deadline === b.deadline
+}

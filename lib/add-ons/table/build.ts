@@ -1,0 +1,149 @@
+/** Builds and drops indexes. Any process may continue what another has begun. See `spec/tables.md`. */
+import { codes } from '../../base/errors.ts'
+import { quoted } from '../../base/quoted.ts'
+import { sleep } from '../../base/wait.ts'
+import { nameOf } from '../../database/conditions.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
+import { indexNamed } from './definitions.ts'
+import { TableError } from './errors.ts'
+import type { Index } from './keys.ts'
+import { entryPrefix, rangeOf } from './keys.ts'
+import { Steps } from './steps.ts'
+import type { Storage } from './storage.ts'
+import { DEFINITIONS, entryAt, progressAt } from './storage.ts'
+import type { Duplicate, ReadyOptions } from './types.ts'
+import { tooLong } from './writer.ts'
+
+/** How long a process leaves a build to another one before it looks at the progress again. */
+const WATCH_MS = 500
+
+interface StoredProgress {
+  readonly after?: string | undefined
+  readonly rows: number
+}
+
+export function parseProgress (text: string | undefined): StoredProgress {
+  return text === undefined ? { rows: 0 } : JSON.parse(text) as StoredProgress
+}
+
+interface Outcome {
+  /** `'watching'`: another process has made the last step. */
+  readonly state: 'ready' | 'building' | 'watching' | 'duplicates'
+  readonly progress: StoredProgress
+  readonly size: number
+}
+
+/** The caller has read the definition of `index`, so each write from now on maintains it. */
+export async function build (storage: Storage, index: Index, { signal, onProgress }: ReadyOptions): Promise<void> {
+  const steps = new Steps(storage, signal)
+  const until = await lastKeyOf(storage)
+  for (let seen: StoredProgress | undefined; ;) {
+    const { state, progress } = await steps.run((tx, limit) => buildStep(storage, tx, { index, until, limit, seen }))
+    if (state === 'duplicates') {
+      const duplicates = await findDuplicates(storage, steps, index, progress.after, until)
+      if (duplicates.length > 0) throw duplicatesError(storage, index, duplicates)
+    }
+    seen = progress
+    onProgress?.({ index: index.name, rows: progress.rows, ready: state === 'ready' })
+    if (state === 'ready') return
+    if (state === 'watching') await sleep(storage.handle.env, WATCH_MS, signal)
+  }
+}
+
+interface BuildStep {
+  readonly index: Index
+  readonly until: string | undefined
+  readonly limit: number
+  /** The progress after this process's previous step. */
+  readonly seen: StoredProgress | undefined
+}
+
+async function buildStep (storage: Storage, tx: Transaction, step: BuildStep): Promise<Outcome> {
+  const { index, until, limit, seen } = step
+  const [head, text] = await storage.read(tx, [DEFINITIONS, progressAt(index.id)])
+  const [definitions, before] = [storage.definitionsOf(head), parseProgress(text)]
+  const stored = indexNamed(definitions, index.name)
+  if (definitions === undefined || stored?.id !== index.id) throw droppedError(storage, index)
+  if (stored.ready) return { state: 'ready', progress: seen ?? before, size: 0 }
+  if (seen !== undefined && seen.after !== before.after) return { state: 'watching', progress: before, size: 0 }
+
+  const done = await backfill(storage, tx, { indexes: [index], after: before.after, until, limit, mode: 'build' })
+  if (done.tooLong[0] !== undefined) throw tooLong(index, done.tooLong[0])
+  if (done.duplicates.length > 0) return { state: 'duplicates', progress: before, size: done.size }
+  const progress = { after: done.last, rows: before.rows + done.rows }
+  if (done.last !== undefined) {
+    await storage.put(tx, progressAt(index.id), JSON.stringify(progress))
+    return { state: 'building', progress, size: done.size }
+  }
+  const indexes = definitions.indexes.map(other => other === stored ? { ...stored, ready: true } : other)
+  await Promise.all([storage.del(tx, progressAt(index.id)), storage.putDefinitions(tx, { ...definitions, indexes })])
+  return { state: 'ready', progress, size: done.size }
+}
+
+/** Goes on through the table to name more than the first duplicates. The stored progress stays before those. */
+async function findDuplicates (
+  storage: Storage, steps: Steps, index: Index, after: string | undefined, until: string | undefined
+): Promise<Duplicate[]> {
+  const duplicates: Duplicate[] = []
+  do {
+    const done = await steps.run(async (tx, limit) => {
+      if (indexNamed(await storage.readDefinitions(tx), index.name)?.id !== index.id) throw droppedError(storage, index)
+      return await backfill(storage, tx, { indexes: [index], after, until, limit, mode: 'build' })
+    })
+    duplicates.push(...done.duplicates.slice(0, LISTED_MAX - duplicates.length))
+    after = done.last
+  } while (after !== undefined && duplicates.length < LISTED_MAX)
+  return duplicates
+}
+
+function duplicatesError (storage: Storage, { name }: Index, duplicates: Duplicate[]): TableError {
+  const examples = duplicates.slice(0, 3).map(({ keys, values }) =>
+    `the rows ${keys.map(nameOf).join(' and ')} both have ${values.map(nameOf).join(', ')}`)
+  const message = `The unique index ${quoted(name)} of the table ${storage.name} cannot be built: ` +
+    `${examples.join('; ')}. Change the rows in 'duplicates' and call ready() again, or drop the index`
+  return new TableError(codes.condition, message, { index: name, duplicates })
+}
+
+function droppedError (storage: Storage, { name }: Index): TableError {
+  const message = `The index ${quoted(name)} of the table ${storage.name} was dropped during its build`
+  return new TableError(codes.indexNotReady, message, { index: name })
+}
+
+/** Removes the definition, after which no write and no query uses the index. False if there is none. */
+export function undefine (storage: Storage, name: string, signal: AbortSignal | undefined): Promise<boolean> {
+  return storage.transaction(async tx => {
+    const definitions = await storage.readDefinitions(tx)
+    const index = indexNamed(definitions, name)
+    if (definitions === undefined || index === undefined) return false
+    const indexes = definitions.indexes.filter(other => other !== index)
+    const dropped = [...definitions.dropped, index.id]
+    await Promise.all([
+      storage.del(tx, progressAt(index.id)), storage.putDefinitions(tx, { ...definitions, indexes, dropped })
+    ])
+    return true
+  }, { signal })
+}
+
+/** Deletes the entries of all dropped indexes. */
+export async function deleteDropped (storage: Storage, signal: AbortSignal | undefined): Promise<void> {
+  const steps = new Steps(storage, signal)
+  for (const id of (await storage.readDefinitions())?.dropped ?? []) {
+    const range = rangeOf(entryPrefix(id))
+    for (let gte: string | undefined = range.gte; gte !== undefined;) {
+      const rest: typeof range = { ...range, gte }
+      const { next } = await steps.run(async (tx, limit) => {
+        const keys = await storage.keys(tx, 'meta', { ...rest, limit }).all()
+        await Promise.all(keys.map(key => storage.del(tx, entryAt(key))))
+        if (keys.length === limit) return { next: `${keys.at(-1)}\0`, size: keys.join('').length }
+        const definitions = await storage.readDefinitions(tx)
+        if (definitions?.dropped.includes(id) === true) {
+          const dropped = definitions.dropped.filter(other => other !== id)
+          await storage.putDefinitions(tx, { ...definitions, dropped })
+        }
+        return { next: undefined, size: 0 }
+      })
+      gte = next
+    }
+  }
+}

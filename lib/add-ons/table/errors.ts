@@ -1,0 +1,37 @@
+import type { ErrorCode } from '../../base/errors.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Duplicate, Issue } from './types.ts'
+
+type Details = Pick<TableError, 'index' | 'key' | 'issues' | 'duplicates'>
+
+/** An error that a table has found itself. The call has written nothing. */
+export class TableError extends ReplicatorError {
+  /** The index that the error concerns. `LEVEL_CONDITION_FAILED` has none if the row's key is taken. */
+  declare readonly index?: string
+  /** With `LEVEL_INVALID_ROW`: what is wrong, in the form of Standard Schema. */
+  declare readonly issues?: readonly Issue[]
+  /** If the build of a unique index has failed: up to 100 pairs of rows. */
+  declare readonly duplicates?: readonly Duplicate[]
+
+  constructor (code: ErrorCode, message: string, details: Details = {}) {
+    super(code, message, code === codes.invalidCursor || code === codes.indexNotReady ? {} : { outcome: 'aborted' })
+    Object.assign(this, details)
+  }
+}
+
+export function invalidRow (issues: readonly Issue[]): TableError {
+  const described = issues.slice(0, 5).map(({ message, path = [] }) => {
+    const field = path.map(step => String(typeof step === 'object' ? step.key : step)).join('.')
+    return field === '' ? message : `${field}: ${message}`
+  })
+  return new TableError(codes.invalidRow, `The row is invalid: ${described.join('; ')}`, { issues })
+}
+
+export function invalidField (field: string, message: string): TableError {
+  return invalidRow([{ message, path: field.split('.') }])
+}
+
+/** A wrong key, or a wrong value in a query. It has the code that abstract-level gives a wrong key. */
+export function invalidKey (message: string): TypeError {
+  return Object.assign(new TypeError(message), { code: 'LEVEL_INVALID_KEY' })
+}

@@ -1,0 +1,28 @@
+import type { AnyLevel } from '../../base/any-level.ts'
+import { declarationOf } from './definitions.ts'
+import type { TableOwner } from './storage.ts'
+import { Storage } from './storage.ts'
+import { Table } from './table.ts'
+import type { IndexOptions, KeyFields, Stored, TableOptions } from './types.ts'
+
+export { TableError } from './errors.ts'
+export type { TableOwner } from './storage.ts'
+export type { Table } from './table.ts'
+export type * from './types.ts'
+
+/**
+ * A table of JSON rows in the sublevel `where`, on a replicator or a client. See `docs/tables.md`.
+ * @example
+ * const users = table(db, 'users', { schema: User, key: ['id'], indexes: { byCity: ['address.city', 'name'] } })
+ * await users.ready()
+ */
+export function table<
+  Input = Record<string, any>,
+  Output = Input,
+  const Fields extends KeyFields<Stored<Output>> = undefined,
+  const Indexes extends Record<string, IndexOptions<Stored<Output>>> = Record<never, never>
+> (
+  owner: TableOwner, where: string | AnyLevel, options: TableOptions<Input, Output, Fields, Indexes> = {}
+): Table<Stored<Output>, Input, Fields, Indexes> {
+  return new Table(new Storage(owner, where, declarationOf(options)))
+}

@@ -1,0 +1,139 @@
+/** The formats of row keys and index entries. See `spec/tables.md`. */
+import type { Term } from './types.ts'
+
+export type Row = Record<string, unknown>
+
+/** An index as it is stored. Its `id` is never used again in its table. */
+export interface Index {
+  readonly id: number
+  readonly name: string
+  readonly fields: readonly string[]
+  readonly unique: boolean
+  readonly each?: string | undefined
+  readonly ready: boolean
+}
+
+export interface Entry {
+  readonly index: Index
+  readonly terms: readonly Term[]
+  /** The entry's key lacks the row's key, so only one row can have it. */
+  readonly isExclusive: boolean
+}
+
+/** In UTF-16 code units. In UTF-8, such a key is still within the default `keyBytesMax`. */
+export const ENTRY_LENGTH_MAX = 16_000
+
+export function isObject (value: unknown): value is Row {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+export function isTerm (value: unknown): value is Term {
+  return value === null || typeof value === 'string' || typeof value === 'boolean' ||
+    (typeof value === 'number' && !Number.isNaN(value))
+}
+
+/** Only own properties count: a row without the field `constructor` does not have that of `Object`. */
+export function fieldOf (row: Row, path: string): unknown {
+  let value: unknown = row
+  for (const name of path.split('.')) value = isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined
+  return value
+}
+
+const float = new DataView(new ArrayBuffer(8))
+const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
+
+/** The UTF-8 of the results sorts like the terms. Each ends with a zero byte, and has no other. */
+export function encodeTerm (term: Term): string {
+  if (typeof term === 'string') {
+    // eslint-disable-next-line no-control-regex
+    return `s${term.replace(/[\0\x01\uD7FF-\uDFFF]/gu, escapeCharacter)}\0`
+  }
+  if (typeof term !== 'number') return term === null ? 'a\0' : term ? 'c\0' : 'b\0'
+  float.setFloat64(0, term === 0 ? 0 : term)
+  const [high, low] = term < 0 ? [-1, -1] : [1 << 31, 0]
+  return `n${hex((float.getUint32(0) ^ high) >>> 0, 8)}${hex((float.getUint32(4) ^ low) >>> 0, 8)}\0`
+}
+
+/** UTF-8 cannot hold a lone surrogate, so that becomes the character before all surrogates, and its number. */
+function escapeCharacter (character: string): string {
+  const code = character.charCodeAt(0)
+  return code <= 1 ? `\x01${code}` : `\uD7FF${hex(code, 4)}`
+}
+
+export function entryPrefix (id: number): string {
+  return `${id}/`
+}
+
+/** The range of the keys that begin with `prefix`, whose last character is ASCII. */
+export function rangeOf (prefix: string): { gte: string, lt: string } {
+  return { gte: prefix, lt: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1) }
+}
+
+/** The entries of a row in these indexes, by their keys. Those that are too long are left out, and reported. */
+export function entriesOf (
+  indexes: readonly Index[], key: string, row: Row | undefined, onTooLong?: (index: Index) => void
+): Map<string, Entry> {
+  const entries = new Map<string, Entry>()
+  if (row === undefined) return entries
+  for (const index of indexes) {
+    const values = index.fields.map(field => fieldOf(row, field))
+    const at = index.each === undefined ? -1 : index.fields.indexOf(index.each)
+    const elements = values[at]
+    const combinations = Array.isArray(elements)
+      ? elements.map(element => values.map((value, i) => i === at ? element : value))
+      : [values]
+    for (const terms of combinations) {
+      if (!terms.every(isTerm)) continue
+      const isExclusive = index.unique && !terms.includes(null)
+      const entry = entryPrefix(index.id) + terms.map(encodeTerm).join('') + (isExclusive ? '' : key)
+      if (entry.length > ENTRY_LENGTH_MAX) onTooLong?.(index)
+      else entries.set(entry, { index, terms, isExclusive })
+    }
+  }
+  return entries
+}
+
+export const KEY_VALUE = 'a safe integer, or a string without lone surrogates'
+
+export function isKeyValue (value: unknown): value is string | number {
+  return typeof value === 'string' ? !/\p{Surrogate}/u.test(value) : Number.isSafeInteger(value)
+}
+
+/** The key of a row with `count` key fields; with fewer values, the prefix of such keys. */
+export function encodeKey (values: ReadonlyArray<string | number>, count: number): string {
+  return values.map((value, i) => {
+    const isLast = i === count - 1
+    if (typeof value === 'number') return encodeInteger(value) + (isLast ? '' : '/')
+    if (isLast) return value < '&' ? `%${value}` : value
+    return `${value.replace(/^[!#]|[%/]/g, character => `%${hex(character.charCodeAt(0), 2)}`)}/`
+  }).join('')
+}
+
+/** A letter gives the number of digits, so that 9 sorts before 10. Negative numbers are complemented. */
+function encodeInteger (value: number): string {
+  const digits = String(Math.abs(value))
+  if (value >= 0) return `#${String.fromCharCode(0x60 + digits.length)}${digits}`
+  return `#${String.fromCharCode(0x5b - digits.length)}${digits.replace(/\d/g, digit => String(9 - Number(digit)))}`
+}
+
+/** The key that a row's fields give it; undefined if one of them cannot be a part of a key. */
+export function keyOfRow (fields: readonly string[], row: Row): string | undefined {
+  const values = fields.map(field => fieldOf(row, field))
+  return values.every(isKeyValue) ? encodeKey(values, fields.length) : undefined
+}
+
+/** The other keys of the rows' sublevel belong to sublevels within it. */
+export function isRowKey (key: string): boolean {
+  return !key.startsWith('!')
+}
+
+/** Undefined for an absent value, and for one that is no JSON object: neither is in any index. */
+export function parseRow (text: string | undefined): Row | undefined {
+  if (text === undefined) return undefined
+  try {
+    const value: unknown = JSON.parse(text)
+    return isObject(value) ? value : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,125 @@
+import { codes } from '../../base/errors.ts'
+import { quoted } from '../../base/quoted.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { Definitions } from './definitions.ts'
+import { indexNamed, PRIMARY } from './definitions.ts'
+import { TableError } from './errors.ts'
+import type { Index, Row } from './keys.ts'
+import { entriesOf, entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
+import type { QueryRange } from './query.ts'
+import type { KeyRange, Storage } from './storage.ts'
+import { DEFINITIONS, rowAt } from './storage.ts'
+
+/** The least number of entries that is read after stale ones have left a page short. */
+const REFILL_ENTRIES = 64
+
+export interface Match {
+  /** The key of its entry, without the index's prefix. */
+  readonly position: string
+  readonly key: string
+  readonly row: Row
+}
+
+interface Piece {
+  readonly matches: Match[]
+  /** The position of the last entry that was read; undefined if the range has no more. */
+  readonly last: string | undefined
+  /** Each entry matched its row, and the index was ready throughout. */
+  readonly isExact: boolean
+}
+
+/** Runs queries. It returns a row only if the row, as it was read, has the entry that led to it. */
+export class Reader {
+  readonly #storage: Storage
+
+  constructor (storage: Storage) {
+    this.#storage = storage
+  }
+
+  /**
+   * The first `limit` matches. Without a transaction, the entries and the rows are two reads. If a row has left its
+   * place between them, it may have moved to another place in the page, so the page is read again from one state.
+   */
+  async find (tx: Transaction | undefined, range: QueryRange, limit: number): Promise<Match[]> {
+    if (tx === undefined) {
+      const { matches, isExact } = await this.#piece(undefined, range, range, limit)
+      return isExact ? matches : await this.#storage.transaction(tx => this.find(tx, range, limit))
+    }
+    const matches: Match[] = []
+    const rest = { gte: range.gte, lt: range.lt }
+    for (let size = limit; ; size = Math.max(REFILL_ENTRIES, limit - matches.length)) {
+      const { matches: found, last } = await this.#piece(tx, range, rest, size)
+      matches.push(...found)
+      if (last === undefined || matches.length >= limit) return matches.slice(0, limit)
+      if (range.reverse) rest.lt = last
+      else rest.gte = `${last}\0`
+    }
+  }
+
+  async count (tx: Transaction | undefined, range: QueryRange, limit: number): Promise<number> {
+    const storage = this.#storage
+    const index = range.name === PRIMARY ? undefined : this.#ready(await storage.readDefinitions(tx), range.name)
+    let count = 0
+    const keys = storage.keys(tx, index === undefined ? 'rows' : 'meta', keysOf(index, range))
+    try {
+      while (count < limit && !range.isEmpty) {
+        const piece = await keys.nextv(Math.min(1000, limit - count))
+        if (piece.length === 0) break
+        count += piece.filter(isRowKey).length
+      }
+    } finally {
+      await keys.close()
+    }
+    if (tx !== undefined || index === undefined) return count
+    const isSame = indexNamed(await storage.readDefinitions(), range.name)?.id === index.id
+    return isSame ? count : await this.count(tx, range, limit)
+  }
+
+  async #piece (tx: Transaction | undefined, range: QueryRange, bounds: Bounds, limit: number): Promise<Piece> {
+    const storage = this.#storage
+    const { name, reverse } = range
+    const index = name === PRIMARY ? undefined : await this.#index(tx, name)
+    if (range.isEmpty) return { matches: [], last: undefined, isExact: true }
+    const space = index === undefined ? 'rows' : 'meta'
+    const found = await storage.scan(tx, space, { ...keysOf(index, bounds), reverse, limit })
+    const skip = index === undefined ? 0 : entryPrefix(index.id).length
+    const last = found.length < limit ? undefined : found.at(-1)?.[0].slice(skip)
+    const matches: Match[] = []
+    if (index === undefined) {
+      for (const [key, text] of found) {
+        const row = isRowKey(key) ? parseRow(text) : undefined
+        if (row !== undefined) matches.push({ position: key, key, row })
+      }
+      return { matches, last, isExact: matches.length === found.length }
+    }
+    const [head, ...texts] = await storage.read(tx, [DEFINITIONS, ...found.map(([, key]) => rowAt(key))])
+    for (const [i, [entry, key]] of found.entries()) {
+      const row = parseRow(texts[i])
+      if (entriesOf([index], key, row).has(entry)) matches.push({ position: entry.slice(skip), key, row: row as Row })
+    }
+    const isSame = this.#ready(storage.definitionsOf(head), name).id === index.id
+    return { matches, last, isExact: isSame && matches.length === found.length }
+  }
+
+  /** Without a transaction, the last known definitions will do: the read of the rows confirms them. */
+  async #index (tx: Transaction | undefined, name: string): Promise<Index> {
+    const known = tx === undefined ? indexNamed(this.#storage.lastDefinitions, name) : undefined
+    return known?.ready === true ? known : this.#ready(await this.#storage.readDefinitions(tx), name)
+  }
+
+  #ready (definitions: Definitions | undefined, name: string): Index {
+    const index = indexNamed(definitions, name)
+    if (index?.ready === true) return index
+    const state = index === undefined ? 'is not stored yet, or was dropped' : 'is not built yet'
+    const message = `The index ${quoted(name)} of the table ${this.#storage.name} ${state}: await ready()`
+    throw new TableError(codes.indexNotReady, message, { index: name })
+  }
+}
+
+type Bounds = Pick<QueryRange, 'gte' | 'lt'>
+
+function keysOf (index: Index | undefined, { gte, lt }: Bounds): KeyRange {
+  if (index === undefined) return lt === undefined ? { gte } : { gte, lt }
+  const prefix = entryPrefix(index.id)
+  return { gte: prefix + gte, lt: lt === undefined ? rangeOf(prefix).lt : prefix + lt }
+}

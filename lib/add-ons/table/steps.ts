@@ -1,0 +1,48 @@
+import { codes } from '../../base/errors.ts'
+import { backoff, retry, sleep } from '../../base/wait.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { Storage } from './storage.ts'
+
+const [FIRST_KEYS, KEYS_MAX] = [16, 512]
+/** About how many characters a step may read, and how many it may write. An observer writes at most 1 MiB. */
+export const STEP_SIZE = 256 * 1024
+/** The pause after a step, as a multiple of the time that the step took. */
+const PAUSE_FACTOR = 1.5
+const FAILURES_MAX = 8
+
+const transient = new Set<unknown>([
+  codes.conflict, codes.timeout, codes.inDoubt, codes.queueFull, codes.connectionLost
+])
+
+/** Runs a job over a whole table as small transactions, with pauses that leave most of the time to other writers. */
+export class Steps {
+  readonly #storage: Storage
+  readonly #signal: AbortSignal | undefined
+  #keys = FIRST_KEYS
+  #pauseMs = 0
+
+  constructor (storage: Storage, signal: AbortSignal | undefined) {
+    this.#storage = storage
+    this.#signal = signal
+  }
+
+  /** `step` handles up to `limit` keys, and tells the size of what it has read. It must be safe to repeat. */
+  async run<Result extends { readonly size: number }>(
+    step: (tx: Transaction, limit: number) => Promise<Result>
+  ): Promise<Result> {
+    const [{ env }, signal] = [this.#storage.handle, this.#signal]
+    if (this.#pauseMs > 0) await sleep(env, this.#pauseMs, signal)
+    let [runs, failures, started] = [0, 0, 0]
+    const result = await retry(() => {
+      started = env.now()
+      return this.#storage.transaction(tx => {
+        if (runs++ > 0) this.#keys = Math.ceil(this.#keys / 4)
+        return step(tx, this.#keys)
+      }, { signal })
+    }, { when: ({ code }) => transient.has(code) && ++failures < FAILURES_MAX, pause: backoff(env, 50, 2000), signal })
+    this.#pauseMs = Math.min(5000, (env.now() - started) * PAUSE_FACTOR)
+    const fitting = Math.ceil(this.#keys * STEP_SIZE / Math.max(1, result.size))
+    this.#keys = Math.min(KEYS_MAX, fitting, runs > 1 ? this.#keys : this.#keys * 2)
+    return result
+  }
+}

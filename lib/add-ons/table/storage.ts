@@ -1,0 +1,170 @@
+import type { AbstractKeyIterator } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { OwnSublevel } from '../../base/own-sublevel.ts'
+import { ownSublevel } from '../../base/own-sublevel.ts'
+import { quoted } from '../../base/quoted.ts'
+import { isWithin, keyBytesOf } from '../../database/decoder.ts'
+import { transactedKeysOf } from '../../database/transacted-keys.ts'
+import type { Ttl } from '../../database/transaction-view.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { Handle } from '../handle/index.ts'
+import { handleOf } from '../handle/index.ts'
+import type { Declaration, Definitions } from './definitions.ts'
+import { parseDefinitions } from './definitions.ts'
+import type { Row } from './keys.ts'
+
+/** A replicator or a client. */
+export interface TableOwner {
+  transaction (fn: (tx: any) => any, options?: TransactionOptions): Promise<any>
+}
+
+/** `'rows'`: the sublevel of the rows. `'meta'`: the one beside it, with definitions, progress and entries. */
+export type Space = 'rows' | 'meta'
+export type Address = readonly [Space, string]
+
+export interface KeyRange {
+  gt?: string
+  gte?: string
+  lt?: string
+  lte?: string
+  limit?: number
+  reverse?: boolean
+}
+
+export const DEFINITIONS: Address = ['meta', 'definitions']
+const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
+
+/** Reads and writes the two sublevels of a table. A read without a transaction reads the current state. */
+export class Storage {
+  readonly handle: Handle
+  readonly declared: Declaration
+  /** For messages. */
+  readonly name: string
+  /** As last read, perhaps from a transaction that never committed: only a guess until a read confirms them. */
+  lastDefinitions: Definitions | undefined
+  #lastText: string | undefined
+  readonly #owner: TableOwner
+  readonly #parent: AnyLevel
+  readonly #path: readonly string[]
+  readonly #given: OwnSublevel<any> | undefined
+  readonly #prefixes: Record<Space, string>
+
+  constructor (owner: TableOwner, where: string | AnyLevel, declared: Declaration) {
+    if (typeof owner?.transaction !== 'function') {
+      throw new TypeError('The first argument of table() must be a replicator or a client')
+    }
+    this.handle = handleOf(owner)
+    if (this.handle.isEventual) {
+      const message = 'With eventual consistency each node decides alone, so indexes could not follow their rows: ' +
+        "say consistency: 'strong'"
+      throw new ReplicatorError(codes.notSupported, message)
+    }
+    this.#owner = owner
+    this.declared = declared
+    this.#given = typeof where === 'string' && where !== '' ? undefined : jsonSublevel(where, this.handle.db)
+    this.#parent = this.#given?.parent ?? this.handle.db
+    this.#path = this.#given?.path(true) ?? [where as string]
+    this.name = quoted(this.#path.join('/'))
+    const prefixOf = (space: Space): string =>
+      this.level(space).prefixKey('', 'utf8', false).slice(this.#parent.prefixKey('', 'utf8', false).length)
+    this.#prefixes = { rows: prefixOf('rows'), meta: prefixOf('meta') }
+  }
+
+  /** Looked up at each use, because sublevels close with their database, which may open again. */
+  level (space: Space): OwnSublevel<any> {
+    if (space === 'rows') return this.#given ?? ownSublevel(this.#parent, this.#path[0] as string, 'json')
+    let level = this.#parent
+    for (const name of this.#path.slice(0, -1)) level = ownSublevel(level, name, 'json')
+    return ownSublevel(level, `${this.#path.at(-1)}.table`, 'utf8')
+  }
+
+  transaction<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
+    return this.#owner.transaction(fn, options)
+  }
+
+  /** One call of the database, and so one round trip of a client, whichever sublevels the keys are in. */
+  async read (tx: Transaction | undefined, addresses: readonly Address[]): Promise<Array<string | undefined>> {
+    if (addresses.length === 0) return []
+    const keys = addresses.map(address => this.#keyInParent(address))
+    return await (tx?.getMany<string, string>(keys, { db: this.#parent, ...TEXT }) ?? this.#parent.getMany(keys, TEXT))
+  }
+
+  async readDefinitions (tx?: Transaction): Promise<Definitions | undefined> {
+    return this.definitionsOf((await this.read(tx, [DEFINITIONS]))[0])
+  }
+
+  /** Returns the same object as long as the text is the same. */
+  definitionsOf (text: string | undefined): Definitions | undefined {
+    if (text !== this.#lastText) {
+      this.lastDefinitions = text === undefined ? undefined : parseDefinitions(text, this.declared, this.name)
+      this.#lastText = text
+    }
+    return this.lastDefinitions
+  }
+
+  scan (tx: Transaction | undefined, space: Space, range: KeyRange): Promise<Array<[string, string]>> {
+    const [db, options] = [this.level(space), { ...range, ...TEXT }]
+    return (tx?.iterator<string, string>({ db, ...options }) ?? db.iterator<string, string>(options)).all()
+  }
+
+  keys (tx: Transaction | undefined, space: Space, range: KeyRange): AbstractKeyIterator<unknown, string> {
+    const db = this.level(space)
+    return tx?.keys<string>({ db, ...range }) ?? db.keys(range)
+  }
+
+  /** The TTL of each key; null if it has none. */
+  async ttls (tx: Transaction, addresses: readonly Address[]): Promise<Array<Ttl | null>> {
+    const { db } = this.handle
+    if (tx instanceof Transaction) {
+      return await transactedKeysOf(db).ttls(Transaction.viewOf(tx), addresses.map(address => this.#bytesOf(address)))
+    }
+    // A bundler has loaded this package twice. The public API tells no deadline, so new entries expire a moment late.
+    return await Promise.all(addresses.map(async ([space, key]) => {
+      const leftMs = await (tx as Transaction).timeLeft(key, { db: this.level(space) })
+      return leftMs === null ? null : { leftMs }
+    }))
+  }
+
+  /** A row is passed as an object, so that the hooks and events of its sublevel see one. */
+  put (tx: Transaction, address: Address, value: Row | string, ttl: Ttl | null = null): Promise<void> {
+    const db = this.level(address[0])
+    if (ttl === null) return tx.put(address[1], value, { db })
+    const leftMs = Math.max(1, ttl.leftMs)
+    // A put with the time that the transaction was told is left gets exactly that deadline.
+    if (ttl.deadline !== undefined) Transaction.viewOf(tx).tell(this.#bytesOf(address), { ...ttl, leftMs })
+    return tx.put(address[1], value, { db, ttlMs: leftMs })
+  }
+
+  del (tx: Transaction, [space, key]: Address): Promise<void> {
+    return tx.del(key, { db: this.level(space) })
+  }
+
+  putDefinitions (tx: Transaction, definitions: Definitions): Promise<void> {
+    return this.put(tx, DEFINITIONS, JSON.stringify(definitions))
+  }
+
+  #keyInParent ([space, key]: Address): string {
+    return this.#prefixes[space] + key
+  }
+
+  #bytesOf (address: Address): Uint8Array {
+    return keyBytesOf(this.#parent, this.handle.db, this.#keyInParent(address), 'utf8')
+  }
+}
+
+function jsonSublevel (given: unknown, db: AnyLevel): OwnSublevel<any> {
+  const level = given as OwnSublevel<any>
+  if (typeof given !== 'object' || given === null || given === db || !isWithin(given, db)) {
+    throw new TypeError('The second argument of table() must be a name, or a sublevel of the same database')
+  }
+  if (level.keyEncoding().commonName !== 'utf8' || level.valueEncoding().commonName !== 'json') {
+    throw new TypeError("The sublevel of a table must have the keyEncoding 'utf8' and the valueEncoding 'json'")
+  }
+  return level
+}
+
+export const rowAt = (key: string): Address => ['rows', key]
+export const entryAt = (key: string): Address => ['meta', key]
+export const progressAt = (id: number): Address => ['meta', `build/${id}`]

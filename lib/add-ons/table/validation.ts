@@ -1,0 +1,80 @@
+/** Turns what a caller passes into the row that is stored. */
+import type { Declaration } from './definitions.ts'
+import { invalidField, invalidRow } from './errors.ts'
+import type { Row } from './keys.ts'
+import { fieldOf, isKeyValue, isObject, isTerm, KEY_VALUE } from './keys.ts'
+import type { Schema } from './types.ts'
+
+/** The schema's output, after JSON. */
+export async function validRow ({ schema, key, indexes }: Declaration, given: unknown): Promise<Row> {
+  const result = schema === undefined ? { value: given } : await schema['~standard'].validate(given)
+  if ('issues' in result && result.issues !== undefined) throw invalidRow(result.issues)
+  const row = asStored((result as { value: unknown }).value)
+  for (const field of key ?? []) {
+    if (!isKeyValue(fieldOf(row, field))) throw invalidField(field, `A field of the key must be ${KEY_VALUE}`)
+  }
+  for (const { name, fields, each } of indexes) {
+    for (const field of fields) {
+      const value = fieldOf(row, field)
+      const terms = field === each && Array.isArray(value) ? value : [value]
+      if (value === undefined || terms.every(isTerm)) continue
+      throw invalidField(field, `The index '${name}' takes strings, numbers, booleans and null, and arrays with 'each'`)
+    }
+  }
+  return row
+}
+
+function asStored (value: unknown): Row {
+  let row: unknown
+  try {
+    row = JSON.parse(JSON.stringify(value) ?? 'null')
+  } catch (error) {
+    throw invalidRow([{ message: `It cannot be stored as JSON (${(error as Error).message})` }])
+  }
+  if (!isObject(row)) throw invalidRow([{ message: 'It must be an object' }])
+  return row
+}
+
+/**
+ * Puts the fields of `stored` that the schema does not know back into `row`, which the schema has made of `given`.
+ * A field is unknown if the schema strips it from the stored row. The caller removes one by setting it to `undefined`.
+ */
+export async function keepUnknownFields (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
+  if (lostPaths(stored, row).size === 0) return
+  // A stored row of an older shape may be valid only with what the caller has added.
+  for (const candidate of [stored, { ...stored, ...given as Row }]) {
+    const result = await schema['~standard'].validate(candidate)
+    if (result.issues === undefined) return restore(row, given, stored, lostPaths(stored, result.value), '')
+  }
+  const stripped = lostPaths(given, row)
+  restore(row, given, stored, new Set([...lostPaths(stored, row)].filter(path => stripped.has(path))), '')
+}
+
+/** The paths that `before` has and `after` lacks. The elements of an array share a path. */
+function lostPaths (before: unknown, after: unknown, path = '', lost = new Set<string>()): Set<string> {
+  if (Array.isArray(before) && Array.isArray(after)) {
+    for (const [i, element] of before.entries()) lostPaths(element, after[i] ?? {}, `${path}[]`, lost)
+  } else if (isObject(before) && isObject(after)) {
+    for (const [name, value] of Object.entries(before)) {
+      if (Object.hasOwn(after, name)) lostPaths(value, after[name], path + JSON.stringify(name), lost)
+      else lost.add(path + JSON.stringify(name))
+    }
+  }
+  return lost
+}
+
+/** Elements of an array may have moved, so their unknown fields come from `given`, and not from `stored`. */
+function restore (target: unknown, given: unknown, stored: unknown, unknown: ReadonlySet<string>, path: string): void {
+  if (Array.isArray(target) && Array.isArray(given) && target.length === given.length) {
+    for (const [i, element] of target.entries()) restore(element, given[i], given[i], unknown, `${path}[]`)
+  } else if (isObject(target) && isObject(given) && isObject(stored)) {
+    for (const [name, value] of Object.entries(stored)) {
+      const inner = path + JSON.stringify(name)
+      if (Object.hasOwn(target, name)) restore(target[name], given[name], value, unknown, inner)
+      else if (unknown.has(inner) && !(Object.hasOwn(given, name) && given[name] === undefined)) {
+        // An assignment to `__proto__` would set the prototype.
+        Object.defineProperty(target, name, { value: asStored({ value }).value, enumerable: true, writable: true })
+      }
+    }
+  }
+}
