@@ -1,4 +1,5 @@
 import type { AbstractSnapshot } from 'abstract-level'
+import { extended } from '../../database/copy-options.ts'
 import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import { rangeFilter } from '../../store/keys.ts'
@@ -15,6 +16,7 @@ type Value = Data | undefined
 
 /** One kind of point read. */
 interface PointRead<Result> {
+  readonly one: (key: Data, options: PrivateOptions) => Promise<Result>
   readonly many: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
   /** The same through iterators. */
   readonly seek: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
@@ -36,27 +38,27 @@ export class GuardedReads {
 
   /** `watch` gives null for a store whose files are unknown. */
   constructor (native: NativeStore, watch: () => StoreWatch | null) {
-    const { _getMany, _hasMany } = native.call
+    const { _get, _getMany, _has, _hasMany } = native.call
     this.#native = native
     this.#watch = watch
-    this.#values = { many: _getMany, seek: (keys, options) => native.seekMany(keys, options), of: valueOf }
-    this.#presence = { many: _hasMany, seek: _hasMany, of: value => value !== undefined }
+    this.#values = { one: _get, many: _getMany, seek: (keys, options) => native.seekMany(keys, options), of: valueOf }
+    this.#presence = { one: _has, many: _hasMany, seek: _hasMany, of: value => value !== undefined }
   }
 
   get (key: Data, options: PrivateOptions): Promise<Value> {
-    return this.#one(this.#values, this.#native.call._get, key, options)
+    return this.#read(this.#values, key, options) as Promise<Value>
   }
 
   has (key: Data, options: PrivateOptions): Promise<boolean> {
-    return this.#one(this.#presence, this.#native.call._has, key, options)
+    return this.#read(this.#presence, key, options) as Promise<boolean>
   }
 
   getMany (keys: Data[], options: PrivateOptions): Promise<Value[]> {
-    return this.#many(this.#values, keys, options)
+    return this.#read(this.#values, keys, options) as Promise<Value[]>
   }
 
   hasMany (keys: Data[], options: PrivateOptions): Promise<boolean[]> {
-    return this.#many(this.#presence, keys, options)
+    return this.#read(this.#presence, keys, options) as Promise<boolean[]>
   }
 
   getSync (key: Data, options: PrivateOptions): Value {
@@ -105,7 +107,7 @@ export class GuardedReads {
     if (view === undefined) return native.call._iterator(withoutClosedSnapshot(options))
     const { snapshot } = view
     try {
-      const iterator = native.call._iterator(options.snapshot == null ? { ...options, snapshot } : options)
+      const iterator = native.call._iterator(options.snapshot == null ? extended(options, { snapshot }) : options)
       if (iterator.cached === undefined) return holdUntilClosed(iterator, view)
       watch.lookIfNeeded()
       if (!this.#mayShowDeleted(watch, view, options)) return iterator
@@ -119,37 +121,22 @@ export class GuardedReads {
     }
   }
 
-  #one<Result> (
-    read: PointRead<Result>, one: (key: Data, options: PrivateOptions) => Promise<Result>, key: Data,
-    options: PrivateOptions
-  ): Promise<Result> {
+  /** Gives LevelDB's result for one key or many, unless one of them was found to be split meanwhile. */
+  #read<Result> (read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions): Promise<Result | Result[]> {
     const watch = this.#watch()
-    if (watch === null) return one(key, options)
-    const careful = (): Promise<Result> =>
-      this.#careful(watch, read, [key], options).then(results => results[0] as Result)
-    if (!watch.isPlain(options)) return careful()
-    return this.#plain(watch, [key], options, one(key, options), careful)
-  }
-
-  #many<Result> (read: PointRead<Result>, keys: Data[], options: PrivateOptions): Promise<Result[]> {
-    const watch = this.#watch()
-    if (watch === null) return read.many(keys, options)
-    const careful = (): Promise<Result[]> => this.#careful(watch, read, keys, options)
-    // A repeated read would see a later state. With its own snapshot, it need not be repeated.
-    if (!watch.isPlain(options) || (watch.ages.maySplit && options.snapshot == null)) return careful()
-    return this.#plain(watch, keys, options, read.many(keys, options), careful)
-  }
-
-  /** Gives LevelDB's result, unless one of the keys was found to be split meanwhile. */
-  #plain<Result> (
-    watch: StoreWatch, keys: Data[], options: PrivateOptions, read: Promise<Result>, careful: () => Promise<Result>
-  ): Promise<Result> {
+    const isMany = Array.isArray(keys)
+    // A repeated read of many would see a later state. With its own snapshot, it need not be repeated.
+    if (watch !== null && (!watch.isPlain(options) || (isMany && watch.ages.maySplit && options.snapshot == null))) {
+      return this.#careful(watch, read, keys, options)
+    }
+    const plain: Promise<Result | Result[]> = isMany ? read.many(keys, options) : read.one(keys, options)
+    if (watch === null) return plain
     const since = watch.healer.lastFinding
     // Without an explicit snapshot, classic-level takes one for this read.
     const generation = options.snapshot == null ? watch.ages.open() : null
-    return read.then(result => {
+    return plain.then(result => {
       watch.onReleased(generation)
-      return since.next === null || !isFound(keys, since) ? result : careful()
+      return since.next === null || !isFound(listOf(keys), since) ? result : this.#careful(watch, read, keys, options)
     }, (error: unknown) => {
       watch.onReleased(generation)
       throw error
@@ -158,14 +145,14 @@ export class GuardedReads {
 
   /** A closing database waits for this read, also after `release()`: LevelDB aborts if a snapshot is still open. */
   async #careful<Result> (
-    watch: StoreWatch, read: PointRead<Result>, keys: Data[], options: PrivateOptions
-  ): Promise<Result[]> {
+    watch: StoreWatch, read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions
+  ): Promise<Result | Result[]> {
     const { root } = this.#native
-    const results = this.#corrected(watch, read, keys, options)
+    const results = this.#corrected(watch, read, listOf(keys), options)
     const resource = { close: () => Promise.allSettled([results]) }
     root.attachResource(resource)
     try {
-      return await results
+      return Array.isArray(keys) ? await results : (await results)[0] as Result
     } finally {
       root.detachResource(resource)
     }
@@ -179,7 +166,7 @@ export class GuardedReads {
     // That snapshot is older than the guard.
     if (view === undefined) return await read.seek(keys, given)
     try {
-      const options = given.snapshot == null ? { ...given, snapshot: view.snapshot } : given
+      const options = given.snapshot == null ? extended(given, { snapshot: view.snapshot }) : given
       // The caller may reuse the memory of its keys.
       const copies = keys.map(key => typeof key === 'string' ? key : Buffer.from(key))
       const results = await (view.isChecked ? read.many : read.seek)(copies, options)
@@ -208,6 +195,10 @@ export class GuardedReads {
     for (const [id, answer] of answers ?? []) if (typeof answer === 'string' && isInRange(keyOf(id))) return true
     return false
   }
+}
+
+function listOf (keys: Data | Data[]): Data[] {
+  return Array.isArray(keys) ? keys : [keys]
 }
 
 function bytesOf (answer: Extract<Answer, 'absent' | { value: Uint8Array }>): Uint8Array | undefined {
