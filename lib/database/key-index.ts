@@ -133,7 +133,9 @@ export class KeyIndex {
   }
 
   #indexed (): Indexed[] {
-    return this.#ranges.flatMap(range => range.index?.deleted === null ? [{ range, keys: range.index.keys }] : [])
+    const indexed: Indexed[] = []
+    for (const range of this.#ranges) if (range.index?.deleted === null) indexed.push({ range, keys: range.index.keys })
+    return indexed
   }
 
   #watch ([from, to]: KeyRange): void {
@@ -143,8 +145,15 @@ export class KeyIndex {
       const least = this.#ranges.reduce((a, b) => (worthOf(a) - worthOf(b) || a.readAt - b.readAt) <= 0 ? a : b)
       this.#ranges = this.#ranges.filter(range => range !== least)
     }
-    const bounds = { from: new Uint8Array(from), to: new Uint8Array(to) }
-    this.#ranges.push({ ...bounds, index: null, deletions: 0, due: DELETIONS_MIN, readAt: this.#reads, unread: 0 })
+    this.#ranges.push({
+      from: new Uint8Array(from),
+      to: new Uint8Array(to),
+      index: null,
+      deletions: 0,
+      due: DELETIONS_MIN,
+      readAt: this.#reads,
+      unread: 0
+    })
   }
 
   async #load (range: Watched): Promise<void> {
@@ -207,13 +216,13 @@ function covers ({ from, to }: Watched, range: KeyRange): boolean {
 /** The innermost sublevel that holds the whole range; null if none does. */
 function sublevelOf ([from, to]: KeyRange): KeyRange | null {
   let length = 0
-  while (from[length] === SEPARATOR) {
-    const end = from.indexOf(SEPARATOR, length + 1) + 1
-    if (end === 0 || compareBytes(from.subarray(0, end), to.subarray(0, end)) !== 0) break
-    length = end
+  for (let i = 0; from[length] === SEPARATOR && from[i] === to[i] && i < from.length; i++) {
+    if (i > length && from[i] === SEPARATOR) length = i + 1
   }
   if (length === 0) return null
-  const end = new Uint8Array(from.subarray(0, length))
+  // `subarray()` would move a short key out of V8's heap, which is slow.
+  const start = new Uint8Array(from).slice(0, length)
+  const end = start.slice()
   end[length - 1] = SEPARATOR + 1
-  return [from.subarray(0, length), end]
+  return [start, end]
 }

@@ -3,15 +3,16 @@ import type { Operation } from '../wire/operations.ts'
 import { toBytes } from './formats.ts'
 import { abortedError } from './iterator-feed.ts'
 import type { Data, PrivateIterator } from './private-api.ts'
+import { stripPrefix } from './ranges.ts'
 import type { RangeRead } from './read-tracker.ts'
 
-type Entry = readonly [key: Uint8Array, value: Uint8Array]
+type Entry = readonly [key: Data, value: Data]
 
 /** The most that is read of the store at once. */
 const CHUNK = 1000
 
 export interface MergedOptions {
-  /** Of the same range and direction; gives bytes, and keys as they are in the root. */
+  /** Of the same range and direction; gives keys as they are in the root, and as bytes if any are `written`. */
   readonly stored: PrivateIterator
   /** In the order of the iterator. */
   readonly written: readonly Operation[]
@@ -24,9 +25,9 @@ export interface MergedOptions {
   readonly read: RangeRead
   /** `nextv()` ends early once its entries exceed this size, by `sizeOf`. */
   readonly bytesMax: number
-  readonly sizeOf: (key: Uint8Array, value: Uint8Array) => number
+  readonly sizeOf: (key: Data, value: Data) => number
   readonly signal: AbortSignal | null | undefined
-  readonly item: (key: Uint8Array, value: Uint8Array) => unknown
+  readonly item: (key: Data, value: Data) => unknown
 }
 
 /** Iterates over the stored entries, with the writes of a transaction on top. */
@@ -40,60 +41,63 @@ export class MergedIterator implements PrivateIterator {
   /** The next index in `written`. */
   #next = 0
   #given = 0
-  /** Of the entries that were given. */
-  #bytes = 0
 
   constructor (options: MergedOptions) {
     this.#options = options
   }
 
   async next (): Promise<unknown> {
-    const { written, reverse, read, item, sizeOf, signal } = this.#options
-    while (true) {
-      const stored = await this.#peek()
-      if (signal?.aborted === true) throw abortedError()
-      const operation = written[this.#next]
-      if (stored === undefined && operation === undefined) {
-        read.end()
-        return undefined
-      }
-      const order =
-        stored === undefined
-          ? 1
-          : operation === undefined
-            ? -1
-            : compareBytes(stored[0], operation.key) * (reverse ? -1 : 1)
-      if (order <= 0) this.#at++
-      if (order >= 0) this.#next++
-      const entry =
-        order < 0 ? stored : operation?.type === 'put' ? ([operation.key, operation.value] as const) : undefined
-      if (entry === undefined) continue
-      read.reach(entry[0])
-      this.#given++
-      this.#bytes += sizeOf(...entry)
-      return item(...entry)
-    }
+    return (await this.#take(1, Infinity))[0]
   }
 
   nextv (size: number): Promise<unknown[]> {
     return this.#take(size, this.#options.bytesMax)
   }
 
-  async #take (size: number, bytesMax: number): Promise<unknown[]> {
-    const items: unknown[] = []
-    const end = this.#bytes + bytesMax
-    this.#size = Math.max(this.#size, Math.min(size, CHUNK))
-    while (items.length < size && this.#bytes <= end) {
-      const item = await this.next()
-      if (item === undefined) break
-      items.push(item)
-    }
-    return items
+  all (): Promise<unknown[]> {
+    const { limit } = this.#options
+    return this.#take(limit < 0 ? Infinity : limit - this.#given, Infinity)
   }
 
-  async all (): Promise<unknown[]> {
-    const { limit } = this.#options
-    return await this.#take(limit < 0 ? Infinity : limit - this.#given, Infinity)
+  async #take (size: number, bytesLeft: number): Promise<unknown[]> {
+    const { stored, written, reverse, prefixLength, read, item, sizeOf, signal } = this.#options
+    const items: unknown[] = []
+    let last: Data | undefined
+    this.#size = Math.max(this.#size, Math.min(size, CHUNK))
+    while (items.length < size && bytesLeft >= 0) {
+      if (this.#at === this.#chunk.length && !this.#ended) {
+        this.#chunk = await stored.nextv(this.#size) as Entry[]
+        this.#at = 0
+        this.#ended = this.#chunk.length === 0
+        this.#size = Math.min(10 * this.#size, CHUNK)
+        if (signal?.aborted === true) throw abortedError()
+      }
+      const entry = this.#chunk[this.#at]
+      const operation = written[this.#next]
+      let key = entry && stripPrefix(entry[0], prefixLength)
+      let value = entry?.[1]
+      const order = operation === undefined
+        ? -1
+        : key === undefined ? 1 : compareBytes(key as Uint8Array, operation.key) * (reverse ? -1 : 1)
+      if (order <= 0 && entry !== undefined) this.#at++
+      if (order >= 0 && operation !== undefined) {
+        this.#next++
+        if (operation.type === 'del') continue
+        ;({ key, value } = operation)
+      }
+      if (key === undefined) {
+        read.end()
+        break
+      }
+      last = key
+      bytesLeft -= sizeOf(key, value as Data)
+      items.push(item(key, value as Data))
+    }
+    // Text with a replacement character does not tell which bytes it was.
+    if (typeof last === 'string' && last.includes('\ufffd')) read.end()
+    else if (last !== undefined) read.reach(toBytes(last))
+    this.#given += items.length
+    return items
   }
 
   seek (target: Data, options: object): void {
@@ -114,19 +118,7 @@ export class MergedIterator implements PrivateIterator {
     this.seek(target, options)
   }
 
-  async close (): Promise<void> {
-    await this.#options.stored.close()
-  }
-
-  async #peek (): Promise<Entry | undefined> {
-    if (this.#at === this.#chunk.length && !this.#ended) {
-      const chunk = await this.#options.stored.nextv(this.#size) as Entry[]
-      const { prefixLength } = this.#options
-      this.#chunk = prefixLength === 0 ? chunk : chunk.map(([key, value]) => [key.subarray(prefixLength), value])
-      this.#at = 0
-      this.#ended = chunk.length === 0
-      this.#size = Math.min(10 * this.#size, CHUNK)
-    }
-    return this.#chunk[this.#at]
+  close (): Promise<void> {
+    return this.#options.stored.close()
   }
 }

@@ -2,7 +2,7 @@ import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../config/limits.ts'
 import type { FeedOptions } from './iterator-feed.ts'
 import type { Gate } from './gate.ts'
-import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
+import type { Data, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import type { View } from './ranges.ts'
 import type { Submission } from './submission.ts'
@@ -25,7 +25,10 @@ import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
-type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
+type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'> & {
+  /** `item` and `sizeOf` also take text, where the iterator is to give that. */
+  readonly takesText?: boolean
+}
 
 const iterators = {
   _iterator: ReplicaEntryIterator,
@@ -221,16 +224,18 @@ export class RangeReads {
 
   #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
     const { keyEncoding, valueEncoding } = options
-    const toKey = (key: Uint8Array): Data => this.#toData(key.subarray(view.prefix.length), keyEncoding)
-    const toValue = (value: Uint8Array): Data => this.#toData(value, valueEncoding)
-    const toEntry = (key: Uint8Array, value: Uint8Array): unknown => [toKey(key), toValue(value)]
-    const item =
-      kind === '_keys' ? toKey : kind === '_values' ? (_: Uint8Array, value: Uint8Array) => toValue(value) : toEntry
+    const convert = (data: Data, format: Format | undefined): Data =>
+      typeof data === 'string' ? data : this.#toData(data, format)
+    const toKey = (key: Data): Data => convert(stripPrefix(key, view.prefix.length), keyEncoding)
+    const toValue = (_: Data, value: Data): Data => convert(value, valueEncoding)
+    const toEntry = (key: Data, value: Data): unknown => [toKey(key), toValue(key, value)]
+    const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
     const hasKeys = kind !== '_values' && options.keys !== false
     const hasValues = kind !== '_keys' && options.values !== false
-    const sizeOf = (key: Uint8Array, value: Uint8Array): number =>
+    const sizeOf = (key: Data, value: Data): number =>
       (hasKeys ? this.#rootPrefix.length + key.length : 0) + (hasValues ? value.length : 0)
-    return { item, sizeOf, bytesMax: this.#bytesMaxOf(options) }
+    const bytesMax = this.#bytesMaxOf(options)
+    return { item, sizeOf, bytesMax, takesText: bytesMax === Infinity }
   }
 
   /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
@@ -241,7 +246,8 @@ export class RangeReads {
   }
 
   #merged (
-    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions, items: Items
+    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions,
+    { item, sizeOf, bytesMax, takesText }: Items
   ): MergedIterator {
     const { snapshot, writes } = transaction
     const { reverse, limit } = options
@@ -250,9 +256,11 @@ export class RangeReads {
     const read = transaction.range(keys, reverse)
     const isOpen = reverse && range.lt === RESERVED
     const isShort = limit >= 0 && limit <= SHORT_MAX && snapshot !== null && !isOpen
-    const stored = this.#store.iterate(range, { reverse, snapshot, isShort })
     const written = writes.between(...keys)
-    const { lt, ...behind } = range
+    // The store makes text for a fraction of what a buffer and its decoding cost.
+    const textValues = takesText === true && options.valueEncoding === 'utf8'
+    const textKeys = takesText === true && options.keyEncoding === 'utf8' && written.length === 0
+    const stored = this.#store.iterate(range, { reverse, snapshot, isShort, textKeys, textValues })
     return new MergedIterator({
       stored: isOpen ? this.#guardSeek(stored, options.lte, options.lt) : stored,
       written: reverse ? written.reverse() : written,
@@ -260,10 +268,15 @@ export class RangeReads {
       limit,
       prefixLength: this.#rootPrefix.length,
       // One that goes backwards may jump to behind all keys.
-      covers: rangeFilter(isOpen ? behind : range),
+      covers: key => {
+        const { lt, ...behind } = range
+        return rangeFilter(isOpen ? behind : range)(key)
+      },
       read,
       signal: options.signal,
-      ...items
+      item,
+      sizeOf,
+      bytesMax
     })
   }
 

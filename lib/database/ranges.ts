@@ -87,7 +87,7 @@ function upperBound (prefix: Uint8Array): Uint8Array {
 /** `options` with the bounds of `range` in place of its own. */
 export function withRange (options: PrivateRangeOptions, range: ByteRange): PrivateRangeOptions {
   const { gte, gt, lte, lt, ...rest } = options
-  return { ...rest, ...range }
+  return Object.assign(rest, range)
 }
 
 /** A key without its first `length` bytes. Prefixes of sublevels are ASCII, so characters are bytes. */

@@ -13,6 +13,7 @@ import type { Pace } from '../store/store-guard.ts'
 import { RESERVED } from '../store/keys.ts'
 import type { Batches } from './batches.ts'
 import { batchesOf } from './batches.ts'
+import { extended } from './copy-options.ts'
 import { UNGATED } from './file-methods.ts'
 import { concat } from './formats.ts'
 import { IndexedIterator } from './indexed-iterator.ts'
@@ -57,6 +58,9 @@ export interface RawRangeOptions {
   isShort?: boolean
   /** See `Store.keys()`. */
   within?: KeyRange
+  /** `iterate()` may give keys, or values, as text. Only for a storage that has the format 'utf8'. */
+  textKeys?: boolean
+  textValues?: boolean
 }
 
 /**
@@ -198,7 +202,7 @@ export class RawStore implements Store {
   async getMany (keys: readonly Uint8Array[], snapshot: object | null = null): Promise<Array<Uint8Array | undefined>> {
     if (this.#held !== null) await this.#held
     this.assertUsable()
-    const options = snapshot === null ? this.#formats : { ...this.#formats, snapshot }
+    const options = snapshot === null ? this.#formats : { snapshot, ...this.#formats }
     const values = await this.#watch(this.#raw._getMany(keys.map(key => this.#rootKey(key)), options))
     return assertWhole(values) as Array<Uint8Array | undefined>
   }
@@ -284,11 +288,10 @@ export class RawStore implements Store {
    */
   open (kind: '_iterator' | '_keys' | '_values', options: PrivateRangeOptions): PrivateIterator {
     this.assertUsable()
-    const iterator = this.#raw[kind]({
-      ...options,
+    const iterator = this.#raw[kind](extended(options, {
       [keyEncoding]: this.#root.keyEncoding(options.keyEncoding as string),
       [valueEncoding]: this.#root.valueEncoding(options.valueEncoding as string)
-    } as PrivateRangeOptions)
+    }))
     if (this.#root.status === 'closing') this.#iterators.add(iterator)
     return this.readErrors?.watchIterator(iterator) ?? iterator
   }
@@ -362,17 +365,16 @@ export class RawStore implements Store {
         return new IndexedIterator({ candidates, range: keys, reverse, limit, prefix: this.#prefix, getMany })
       }
     }
-    return this.open('_iterator', {
-      ...rootRange(this.#prefix, range),
-      ...this.#formats,
-      ...snapshot === null ? null : { snapshot },
+    const { format } = this.#native
+    return this.open('_iterator', Object.assign(rootRange(this.#prefix, range), {
+      keyEncoding: options.textKeys === true ? 'utf8' : format,
+      valueEncoding: options.textValues === true ? 'utf8' : format,
       reverse,
       limit: probe === null ? limit : -1,
-      ...probe === null ? null : { signal: probe as unknown as AbortSignal },
       keys: true,
       values,
       highWaterMarkBytes
-    } as PrivateRangeOptions)
+    }, snapshot && { snapshot }, probe && { signal: probe as unknown as AbortSignal }) as PrivateRangeOptions)
   }
 
   #watch<Result> (read: Promise<Result>): Promise<Result> {

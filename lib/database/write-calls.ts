@@ -3,6 +3,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { OPERATIONS_MAX } from '../wire/operations.ts'
 import type { Condition } from './conditions.ts'
 import { conditionOf, hasCondition } from './conditions.ts'
+import { cheapToSpread, extended } from './copy-options.ts'
 import { assertWithin, isWithin, namedIn } from './decoder.ts'
 import type { Gate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
@@ -29,7 +30,6 @@ type Originals = [put: () => Method, del: () => Method, batch: () => Method, cle
 export type Conditions = Map<number, { readonly condition: Condition | null, readonly ifValue: unknown }>
 
 const CONDITIONS = Symbol('conditions')
-const COPIED = Symbol('copied')
 
 /** The conditions that were read from the operations of the call with these options. */
 export function conditionsIn (options: object): Conditions | undefined {
@@ -142,12 +142,13 @@ export function sendAll (
 ): Promise<void> {
   const conditions: Conditions = new Map()
   // Defaults go into each operation: as options of the call, they would also reach what a sublevel's hooks add.
-  const defaults = { ...routed(options, whole) }
+  const defaults = extended(routed(options, whole), {})
   const conditional = take(defaults, conditionOptions)
   const kept = defaults['keepTtl'] === undefined ? {} : take(defaults, ['keepTtl', 'ttlMs'])
   const read = (given: Given, index: number): Given => {
     if (!isObject(given)) return given
-    const operation = { ...conditional, ...given['type'] === 'put' || isOnly ? kept : {}, ...routed(given, whole) }
+    const lasting = given['type'] === 'put' || isOnly ? kept : {}
+    const operation = Object.assign({}, conditional, lasting, routed(given, whole))
     if (hasCondition(operation)) note(conditions, index, level, { ...defaults, ...operation })
     return operation
   }
@@ -261,22 +262,18 @@ function note (conditions: Conditions, index: number, level: PrivateLevel, opera
   conditions.set(index, { condition, ifValue: operation['ifValue'] })
 }
 
-/**
- * abstract-level spreads the options into each operation, and adds properties. For an ordinary object, the V8 of
- * Node.js 20 makes new hidden classes for that each time, which costs more than all the rest of a write. It does not
- * for an object with a property that is not enumerable.
- */
+/** abstract-level spreads the options into each operation, which can cost more than all the rest of a write. */
 function cheapToCopy (options: unknown): unknown {
   if (!isObject(options) || Object.isFrozen(options)) return options
   const isOrdinary = Object.getPrototypeOf(options) === Object.prototype &&
     Reflect.ownKeys(options).length === Object.keys(options).length
   if (!isOrdinary) return options
-  return Object.defineProperty(Object.fromEntries(Object.entries(options)), COPIED, { value: true })
+  return cheapToSpread(Object.fromEntries(Object.entries(options)))
 }
 
 /** Attaches conditions and step to options. Set `enumerable` if they may be copied, or the copy loses its step. */
 function carrying (options: Given, conditions: Conditions, step: TransactionStep | null, enumerable: boolean): Given {
-  const carrier = Object.defineProperty({ ...options }, CONDITIONS, { value: conditions, enumerable })
+  const carrier = Object.defineProperty(extended(options, {}), CONDITIONS, { value: conditions, enumerable })
   return step === null ? carrier : Object.defineProperty(carrier, 'snapshot', { value: step, enumerable })
 }
 

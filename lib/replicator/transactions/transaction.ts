@@ -16,6 +16,7 @@ import type {
 } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { optionsOf, sublevelOptions } from '../../base/options.ts'
+import { cheapToSpread } from '../../database/copy-options.ts'
 import { assertWithin, keyBytesOf, namedIn } from '../../database/decoder.ts'
 import { privateApi } from '../../database/private-api.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
@@ -39,7 +40,7 @@ export interface TimeLeftOptions extends In<any, any> {
 
 export const readTimeLeftOptions = optionsOf<TimeLeftOptions>('any argument')(sublevelOptions)
 
-/** A call on a database. Its options name no database any more. */
+/** A call on a database. Its options are a copy, and name no database any more. */
 type StepCall<Result> = (db: AnyLevel, options: any, step: TransactionStep) => Result
 
 /** Keys and values are those of the database. */
@@ -307,6 +308,6 @@ export class Transaction<KDefault = any, VDefault = any> {
 function reading<Result> (read: (db: AnyLevel, options: any) => Result): StepCall<Result> {
   return (db, options, step) => {
     if (options.ifAbsent != null || options.ifValue != null) throw new TypeError('A read takes no condition')
-    return read(db, { ...options, snapshot: step })
+    return read(db, cheapToSpread(Object.assign(options, { snapshot: step })))
   }
 }
