@@ -75,11 +75,12 @@ export function nativeFormat (root: PrivateLevel): NativeFormat {
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** Bytes as the store would give them in one of its formats, in memory of their own. */
-export function dataOf (root: PrivateLevel): (bytes: Uint8Array, format: Format | undefined) => Data {
+/** Bytes as the store would give them in one of its formats, in memory of their own. Text stays as it is. */
+export function dataOf (root: PrivateLevel): (bytes: Data, format: Format | undefined) => Data {
   // A store that has both binary formats, like classic-level, gives a Buffer for either.
   const givesBuffers = binaryFormat(root) === 'buffer'
   return (bytes, format) => {
+    if (typeof bytes === 'string') return bytes
     if (format === 'utf8') return decoder.decode(bytes)
     const copy = new Uint8Array(bytes)
     return givesBuffers ? root.valueEncoding('buffer').encode(copy) : copy

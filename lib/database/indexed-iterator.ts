@@ -2,7 +2,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { concat, toBytes } from './formats.ts'
 import type { Candidates } from './key-index.ts'
-import type { Data, PrivateIterator } from './private-api.ts'
+import type { ChunkIterator, Data } from './private-api.ts'
 
 export interface IndexedOptions {
   readonly candidates: Candidates
@@ -16,7 +16,7 @@ export interface IndexedOptions {
 }
 
 /** Gives what an iterator of the store would, by getting the keys that a `KeyIndex` names. */
-export class IndexedIterator implements PrivateIterator {
+export class IndexedIterator implements ChunkIterator {
   readonly #options: IndexedOptions
   #keys: Iterator<Uint8Array, void, void>
   #left: number
@@ -25,10 +25,6 @@ export class IndexedIterator implements PrivateIterator {
     this.#options = options
     this.#keys = options.candidates(options.range, options.reverse)
     this.#left = options.limit < 0 ? Infinity : options.limit
-  }
-
-  async next (): Promise<unknown> {
-    return (await this.nextv(1))[0]
   }
 
   async nextv (size: number): Promise<unknown[]> {
@@ -46,20 +42,12 @@ export class IndexedIterator implements PrivateIterator {
     return entries
   }
 
-  all (): Promise<unknown[]> {
-    return this.nextv(Infinity)
-  }
-
   seek (target: Data): void {
     const { candidates, range: [from, to], reverse, prefix } = this.#options
     const key = new Uint8Array(toBytes(target).subarray(prefix.length))
     const isInside = compareBytes(key, from) >= 0 && compareBytes(key, to) < 0
     const rest: KeyRange = reverse ? [from, concat(key, new Uint8Array(1))] : [key, to]
     this.#keys = candidates(isInside ? rest : [to, to], reverse)
-  }
-
-  _seek (target: Data): void {
-    this.seek(target)
   }
 
   /** It holds nothing of the store. */

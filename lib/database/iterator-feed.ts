@@ -16,11 +16,14 @@ export function abortedError (): Error {
   return new IteratorError('LEVEL_ABORTED', 'AbortError', 'Operation has been aborted')
 }
 
+/** What a feed needs of the iterator below it. */
+export type FedIterator = Omit<PrivateIterator, '_seek'>
+
 export interface FeedOptions {
   /** Null if the iterator below may be opened at once. */
   wait: Promise<void> | null
   /** Opens the iterator below. Called at most once, in the turn in which the wait ends. */
-  open: () => PrivateIterator
+  open: () => FedIterator
   /** Turns an item of the iterator below into one of ours. */
   map: ((item: unknown) => unknown) | null
   signal: AbortSignal | null | undefined
@@ -33,12 +36,12 @@ export interface FeedOptions {
  * iterator of the store and forward to it.
  */
 export class IteratorFeed {
-  readonly #open: () => PrivateIterator
+  readonly #open: () => FedIterator
   readonly #map: ((item: unknown) => unknown) | null
   readonly #onAbandoned: (() => void) | undefined
-  #inner: PrivateIterator | null = null
-  #opened: Promise<PrivateIterator> | null = null
-  #settle: { resolve: (inner: PrivateIterator) => void, reject: (error: unknown) => void } | null = null
+  #inner: FedIterator | null = null
+  #opened: Promise<FedIterator> | null = null
+  #settle: { resolve: (inner: FedIterator) => void, reject: (error: unknown) => void } | null = null
   #seek: { target: Data, options: object } | null = null
   #unlisten: (() => void) | null = null
 
@@ -60,18 +63,18 @@ export class IteratorFeed {
   }
 
   async next (): Promise<unknown> {
-    const inner = this.#inner ?? await (this.#opened as Promise<PrivateIterator>)
+    const inner = this.#inner ?? await (this.#opened as Promise<FedIterator>)
     const item = await inner.next()
     return item === undefined || this.#map === null ? item : this.#map(item)
   }
 
   async nextv (size: number, options: object): Promise<unknown[]> {
-    const inner = this.#inner ?? await (this.#opened as Promise<PrivateIterator>)
+    const inner = this.#inner ?? await (this.#opened as Promise<FedIterator>)
     return this.#mapAll(await inner.nextv(size, options))
   }
 
   async all (options: object): Promise<unknown[]> {
-    const inner = this.#inner ?? await (this.#opened as Promise<PrivateIterator>)
+    const inner = this.#inner ?? await (this.#opened as Promise<FedIterator>)
     return this.#mapAll(await inner.all(options))
   }
 

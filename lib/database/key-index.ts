@@ -133,9 +133,8 @@ export class KeyIndex {
   }
 
   #indexed (): Indexed[] {
-    const indexed: Indexed[] = []
-    for (const range of this.#ranges) if (range.index?.deleted === null) indexed.push({ range, keys: range.index.keys })
-    return indexed
+    const complete = this.#ranges.filter(({ index }) => index?.deleted === null)
+    return complete.map(range => ({ range, keys: (range.index as Index).keys }))
   }
 
   #watch ([from, to]: KeyRange): void {
@@ -222,7 +221,7 @@ function sublevelOf ([from, to]: KeyRange): KeyRange | null {
   if (length === 0) return null
   // `subarray()` would move a short key out of V8's heap, which is slow.
   const start = new Uint8Array(from).slice(0, length)
-  const end = start.slice()
+  const end = new Uint8Array(start)
   end[length - 1] = SEPARATOR + 1
   return [start, end]
 }

@@ -1,8 +1,9 @@
 import { compareBytes } from '../wire/bytes.ts'
 import type { Operation } from '../wire/operations.ts'
 import { toBytes } from './formats.ts'
+import type { FedIterator } from './iterator-feed.ts'
 import { abortedError } from './iterator-feed.ts'
-import type { Data, PrivateIterator } from './private-api.ts'
+import type { ChunkIterator, Data } from './private-api.ts'
 import { stripPrefix } from './ranges.ts'
 import type { RangeRead } from './read-tracker.ts'
 
@@ -13,7 +14,7 @@ const CHUNK = 1000
 
 export interface MergedOptions {
   /** Of the same range and direction; gives keys as they are in the root, and as bytes if any are `written`. */
-  readonly stored: PrivateIterator
+  readonly stored: ChunkIterator
   /** In the order of the iterator. */
   readonly written: readonly Operation[]
   readonly reverse: boolean
@@ -31,7 +32,7 @@ export interface MergedOptions {
 }
 
 /** Iterates over the stored entries, with the writes of a transaction on top. */
-export class MergedIterator implements PrivateIterator {
+export class MergedIterator implements FedIterator {
   readonly #options: MergedOptions
   #chunk: Entry[] = []
   #at = 0
@@ -112,10 +113,6 @@ export class MergedIterator implements PrivateIterator {
     const isCovered = covers(key)
     this.#next = isCovered && next !== -1 ? next : written.length
     if (isCovered) read.reach(key)
-  }
-
-  _seek (target: Data, options: object): void {
-    this.seek(target, options)
   }
 
   close (): Promise<void> {

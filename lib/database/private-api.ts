@@ -57,6 +57,9 @@ export interface PrivateIterator {
   _seek (target: Data, options: object): void
 }
 
+/** An iterator that is only read in chunks. */
+export type ChunkIterator = Pick<PrivateIterator, 'nextv' | 'seek' | 'close'>
+
 /** What a store offers that takes the operations of a batch one by one. */
 export interface PrivateChainedBatch {
   _put (key: Data, value: Data, options: object): void

@@ -2,7 +2,7 @@ import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../config/limits.ts'
 import type { FeedOptions } from './iterator-feed.ts'
 import type { Gate } from './gate.ts'
-import type { Data, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
+import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import type { View } from './ranges.ts'
 import type { Submission } from './submission.ts'
@@ -25,10 +25,7 @@ import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
-type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'> & {
-  /** `item` and `sizeOf` also take text, where the iterator is to give that. */
-  readonly takesText?: boolean
-}
+type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
 
 const iterators = {
   _iterator: ReplicaEntryIterator,
@@ -168,7 +165,8 @@ export class RangeReads {
   }
 
   async * #mergedKeys (view: View, step: TransactionStep, options: PrivateRangeOptions): AsyncGenerator<Uint8Array[]> {
-    const keys = this.#merged(view, step, options, { item: key => key, bytesMax: Infinity, sizeOf: () => 0 })
+    const inBytes = { ...options, keyEncoding: 'view' } as const
+    const keys = this.#merged(view, step, inBytes, { item: key => key, bytesMax: Infinity, sizeOf: () => 0 })
     try {
       for (let left = options.limit < 0 ? Infinity : options.limit; left > 0;) {
         const chunk = (await keys.nextv(Math.min(left, clearKeysMax))) as Uint8Array[]
@@ -202,12 +200,12 @@ export class RangeReads {
     const lookup = this.#gate.lookUpRange(range)
     if (lookup?.confirmed == null) return null
 
-    const over = (operations: readonly Operation[]): PrivateIterator => {
+    const over = (operations: readonly Operation[]): MergedIterator => {
       const overlay = new Overlay()
       for (const operation of operations) overlay.set(operation)
       return this.#merged(view, stepOver(null, overlay), options, this.#itemsOf(view, kind, options))
     }
-    let merged: PrivateIterator | null = over(lookup.operations)
+    let merged: MergedIterator | null = over(lookup.operations)
     const drop = (): void => {
       void Promise.allSettled([merged?.close()])
       merged = null
@@ -218,24 +216,21 @@ export class RangeReads {
       drop()
       await this.#gate.waitForRange(range)
     })
-    const open = (): PrivateIterator => merged ?? over([])
+    const open = (): MergedIterator => merged ?? over([])
     return new iterators[kind](view.db, options, { wait, signal, map: null, open, onAbandoned: drop })
   }
 
   #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
     const { keyEncoding, valueEncoding } = options
-    const convert = (data: Data, format: Format | undefined): Data =>
-      typeof data === 'string' ? data : this.#toData(data, format)
-    const toKey = (key: Data): Data => convert(stripPrefix(key, view.prefix.length), keyEncoding)
-    const toValue = (_: Data, value: Data): Data => convert(value, valueEncoding)
+    const toKey = (key: Data): Data => this.#toData(stripPrefix(key, view.prefix.length), keyEncoding)
+    const toValue = (_: Data, value: Data): Data => this.#toData(value, valueEncoding)
     const toEntry = (key: Data, value: Data): unknown => [toKey(key), toValue(key, value)]
     const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
     const hasKeys = kind !== '_values' && options.keys !== false
     const hasValues = kind !== '_keys' && options.values !== false
     const sizeOf = (key: Data, value: Data): number =>
       (hasKeys ? this.#rootPrefix.length + key.length : 0) + (hasValues ? value.length : 0)
-    const bytesMax = this.#bytesMaxOf(options)
-    return { item, sizeOf, bytesMax, takesText: bytesMax === Infinity }
+    return { item, sizeOf, bytesMax: this.#bytesMaxOf(options) }
   }
 
   /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
@@ -246,8 +241,7 @@ export class RangeReads {
   }
 
   #merged (
-    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions,
-    { item, sizeOf, bytesMax, takesText }: Items
+    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions, items: Items
   ): MergedIterator {
     const { snapshot, writes } = transaction
     const { reverse, limit } = options
@@ -257,26 +251,27 @@ export class RangeReads {
     const isOpen = reverse && range.lt === RESERVED
     const isShort = limit >= 0 && limit <= SHORT_MAX && snapshot !== null && !isOpen
     const written = writes.between(...keys)
-    // The store makes text for a fraction of what a buffer and its decoding cost.
-    const textValues = takesText === true && options.valueEncoding === 'utf8'
-    const textKeys = takesText === true && options.keyEncoding === 'utf8' && written.length === 0
-    const stored = this.#store.iterate(range, { reverse, snapshot, isShort, textKeys, textValues })
+    // The store makes text for a fraction of what a buffer and its decoding cost. Sizes and comparisons need bytes.
+    const isUnsized = items.bytesMax === Infinity
+    const stored = this.#store.iterate(range, {
+      reverse,
+      snapshot,
+      isShort,
+      keyEncoding: isUnsized && written.length === 0 ? options.keyEncoding : undefined,
+      valueEncoding: isUnsized ? options.valueEncoding : undefined
+    })
+    const { lt, ...behind } = range
     return new MergedIterator({
-      stored: isOpen ? this.#guardSeek(stored, options.lte, options.lt) : stored,
+      stored: isOpen ? this.#guardSeek(stored as PrivateIterator, options.lte, options.lt) : stored,
       written: reverse ? written.reverse() : written,
       reverse,
       limit,
       prefixLength: this.#rootPrefix.length,
       // One that goes backwards may jump to behind all keys.
-      covers: key => {
-        const { lt, ...behind } = range
-        return rangeFilter(isOpen ? behind : range)(key)
-      },
+      covers: rangeFilter(isOpen ? behind : range),
       read,
       signal: options.signal,
-      item,
-      sizeOf,
-      bytesMax
+      ...items
     })
   }
 

@@ -7,7 +7,7 @@ import type { KeyRange } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
-import type { PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
+import type { ChunkIterator, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { Store } from '../store/store.ts'
 import type { Pace } from '../store/store-guard.ts'
 import { RESERVED } from '../store/keys.ts'
@@ -58,9 +58,9 @@ export interface RawRangeOptions {
   isShort?: boolean
   /** See `Store.keys()`. */
   within?: KeyRange
-  /** `iterate()` may give keys, or values, as text. Only for a storage that has the format 'utf8'. */
-  textKeys?: boolean
-  textValues?: boolean
+  /** With 'utf8', which the storage must have, `iterate()` may give text. */
+  keyEncoding?: Format | undefined
+  valueEncoding?: Format | undefined
 }
 
 /**
@@ -87,7 +87,7 @@ export class RawStore implements Store {
   /** `'released'`: nobody tells any more when the storage opens and closes. */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
-  readonly #iterators = new Set<PrivateIterator>()
+  readonly #iterators = new Set<ChunkIterator>()
   /** The batches that have begun and not ended. */
   #writing = 0
   /** While this is set, reads and writes wait for it. */
@@ -354,7 +354,7 @@ export class RawStore implements Store {
   /** Its items are bytes, and the keys those of the root. With a `probe`, the caller must keep the limit. */
   iterate (
     range: ByteRange, options: RawRangeOptions, values = true, probe: StatusProbe | null = null
-  ): PrivateIterator {
+  ): ChunkIterator {
     const { reverse = false, limit = -1, snapshot = null, within, isShort = within !== undefined } = options
     // Only a store that compacts keeps deleted keys.
     if (isShort && this.flushes && this.#state === 'open') {
@@ -367,8 +367,8 @@ export class RawStore implements Store {
     }
     const { format } = this.#native
     return this.open('_iterator', Object.assign(rootRange(this.#prefix, range), {
-      keyEncoding: options.textKeys === true ? 'utf8' : format,
-      valueEncoding: options.textValues === true ? 'utf8' : format,
+      keyEncoding: options.keyEncoding === 'utf8' ? 'utf8' : format,
+      valueEncoding: options.valueEncoding === 'utf8' ? 'utf8' : format,
       reverse,
       limit: probe === null ? limit : -1,
       keys: true,
@@ -387,7 +387,7 @@ export class RawStore implements Store {
 }
 
 /** Whatever reads the whole storage ends with the same error, wherever it was when the database closed. */
-async function nextOf (iterator: PrivateIterator, size: number): Promise<unknown[]> {
+async function nextOf (iterator: ChunkIterator, size: number): Promise<unknown[]> {
   try {
     return await iterator.nextv(size)
   } catch (error) {

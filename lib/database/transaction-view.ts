@@ -215,4 +215,4 @@ export function stepOf (options: { readonly snapshot?: object | null }): Transac
 }
 
 /** Turns bytes into what the store would have given in this format. */
-export type ToData = (bytes: Uint8Array, format: Format | undefined) => Data
+export type ToData = (bytes: Data, format: Format | undefined) => Data
