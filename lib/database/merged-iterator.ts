@@ -115,7 +115,10 @@ export class MergedIterator implements FedIterator {
     if (isCovered) read.reach(key)
   }
 
+  /** Drops the entries: a closed iterator stays reachable until the next full garbage collection. */
   close (): Promise<void> {
+    this.#chunk = []
+    this.#at = 0
     return this.#options.stored.close()
   }
 }

@@ -293,7 +293,7 @@ function passesOn (method: Method): boolean {
 function routed (options: Given, whole: PrivateLevel): Given {
   if (options['db'] == null) return options
   const { db, ...others } = options
-  return { ...others, sublevel: targetOf(options, whole) }
+  return Object.assign(others, { sublevel: targetOf(options, whole) })
 }
 
 function targetOf (options: Given, whole: PrivateLevel): PrivateLevel {

@@ -111,7 +111,9 @@ export class Call {
     })
   }
 
+  /** Drops the path to its last run, whose reads and result would otherwise be promoted to the old generation. */
   close (): void {
+    this.#interrupt = null
     this.#timer.cancel()
     this.#unlisten?.()
   }
