@@ -27,7 +27,7 @@ for (const wrapped of ['root', 'sublevel']) {
         const expected = await (rows as any)[kind](options).all()
         t.same(await replicator.transaction(read), expected, `${kind} ${JSON.stringify(options)}`)
         t.same(await replicator.transaction(tx => {
-          void tx.put(hex('c3a9'), hex('c3a9'), { ...bytes, db: rows })
+          void tx.put<any, any>(hex('c3a9'), hex('c3a9'), { ...bytes, db: rows })
           return read(tx)
         }), expected, 'over a write of its own')
       }

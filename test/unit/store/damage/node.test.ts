@@ -378,6 +378,20 @@ test('a node with a damaged store refuses even the reads that wait for nothing',
   }
 })
 
+test('reads in the turn of the wrapping honour the mark of damage', { timeout }, async t => {
+  const finder = await filled(t)
+  flipInside(finder.location, TABLE, valueOf('k007'))
+  t.equal(await errorCode(finder.replicator.scrub()), 'LEVEL_CORRUPTION')
+  await finder.db.close()
+
+  const db = new ClassicLevel(finder.location)
+  await db.open()
+  t.notEqual(db.getSync('k007'), valueOf('k007'), 'LevelDB itself serves the damaged value')
+  wrap(t, db)
+  const early = [errorCode(() => db.getSync('k007')), errorCode(() => db.snapshot())]
+  t.deepEqual(await Promise.all(early), ['LEVEL_CORRUPTION', 'LEVEL_CORRUPTION'])
+})
+
 test('a read that ends early still reports the block that LevelDB has skipped', { timeout }, async t => {
   const db = new ClassicLevel(await tempDirectory(t), { compression: false })
   const gate = new DelayingGate()
