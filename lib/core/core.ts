@@ -267,7 +267,7 @@ export class Core implements Host {
     }
     preference.onTick(this.#now)
     agreement.autopilot?.onTick(this.#ready)
-    agreement.evaluate()
+    agreement.onTick()
     catchUp.onReceiving(receiving)
     if (ownViews.isBehind) catchUp.go()
     this.#truncateLog()

@@ -34,6 +34,7 @@ export class Delivery {
     } = this.#parts
     const { knownView } = ownViews
     health.onHeard(from)
+    peers.endSilence(from)
     const isObserver = peers.isObserver(from)
     const isMember = knownView?.members.includes(from) === true
     if (isObserver ? !observersMay.has(message.type) : membersOnly.has(message.type) && !isMember) return

@@ -32,6 +32,7 @@ export const fullTierOnly: readonly string[] = [
   'property/hub',
   'sim/archive-stops',
   'sim/autopilot',
+  'sim/broken-links',
   'sim/client-callers',
   'sim/client-leases',
   'sim/client-writes',

@@ -359,14 +359,14 @@ export class CoreCluster {
     this.#input(two, { type: 'up', peer: one.id, start: one.disk.start, level, observer: one.observer })
   }
 
-  /** The session is lost, with all that is under way in it. */
-  disconnect (a: string, b: string): void {
+  /** The session is lost, with all that is under way in it. `isReset`: both take it for closed by the other. */
+  disconnect (a: string, b: string, isReset = false): void {
     if (!this.#lines.delete(`${a}>${b}`)) return
     this.#lines.delete(`${b}>${a}`)
     this.#say(`${a} and ${b} disconnect`)
     for (const [from, to] of [[a, b], [b, a]] as const) {
       const node = this.node(from)
-      if (node.core !== null) this.#input(node, { type: 'down', peer: this.node(to).id, byPeer: this.node(to).core === null })
+      if (node.core !== null) this.#input(node, { type: 'down', peer: this.node(to).id, byPeer: isReset || this.node(to).core === null })
     }
   }
 

@@ -101,7 +101,7 @@ tape('free of leases: whoever dies at whatever step while the coordination goes 
     const cluster = founded('abc', null)
     breakLink(cluster, lead, far)
     cluster.write(hub, 'x', 'under way')
-    cluster.pass(900)
+    cluster.pass(500)
     return cluster
   }
   const whole = begun()

@@ -404,8 +404,9 @@ export class CatchUp {
   /** A learner has callers waiting, so it does not wait for a silent source if another one answers. */
   #leaveSilentSource (sources: readonly MemberId[]): void {
     const { slowness } = this.#health
-    const other = sources.find(id => !slowness.isQuiet(id))
-    if (other === undefined || !slowness.isQuiet(this.#source ?? '')) return
+    const answers = (id: MemberId): boolean => !slowness.isQuiet(id) && !slowness.isCutOff(id)
+    const other = sources.find(answers)
+    if (other === undefined || answers(this.#source ?? '')) return
     this.#source = other
     this.#waiting = null
   }

@@ -103,7 +103,7 @@ export class Learner {
     const question = this.#question
     if (this.#called === (this.#answers.at(-1)?.number ?? this.#confirmed)) return
     if (this.#answers.length >= ANSWERS_MAX) return
-    const sources = peers.sources(ownViews.knownView).filter(id => !health.slowness.isSilent(id))
+    const sources = peers.sources(ownViews.knownView).filter(id => !health.slowness.isCutOff(id))
     if (question !== null && sources.includes(question.to) && now - question.at < PATIENCE_MS) return
     const to = sources.find(id => id !== question?.to) ?? sources[0]
     if (to === undefined) return

@@ -14,9 +14,19 @@ interface Peer {
   wanted: number
   schema: Schema
   status: StatusMessage | null
+  /** The members that its status marks as silent. */
+  silent: readonly MemberId[]
   /** Of an observer: the position that it has reported as applied, and the committed one of its last FETCH. */
   applied: number | null
   fetched: number
+}
+
+/**
+ * Listed in STATUS beside the id of a connected member, this says that the member is silent: it is the id with all bits
+ * inverted. Releases up to 0.5.0 take it for a node that is no member, and ignore it.
+ */
+export function silenceMark (id: MemberId): MemberId {
+  return id.replace(/[\da-f]/g, digit => (15 - parseInt(digit, 16)).toString(16))
 }
 
 /** What this node knows of the others: who is connected, and what they said last. */
@@ -24,6 +34,8 @@ export class Peers {
   readonly #peers = new Map<MemberId, Peer>()
   /** Null after a change. Most steps of the core ask for it. */
   #connected: readonly MemberId[] | null = null
+  /** The members that have a session with this node, and are silent in it. */
+  silent: readonly MemberId[] = []
 
   /** Without observers: there may be many, and nothing depends on them. */
   get connected (): MemberId[] {
@@ -41,7 +53,7 @@ export class Peers {
 
   /** `level`: the newest that both sides know. */
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
-    const untold = { wanted: 0, schema: firstSchema, status: null, applied: null, fetched: 0 }
+    const untold = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: null, fetched: 0 }
     this.#peers.set(id, { start, up: true, observer, level, ...untold })
     this.#connected = null
   }
@@ -50,6 +62,11 @@ export class Peers {
     const peer = this.#peers.get(id)
     if (peer !== undefined) peer.up = false
     this.#connected = null
+    this.endSilence(id)
+  }
+
+  endSilence (id: MemberId): void {
+    if (this.silent.length > 0) this.silent = this.silent.filter(other => other !== id)
   }
 
   /** Nothing is expected of this peer any more. */
@@ -60,7 +77,9 @@ export class Peers {
 
   onStatus (id: MemberId, status: StatusMessage): void {
     const peer = this.#peers.get(id)
-    if (peer !== undefined) peer.status = status
+    if (peer === undefined) return
+    peer.status = status
+    peer.silent = status.connected.filter(other => status.connected.includes(silenceMark(other)))
   }
 
   onSchema (id: MemberId, schema: Schema): void {
@@ -147,7 +166,18 @@ export class Peers {
     return peer?.up === true ? peer.start : null
   }
 
+  /** Whether a connected peer says that this member is silent. */
+  misses (id: MemberId, member: MemberId): boolean {
+    const peer = this.#peers.get(id)
+    return peer?.up === true && peer.silent.includes(member)
+  }
+
   /** Both say that they are connected. */
+  haveSession (a: MemberId, b: MemberId, self: MemberId): boolean {
+    return this.#lists(a, b, self) && this.#lists(b, a, self)
+  }
+
+  /** Both say that they are connected, and neither says that the other is silent. */
   areConnected (a: MemberId, b: MemberId, self: MemberId): boolean {
     return this.#reaches(a, b, self) && this.#reaches(b, a, self)
   }
@@ -158,7 +188,12 @@ export class Peers {
   }
 
   #reaches (a: MemberId, b: MemberId, self: MemberId): boolean {
-    if (a === self) return this.isUp(b)
-    return this.status(a)?.connected.includes(b) === true
+    const misses = (one: MemberId, other: MemberId): boolean =>
+      one === self ? this.silent.includes(other) : this.misses(one, other)
+    return this.#lists(a, b, self) && !misses(a, b) && !misses(b, a)
+  }
+
+  #lists (a: MemberId, b: MemberId, self: MemberId): boolean {
+    return a === self ? this.isUp(b) : this.status(a)?.connected.includes(b) === true
   }
 }

@@ -7,6 +7,8 @@ import type { Pace } from './pace.ts'
 /** A member is silent after this long. A voter agrees a little sooner. */
 const SILENT_MS = 400
 const QUIET_MS = 300
+/** A member does not hear this node if it has said so for this long. After a pause of this node, it says so briefly. */
+const UNHEARD_MS = 150
 /** A member lags from this score on, if that is this many times the score of each member that would stay. */
 const SCORE_MS = 300
 const SCORE_TIMES = 3
@@ -38,6 +40,8 @@ export type SlowCause = 'silent' | 'process' | 'disk' | 'network'
 
 class SlownessRecord {
   heard = 0
+  /** Since when it has marked this node as silent. */
+  unheardSince: number | null = null
   /** When a part of a large message last came from it. */
   busyAt = -Infinity
   /** What it has reported in its session; null without a session, or if it runs a release without learners. */
@@ -89,7 +93,9 @@ export class Slowness {
     Object.assign(this.#of(id), { report: reports ? ordinaryPace : null, symptom: null, heard: this.#pace.running })
   }
 
-  onDown (id: MemberId): void { Object.assign(this.#of(id), { report: null, lags: false, probes: [] }) }
+  onDown (id: MemberId): void {
+    Object.assign(this.#of(id), { report: null, lags: false, probes: [], unheardSince: null })
+  }
 
   forget (id: MemberId): void { this.#records.delete(id) }
 
@@ -99,6 +105,12 @@ export class Slowness {
     if (record === undefined) return
     record.heard = this.#pace.running
     if (isBusy) record.busyAt = record.heard
+  }
+
+  /** `isUnheard`: its STATUS marks this node as silent. */
+  onStatus (id: MemberId, isUnheard: boolean): void {
+    const record = this.#of(id)
+    record.unheardSince = isUnheard ? record.unheardSince ?? this.#pace.running : null
   }
 
   onReport (id: MemberId, report: PaceReport): void {
@@ -163,6 +175,12 @@ export class Slowness {
   isSilent (id: MemberId): boolean {
     const patienceMs = (): number => this.#patience(id, SILENT_MS) + PAUSE_TIMES * this.#othersPauseMs(id)
     return this.isQuiet(id) && this.#silentMs(id) >= patienceMs()
+  }
+
+  /** It is silent, or does not hear this node. */
+  isCutOff (id: MemberId): boolean {
+    const since = this.#records.get(id)?.unheardSince ?? null
+    return this.isSilent(id) || (since !== null && this.#pace.running - since >= this.#patience(id, UNHEARD_MS))
   }
 
   /** It runs a release that has learners, and has a session. */

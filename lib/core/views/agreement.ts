@@ -20,6 +20,7 @@ import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
 import type { Peers } from '../members/peers.ts'
+import { silenceMark } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
 import type { ProposerConfig } from './proposer.ts'
 import { Proposer } from './proposer.ts'
@@ -27,7 +28,7 @@ import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
 import type { Submissions } from '../client/submissions.ts'
 import type { View } from '../model/view.ts'
-import { isLive, isQuorum } from '../model/view.ts'
+import { isLive, isQuorum, sameMembers } from '../model/view.ts'
 
 type AgreementParts = Readonly<{
   ownViews: OwnViews
@@ -61,6 +62,8 @@ export class Agreement {
   readonly #membership: Membership
   readonly #initiative: Initiative
   readonly #epochs = new EpochBound()
+  /** The members that the last announcement has marked as silent. */
+  #marked: readonly MemberId[] = []
   readonly autopilot: CoreAutopilot | null
   readonly founders: Founders
   readonly acceptor: Acceptor
@@ -120,10 +123,11 @@ export class Agreement {
     return status.caughtUp ? 'about to be admitted' : 'catching up'
   }
 
-  /** As many as a message holds: strangers must not displace members. */
+  /** As many as a message holds: strangers must not displace members, and marks displace nobody. */
   get #connected (): MemberId[] {
     const { connected } = this.#peers
-    if (connected.length <= 64) return connected
+    const marks = this.#marked.map(silenceMark)
+    if (connected.length <= 64) return [...new Set([...connected, ...marks])].slice(0, 64).sort()
     const { members = [] } = this.#ownViews.knownView ?? {}
     const isMember = (id: MemberId): boolean => members.includes(id)
     return [...connected.filter(isMember), ...connected.filter(id => !isMember(id))].slice(0, 64).sort()
@@ -211,6 +215,7 @@ export class Agreement {
     if (!this.isPossible(from, Math.max(status.promised, status.view?.epoch ?? 0), status.founding !== null)) return
     this.#peers.onStatus(from, status)
     this.#parts.health.onStatus(from, status.fit)
+    this.#parts.health.slowness.onStatus(from, this.#peers.misses(from, this.#host.self))
     this.#membership.onStatus(from)
     this.founders.onStatus(from, status)
     if (status.view !== null) this.#parts.role.learn(status.view)
@@ -251,8 +256,18 @@ export class Agreement {
     this.#initiative.onLearned(before, view)
   }
 
+  /** Tells the others if other members are silent than before. */
+  onTick (): void {
+    const { slowness } = this.#parts.health
+    const { members = [] } = this.#ownViews.knownView ?? {}
+    this.#peers.silent = members.filter(id => slowness.isDemotable(id) && slowness.isSilent(id))
+    if (sameMembers(this.#peers.silent, this.#marked)) this.evaluate()
+    else this.announce()
+  }
+
   /** This node's status has changed. */
   announce (): void {
+    this.#marked = this.#peers.silent
     const { status } = this
     for (const peer of [...this.#peers.connected, ...this.#peers.observers]) this.#host.send(peer, status)
     this.evaluate()

@@ -41,7 +41,7 @@ export class Demotion {
     const { health: { slowness }, standing } = this.#parts
     if (view.leaseFree || view.level === 1 || !standing.settledData) return []
     const demotable = view.live.map(({ id }) => id).filter(id => slowness.isDemotable(id))
-    const silent = demotable.filter(id => slowness.isSilent(id))
+    const silent = demotable.filter(id => slowness.isCutOff(id))
     const slow = silent.length > 0
       ? silent
       : demotable.filter(id => slowness.lags(id) && (id !== this.#host.self || this.#handsOver))
@@ -55,21 +55,22 @@ export class Demotion {
   heldOut (view: View): MemberId[] {
     const { health: { slowness }, ownViews, peers } = this.#parts
     const held = holders(view).filter(id => id !== this.#host.self && !isLive(view, id) &&
-      (slowness.isHeldOut(id) || slowness.isSilent(id)))
+      (slowness.isHeldOut(id) || slowness.isCutOff(id)))
     if (held.length === 0) return held
     const slow = this.candidates(view)
     const staying = view.live.filter(({ id }) => !slow.includes(id) && this.#isAvailable(id))
     const isRemoving = ownViews.removing.length > 0 || peers.statuses.some(([, { removing }]) => removing.length > 0)
-    return staying.length < this.liveNeeded || isRemoving ? held.filter(id => slowness.isSilent(id)) : held
+    return staying.length < this.liveNeeded || isRemoving ? held.filter(id => slowness.isCutOff(id)) : held
   }
 
-  /** These are enough, can follow any one of them, and include a survivor. An older release would undo a demotion. */
+  /** These are enough, and can all follow one survivor among them. An older release would undo a demotion. */
   #canGoOn (view: View, rest: readonly MemberId[]): boolean {
     const { health: { slowness }, peers } = this.#parts
     const { self } = this.#host
     return rest.length >= this.liveNeeded &&
-      rest.every(a => slowness.knowsLearners(a) && rest.every(b => a === b || peers.areConnected(a, b, self))) &&
-      rest.some(id => (this.#statusOf(id)?.installed ?? 0) >= (since(view, id) ?? Infinity))
+      rest.every(id => slowness.knowsLearners(id)) &&
+      rest.some(a => (this.#statusOf(a)?.installed ?? 0) >= (since(view, a) ?? Infinity) &&
+        rest.every(b => a === b || peers.areConnected(a, b, self)))
   }
 
   #isAvailable (id: MemberId): boolean {

@@ -17,6 +17,7 @@ import type { Standing } from '../catch-up/standing.ts'
 import type { Submissions } from '../client/submissions.ts'
 import type { Change } from './succession.ts'
 import { isAnyLeaving, isStrict, isSurvivor, risen, wantedLevel } from './succession.ts'
+import { Takeover } from './takeover.ts'
 import type { View } from '../model/view.ts'
 import { holders, isEverybody, isLive, isQuorum, majority, sameMembers, sameRoles, since } from '../model/view.ts'
 
@@ -54,6 +55,7 @@ export class Initiative {
   readonly #log: Log
   readonly #submissions: Submissions
   readonly #demotion: Demotion
+  readonly #takeover: Takeover
   readonly #membership: Membership
   readonly #founders: Founders
   readonly #proposer: Proposer
@@ -95,6 +97,7 @@ export class Initiative {
     this.#log = log
     this.#submissions = submissions
     this.#demotion = new Demotion(host, { ownViews, peers, health, standing }, handsOver)
+    this.#takeover = new Takeover(host, { peers, health })
     this.#membership = membership
     this.#founders = founders
     this.#proposer = proposer
@@ -118,6 +121,7 @@ export class Initiative {
     this.#patience = null
     this.#idle = before !== null && sameRoles(before, view) ? this.#idle + 1 : 0
     this.#idleUntil = this.#idle > 0 ? awake + this.#backOff(this.#idle) : 0
+    this.#takeover.onLearned()
     this.#asksAll = false
     this.#excused = { epoch: 0, spent: 0 }
   }
@@ -189,6 +193,7 @@ export class Initiative {
     if (own !== null && own.epoch > Math.max(knownView.epoch, this.#proposer.accepted?.epoch ?? 0)) {
       this.#proposer.accepted = own
     }
+    this.#takeover.update(knownView, this.installedBy(self))
     // A node that joins may have promised an epoch that led to nothing: then it needs a view beyond that.
     const promised = this.#proposer.promisedBy([...knownView.members, ...this.#peers.newHolders(knownView)])
     if (!this.#isNeeded(knownView, promised)) {
@@ -231,7 +236,10 @@ export class Initiative {
     const inTurn = reachable.filter(id => !barred.includes(id))
     // In a demotion, the live members that stay go first.
     const first = inTurn.filter(id => demoted.length === 0 || (isLive(knownView, id) && !demoted.includes(id)))
-    if (!this.#isPatient(promised, knownView, first.includes(self) ? first : [...first, self], change)) return
+    // Among them, those that reach the most: the proposal of another would leave members out, or wait for them.
+    const reach = (id: MemberId): number => this.#peers.reach(id, first, self)
+    const order = [...first].sort((a, b) => reach(b) - reach(a))
+    if (!this.#isPatient(promised, knownView, order.includes(self) ? order : [...order, self], change)) return
     const slow = change === null ? [...this.#slow(knownView), ...demoted] : []
     const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
     const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
@@ -336,7 +344,7 @@ export class Initiative {
   #barred (knownView: View, promised: number): MemberId[] {
     if (knownView.leaseFree || this.#asksAll) return []
     const failing = this.#failing(knownView, promised)
-    const held = this.#demotion.heldOut(knownView)
+    const held = this.#demotion.heldOut(knownView).filter(id => !this.#takeover.gained.includes(id))
     // A rise needs the promises of all.
     return held.length === 0 || this.#canRise(knownView) ? failing : [...failing, ...held]
   }
@@ -383,12 +391,15 @@ export class Initiative {
       return leads && this.#wantsChange(knownView)
     }
     if (this.#peers.isUp(coordinator) && !this.#peers.isUp(coordinator, coordinatorStart)) return true
+    if (this.#takeover.isDue && this.#host.awake >= this.#idleUntil) return true
     // A lease-free view waits for its coordinator; unless a person says that it is gone for good, or it is stranded.
     if (knownView.leaseFree) {
       return this.#change(knownView, promised)?.forced.includes(coordinator) === true || this.#isStranded(knownView)
     }
     return this.#hasFailed(coordinator) || this.#isAccused(knownView) ||
-      (this.#areWritesWaiting && this.#toDemote(knownView).includes(coordinator))
+      (this.#areWritesWaiting && this.#toDemote(knownView).includes(coordinator) &&
+        // A learner leaves that to the live members while one of them hears the coordinator.
+        (isLive(knownView, self) || !knownView.live.some(({ id }) => this.#peers.areConnected(id, coordinator, self))))
   }
 
   /** The coordinator has lacked a session with a live member for too long, and this node reaches all. */
@@ -467,7 +478,8 @@ export class Initiative {
       // Before it was started, it may have granted leases to one that is away: all writes would wait for their end.
       (this.#health.upFor(id) > longer(LEASE_LEFT_MAX_MS) ||
         knownView.members.every(id => this.#isReachable(id))) &&
-      knownView.live.every(member => member.id === this.#host.self || status.connected.includes(member.id))
+      (knownView.live.every(member => this.#peers.areConnected(id, member.id, this.#host.self)) ||
+        this.#takeover.canServe(knownView, id))
   }
 
   /** The back-off ends duels. It starts over when one more member has failed, or the proposer is one that has. */

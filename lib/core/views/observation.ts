@@ -31,7 +31,7 @@ export function quorumOf ({ self }: Host, parts: ObservedParts, { live }: View):
 /** The coordinator lacks a session with a live member, and this node has one with every member. */
 export function isStranded (self: MemberId, peers: Peers, { coordinator, live, members }: View): boolean {
   return members.every(id => id === self || peers.status(id)?.fit === true) &&
-    live.some(({ id }) => id !== coordinator && !peers.areConnected(coordinator, id, self))
+    live.some(({ id }) => id !== coordinator && !peers.haveSession(coordinator, id, self))
 }
 
 function stateOf ({ self }: Host, { ownViews, peers, role }: ObservedParts, knownView: View): Observation['view'] {

@@ -7,6 +7,14 @@ const failover = 'test/sim/failover.test.ts'
 /** Of the failure detector. */
 export const healthMutants: readonly Mutant[] = [
   {
+    name: 'links: nobody takes over',
+    file: 'lib/core/views/takeover.ts',
+    find: 'return this.gained.length > 0',
+    replace: 'return false',
+    test: 'test/transcript/link-sets.test.ts',
+    slow: true
+  },
+  {
     name: 'detector: a closed connection says nothing',
     file: 'lib/net/links/links.ts',
     find: 'error.code === codes.connectionLost && !link.isDropped',

@@ -1,0 +1,86 @@
+import type { MemberId } from '../model/entry.ts'
+import type { Health } from '../members/health.ts'
+import type { Host } from '../model/host.ts'
+import type { Peers } from '../members/peers.ts'
+import type { View } from '../model/view.ts'
+import { holders, isLive, majority } from '../model/view.ts'
+
+/** A link counts as broken once the reports have said so for this long: they do not all come at once. */
+const BROKEN_MS = 200
+/** In a lease-free view, where nobody was excluded first, a redial has to fit into that time. */
+const BROKEN_LEASE_FREE_MS = 600
+/** A member that has just connected to this node gets this long to connect to the others. */
+const CONNECTING_MS = 5000
+
+type TakeoverParts = Readonly<{ peers: Peers, health: Health }>
+
+/**
+ * **For progress only: nothing goes wrong if it is mistaken.** Finds out when this member should propose a view because
+ * it reaches members that the coordinator does not. See `spec/protocol.md`, "Broken links".
+ */
+export class Takeover {
+  readonly #host: Host
+  readonly #parts: TakeoverParts
+  #learnedAt = 0
+  #since: number | null = null
+  /** The members that could follow this node, and not the coordinator. Empty unless a takeover is due. */
+  gained: readonly MemberId[] = []
+
+  constructor (host: Host, parts: TakeoverParts) {
+    this.#host = host
+    this.#parts = parts
+  }
+
+  get isDue (): boolean { return this.gained.length > 0 }
+
+  onLearned (): void {
+    this.#learnedAt = this.#host.awake
+    this.#since = null
+  }
+
+  /** `installed`: the epoch of the newest view that this node has installed. */
+  update (view: View, installed: number): void {
+    const { awake } = this.#host
+    const gained = installed === view.epoch ? this.#gain(view) : []
+    this.#since = gained.length > 0 ? this.#since ?? awake : null
+    const isDue = awake - (this.#since ?? awake) >= (view.leaseFree ? BROKEN_LEASE_FREE_MS : BROKEN_MS)
+    this.gained = isDue && gained.some(id => !this.#parts.health.isOnProbation(id) || isLive(view, id)) ? gained : []
+  }
+
+  /** Under this node, that member could be live and hold a lease. */
+  canServe (view: View, id: MemberId): boolean {
+    return this.#canFollow(view, id) && (view.leaseFree || this.#reachesMajority(view, id))
+  }
+
+  #gain (view: View): MemberId[] {
+    const { self } = this.#host
+    const { coordinator, members } = view
+    if (!isLive(view, self) || !this.#isLinked(coordinator)) return []
+    const apart = holders(view).filter(id => id !== coordinator && this.#canFollow(view, id) &&
+      !this.#parts.peers.areConnected(id, coordinator, self))
+    if (apart.length === 0) return apart
+    // Such a coordinator cannot even change the view.
+    const isOutvoted = !view.leaseFree && !this.#reachesMajority(view, coordinator)
+    if (isOutvoted && apart.length + 2 >= majority(members)) return apart
+    // No live member is lost, so takeovers cannot go round in a circle.
+    const keepsAll = view.live.every(({ id }) => id === self || this.#isLinked(id))
+    return keepsAll ? apart.filter(id => this.canServe(view, id)) : []
+  }
+
+  /** It could be live under this node, and has had the time to make its connections. */
+  #canFollow (view: View, id: MemberId): boolean {
+    const { peers, health } = this.#parts
+    return this.#isLinked(id) && (isLive(view, id) || peers.status(id)?.caughtUp === true) &&
+      health.upFor(id) >= Math.min(CONNECTING_MS, this.#host.awake - this.#learnedAt)
+  }
+
+  #reachesMajority ({ members }: View, id: MemberId): boolean {
+    return this.#parts.peers.reach(id, members, this.#host.self) >= majority(members)
+  }
+
+  #isLinked (id: MemberId): boolean {
+    const { self } = this.#host
+    const { peers, health } = this.#parts
+    return peers.areConnected(self, id, self) && health.verdict(id) === 'healthy' && !health.slowness.isQuiet(id)
+  }
+}
