@@ -74,8 +74,13 @@ export class Takeover {
       health.upFor(id) >= Math.min(CONNECTING_MS, this.#host.awake - this.#learnedAt)
   }
 
+  /** One end may report a session long after the other has closed it, so both count where both are known. */
   #reachesMajority ({ members }: View, id: MemberId): boolean {
-    return this.#parts.peers.reach(id, members, this.#host.self) >= majority(members)
+    const { self } = this.#host
+    const { peers } = this.#parts
+    const undisputed = members.filter(other =>
+      other === id || peers.status(other) === null || peers.areConnected(id, other, self))
+    return peers.reach(id, undisputed, self) >= majority(members)
   }
 
   #isLinked (id: MemberId): boolean {
