@@ -176,8 +176,8 @@ export interface ReplicatorOptions {
    */
   replaces?: string | undefined
   /**
-   * `'auto'` (default): while this node coordinates, it hands over to the member where most writes come from.
-   * `'fixed'`: it does not.
+   * `'auto'` (default): while this node coordinates, it hands over to the member where most writes come from, or to
+   * one that reaches a member which it has lost. `'fixed'`: it does not.
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**

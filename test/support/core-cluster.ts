@@ -16,6 +16,8 @@ import { CoreDisk, bytes, text } from './core-disk.ts'
 export { bytes, text }
 
 export interface ClusterOptions {
+  /** False: `coordinator: 'fixed'`. */
+  handsOver?: boolean
   /** Null: all other members. Default: all other nodes that there are at the beginning. */
   minConsensus?: number | null
   /** By name, where nodes differ. */
@@ -242,7 +244,7 @@ export class CoreCluster {
       cluster: '',
       overwrite: node.joins?.overwrite === true,
       replaces: node.joins?.replaces ?? '',
-      handsOver: true,
+      handsOver: this.#options.handsOver ?? true,
       isDemotable: this.#options.demotes ?? true,
       originsMax: this.#options.originsMax ?? 16,
       keysMax: this.#options.keysMax ?? 1000,

@@ -74,6 +74,76 @@ for (const [names, minConsensus] of [['abc', 1], ['abc', null], ['abcde', 2]] as
   })
 }
 
+/** Breaks the link between two members. Returns a function that mends it. */
+function breakLink (cluster: CoreCluster, a: string, b: string, cut: typeof cuts[number]): () => void {
+  if (cut !== 'in') cluster.frozen.add(`${a}>${b}`)
+  if (cut !== 'out') cluster.frozen.add(`${b}>${a}`)
+  if (cut === 'reset') {
+    cluster.apart.add(`${a}>${b}`)
+    cluster.disconnect(a, b, true)
+  }
+  return () => {
+    cluster.frozen.clear()
+    cluster.apart.clear()
+    if (cut === 'reset') cluster.connect(a, b)
+  }
+}
+
+/** Each of these members writes four times a second. Adds who coordinates to `leaders`, if that has changed. */
+function keepWriting (cluster: CoreCluster, names: string, ms: number, leaders: string[]): WriteRecord[] {
+  const writes = []
+  for (let passed = 0; passed < ms; passed += 50) {
+    if (passed % 250 === 0) writes.push(...[...names].map(name => cluster.write(name, 'x', `${name} at ${cluster.now}`)))
+    cluster.pass(50)
+    const leader = cluster.coordinator?.name
+    if (leader !== undefined && leader !== leaders.at(-1)) leaders.push(leader)
+  }
+  return writes
+}
+
+const areCommitted = (writes: WriteRecord[]): boolean => writes.every(({ settlement }) => settlement?.outcome === 'committed')
+
+function started (names: string, minConsensus: number, handsOver: boolean): CoreCluster {
+  const cluster = new CoreCluster(names, { minConsensus, handsOver, failureTimeoutMs: FAILURE_TIMEOUT_MS }).startAll()
+  cluster.settle()
+  cluster.pass(700)
+  return cluster
+}
+
+tape('a fixed coordinator keeps its role while it can commit, and no longer', { timeout }, async (t) => {
+  for (const cut of cuts) {
+    const three = started('abc', 1, false)
+    const leaders = [three.coordinator?.name ?? '']
+    breakLink(three, 'a', 'b', cut)
+    const writes = keepWriting(three, 'abc', 250, leaders).filter((_, member) => member !== 1)
+    three.pass(PAUSE_MS - 250)
+    t.ok(areCommitted(writes), `${cut}: the others go on`)
+    keepWriting(three, 'abc', 3000, leaders)
+    t.same(leaders, ['a'])
+
+    const five = started('abcde', 2, false)
+    for (const name of 'bcd') breakLink(five, 'a', name, cut)
+    const waiting = keepWriting(five, 'bcde', 250, [])
+    five.pass(PAUSE_MS)
+    t.ok(areCommitted(waiting), `${cut}: it is replaced if it reaches no majority`)
+  }
+})
+
+tape('a link that flaps moves the coordination once at most', { timeout }, async (t) => {
+  for (const [i, cut] of cuts.entries()) {
+    const cluster = started('abc', 1, true)
+    const leaders = ['a']
+    for (const ms of [250, 500, 750, 1250, 500]) {
+      const mend = breakLink(cluster, 'a', i % 2 === 0 ? 'b' : 'c', cut)
+      keepWriting(cluster, 'abc', ms, leaders)
+      mend()
+      keepWriting(cluster, 'abc', 500, leaders)
+    }
+    t.same(leaders, ['a', i % 2 === 0 ? 'c' : 'b'], cut)
+    t.same(cluster.settle(), [])
+  }
+})
+
 tape('free of leases: a member that is silent for all moves nothing, so the others keep reading', { timeout }, async (t) => {
   const cluster = founded('abc', null)
   const { views } = cluster.counts
@@ -104,6 +174,7 @@ tape('a silent member stays listed as connected, so that nobody takes it for gon
   cluster.node('c').paused = true
   cluster.pass(600)
   const listed = (): readonly string[] | undefined => cluster.node('a').core?.agreement.statusOf(cluster.node('b').id)?.connected
+  t.equal(cluster.coordinator?.name, 'a')
   t.same(listed(), [cluster.node('a').id, id, `${'f'.repeat(30)}9c`])
   cluster.resume('c')
   cluster.pass(200)

@@ -484,7 +484,8 @@ tape('free of leases: who is believed to be dead, and is back before anybody has
   cluster.run()
   t.ok(cluster.node('a').core?.connected.includes(cluster.node('c').id))
   cluster.node('a').stalled = false
-  cluster.frozen.add('c>a')
+  // Else b would take over, and get the promise of c.
+  cluster.frozen.add('c>a').add('c>b')
   cluster.pass(1000)
   t.equal(membersOf(cluster, 'a'), 'abc', 'c may read: it has not promised')
   cluster.frozen.clear()

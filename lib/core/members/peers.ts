@@ -22,10 +22,10 @@ interface Peer {
 }
 
 /**
- * Listed in STATUS beside the id of a connected member, this says that the member is silent: it is the id with all bits
- * inverted. Releases up to 0.5.0 take it for a node that is no member, and ignore it.
+ * An id with all bits inverted. Among the sessions in STATUS, the mark of a listed member says that it is silent, and
+ * the coordinator's own mark that it allows a takeover. Releases up to 0.5.0 take a mark for a node that is no member.
  */
-export function silenceMark (id: MemberId): MemberId {
+export function markOf (id: MemberId): MemberId {
   return id.replace(/[\da-f]/g, digit => (15 - parseInt(digit, 16)).toString(16))
 }
 
@@ -79,7 +79,7 @@ export class Peers {
     const peer = this.#peers.get(id)
     if (peer === undefined) return
     peer.status = status
-    peer.silent = status.connected.filter(other => status.connected.includes(silenceMark(other)))
+    peer.silent = status.connected.filter(other => status.connected.includes(markOf(other)))
   }
 
   onSchema (id: MemberId, schema: Schema): void {
@@ -171,6 +171,9 @@ export class Peers {
     const peer = this.#peers.get(id)
     return peer?.up === true && peer.silent.includes(member)
   }
+
+  /** Whether that coordinator lets another member take over while it could go on itself. */
+  allowsTakeover (id: MemberId): boolean { return this.status(id)?.connected.includes(markOf(id)) === true }
 
   /** Both say that they are connected. */
   haveSession (a: MemberId, b: MemberId, self: MemberId): boolean {

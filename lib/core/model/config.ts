@@ -94,7 +94,7 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly replaces: string
   /** Null or absent: a person looks after the members. */
   readonly autopilot?: AutopilotConfig | null
-  /** It hands the coordination over to where most writes come from. */
+  /** It hands the coordination over to where most writes come from, or to a member that reaches more members. */
   readonly handsOver: boolean
   /** The others may demote it when it is slow. */
   readonly isDemotable: boolean

@@ -20,7 +20,7 @@ import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
 import type { Peers } from '../members/peers.ts'
-import { silenceMark } from '../members/peers.ts'
+import { markOf } from '../members/peers.ts'
 import type { Preference } from '../members/preference.ts'
 import type { ProposerConfig } from './proposer.ts'
 import { Proposer } from './proposer.ts'
@@ -61,6 +61,7 @@ export class Agreement {
   readonly #isObserver: boolean
   readonly #membership: Membership
   readonly #initiative: Initiative
+  readonly #handsOver: boolean
   readonly #epochs = new EpochBound()
   /** The members that the last announcement has marked as silent. */
   #marked: readonly MemberId[] = []
@@ -82,6 +83,7 @@ export class Agreement {
     this.founders = new Founders(host, parts, config, announce)
     this.acceptor = new Acceptor(host, parts, this.#epochs, this)
     this.proposer = new Proposer(host, parts, config, why => { this.#initiative.onFailed(why) })
+    this.#handsOver = config.handsOver
     this.#initiative = new Initiative(
       host, parts, this.#membership, this.founders, this.proposer, config, announce
     )
@@ -126,7 +128,9 @@ export class Agreement {
   /** As many as a message holds: strangers must not displace members, and marks displace nobody. */
   get #connected (): MemberId[] {
     const { connected } = this.#peers
-    const marks = this.#marked.map(silenceMark)
+    const { self } = this.#host
+    const allowsTakeover = this.#handsOver && this.#ownViews.knownView?.coordinator === self
+    const marks = [...this.#marked, ...allowsTakeover ? [self] : []].map(markOf)
     if (connected.length <= 64) return [...new Set([...connected, ...marks])].slice(0, 64).sort()
     const { members = [] } = this.#ownViews.knownView ?? {}
     const isMember = (id: MemberId): boolean => members.includes(id)
@@ -256,7 +260,7 @@ export class Agreement {
     this.#initiative.onLearned(before, view)
   }
 
-  /** Tells the others if other members are silent than before. */
+  /** Announces a change in which members are silent. */
   onTick (): void {
     const { slowness } = this.#parts.health
     const { members = [] } = this.#ownViews.knownView ?? {}

@@ -97,7 +97,7 @@ export class Initiative {
     this.#log = log
     this.#submissions = submissions
     this.#demotion = new Demotion(host, { ownViews, peers, health, standing }, handsOver)
-    this.#takeover = new Takeover(host, { peers, health })
+    this.#takeover = new Takeover(host, { ownViews, peers, health })
     this.#membership = membership
     this.#founders = founders
     this.#proposer = proposer

@@ -1,6 +1,8 @@
+import { liveNeeded } from './demotion.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
+import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { holders, isLive, majority } from '../model/view.ts'
@@ -12,7 +14,7 @@ const BROKEN_LEASE_FREE_MS = 600
 /** A member that has just connected to this node gets this long to connect to the others. */
 const CONNECTING_MS = 5000
 
-type TakeoverParts = Readonly<{ peers: Peers, health: Health }>
+type TakeoverParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health }>
 
 /**
  * **For progress only: nothing goes wrong if it is mistaken.** Finds out when this member should propose a view because
@@ -62,9 +64,18 @@ export class Takeover {
     // Such a coordinator cannot even change the view.
     const isOutvoted = !view.leaseFree && !this.#reachesMajority(view, coordinator)
     if (isOutvoted && apart.length + 2 >= majority(members)) return apart
+    if (!isOutvoted && this.#keepsRole(view)) return []
     // No live member is lost, so takeovers cannot go round in a circle.
     const keepsAll = view.live.every(({ id }) => id === self || this.#isLinked(id))
     return keepsAll ? apart.filter(id => this.canServe(view, id)) : []
+  }
+
+  /** A fixed coordinator, or one of an earlier release, stays while it reaches enough holders for all writes. */
+  #keepsRole (view: View): boolean {
+    const { self } = this.#host
+    const { peers } = this.#parts
+    const needed = Math.min(liveNeeded(self, this.#parts), holders(view).length)
+    return !peers.allowsTakeover(view.coordinator) && peers.reach(view.coordinator, holders(view), self) >= needed
   }
 
   /** It could be live under this node, and has had the time to make its connections. */

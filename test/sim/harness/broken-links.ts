@@ -28,7 +28,7 @@ const BROKEN_MS = 7500
 
 /** Breaks the links while all members write, with the default timeouts, and mends them in the end. */
 export async function breakLinks ({ seed, nodes, minConsensus, links, cut, hasClients }: Breakage): Promise<Outcome> {
-  const { cluster, sockets } = await readyCluster({ seed, names: [...'abcde'].slice(0, nodes), replicator: { minConsensus, coordinator: 'fixed', failAfter: Infinity } })
+  const { cluster, sockets } = await readyCluster({ seed, names: [...'abcde'].slice(0, nodes), replicator: { minConsensus, failAfter: Infinity } })
   const random = new Random(seed ^ 0x11c)
   await cluster.run(() => false, 700)
   const ranked = cluster.machines.map(machine => ({ machine, rank: machine.replicator.stats().isCoordinator ? -1 : random.next() }))

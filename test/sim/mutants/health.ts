@@ -15,6 +15,14 @@ export const healthMutants: readonly Mutant[] = [
     slow: true
   },
   {
+    name: 'links: a fixed coordinator is taken over',
+    file: 'lib/core/views/takeover.ts',
+    find: '!peers.allowsTakeover(view.coordinator) &&',
+    replace: 'false &&',
+    test: 'test/transcript/link-sets.test.ts',
+    slow: true
+  },
+  {
     name: 'detector: a closed connection says nothing',
     file: 'lib/net/links/links.ts',
     find: 'error.code === codes.connectionLost && !link.isDropped',
