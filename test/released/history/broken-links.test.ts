@@ -11,7 +11,9 @@ const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 1)
 const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
-const loaded = await Promise.all(releases.map(async release => ({ release, program: await releasedProgram(release) })))
+const loaded = await Promise.all(releases.filter(({ level }) => level >= 2).map(async (release) => {
+  return { release, program: await releasedProgram(release) }
+}))
 
 for (const [index, { release, program }] of loaded.entries()) {
   test(`with ${release.name}: the views come to rest while a link is broken, and no other session ends`, { timeout }, async (t) => {

@@ -71,6 +71,7 @@ export class Nemesis {
   #active = true
   /** By an ambush. */
   #isSplit = false
+  #isPartitioned = false
 
   constructor (cluster: SimCluster, settings: SimSettings, events: NemesisEvents, scope: NemesisScope) {
     this.#cluster = cluster
@@ -293,6 +294,9 @@ export class Nemesis {
         if (other !== machine.name) this.#cutOff(machine, machines.filter(each => each.name === other))
         later(() => { this.#heal() })
         break
+      case 'partialPartition':
+        this.#partitionPartially(machines.find(each => each.up && each.replicator.stats().isCoordinator) ?? machine)
+        break
       case 'split':
         this.#split()
         later(() => { this.#heal() })
@@ -415,6 +419,24 @@ export class Nemesis {
       this.#cluster.cut(machine.name, other.name)
       this.#cluster.cut(other.name, machine.name)
     }
+  }
+
+  /** A machine loses some of the others but not all, for long enough that one of these takes over. One at a time. */
+  #partitionPartially (machine: SimMachine): void {
+    if (this.#isPartitioned) return
+    this.#isPartitioned = true
+    const random = this.#random
+    const others = this.#scope.targets.filter(each => each !== machine)
+    // In a random rotation, the first is lost and the last is kept.
+    others.push(...others.splice(0, random.below(others.length + 1)))
+    const apart = others.slice(0, -1).filter((_, i) => i === 0 || random.chance(0.5))
+    this.#walls.set(machine, apart)
+    this.#cutOff(machine, apart)
+    if (random.chance(0.3)) for (const other of apart) this.#cluster.reset(machine.name, other.name)
+    this.#cluster.world.schedule(500 + 2500 * random.next(), 'end of partialPartition', () => {
+      this.#isPartitioned = false
+      this.raze(machine)
+    })
   }
 
   #split (): void {

@@ -161,7 +161,7 @@ function stallsOf (theme: Theme): number[] {
 }
 
 function drawSettings (seed: number, theme: Theme, random: Random): SimSettings {
-  const kinds = theme === 'connections' || theme === 'delays' ? [] : theme === 'replacement' ? ['pause', 'reset'] as const : faultKinds
+  const kinds = theme === 'connections' || theme === 'delays' ? [] : theme === 'replacement' ? ['pause', 'reset'] as const : faultKinds.filter(kind => kind !== 'partialPartition')
   const faults = kinds.length === 0 ? [] : Array.from({ length: 3 }, () => [random.pick(kinds), theme === 'locks' ? 0.03 : random.pick([0.1, 0.3])])
   const nodes = random.pick([3, 3, 3, 5])
   return readSettings(JSON.stringify({

@@ -93,11 +93,11 @@ export interface ChangeSettings {
 
 export const faultKinds = [
   'kill', 'killAll', 'killCoordinator', 'powerCut', 'powerCutAll', 'tornTail', 'pause', 'suspend', 'clockJump', 'isolate', 'oneWay', 'cutLink', 'reset',
-  'slow', 'diskFull', 'hangDisk', 'failedWrite', 'failedRead', 'close', 'split', 'reopen', 'slowMember'
+  'slow', 'diskFull', 'hangDisk', 'failedWrite', 'failedRead', 'close', 'split', 'reopen', 'slowMember', 'partialPartition'
 ] as const
 export type FaultKind = typeof faultKinds[number]
 /** These are drawn by themselves. */
-const apart: ReadonlySet<FaultKind> = new Set(['split', 'reopen', 'slowMember'])
+const apart: ReadonlySet<FaultKind> = new Set(['split', 'reopen', 'slowMember', 'partialPartition'])
 
 export const changeKinds = [
   /** One machine joins, or several at once, each knowing one address. */
@@ -172,6 +172,7 @@ export function drawSettings (seed: number, mayChange = true): SimSettings {
   drawBeginning(new Random(seed ^ 0xbe61), settings)
   drawDoubts(new Random(seed ^ 0xd0b7), settings)
   drawObservers(new Random(seed ^ 0x0b57), settings)
+  drawPartialPartitions(new Random(seed ^ 0x9a27), settings)
   drawTrials(settings)
   return settings
 }
@@ -201,6 +202,11 @@ function drawObservers (random: Random, settings: SimSettings): void {
 
 /** Without the faults of their own that came later. */
 export const plainObservers = { walls: 0, images: 0, partial: 0 }
+
+/** By chance of its own, too. */
+function drawPartialPartitions (random: Random, settings: SimSettings): void {
+  if (settings.nodes > 2 && random.chance(0.2)) settings.faults.partialPartition = random.pick([1, 4])
+}
 
 function drawDoubts (random: Random, settings: SimSettings): void {
   if (random.chance(0.4)) settings.repeats = random.pick([0.1, 0.5, 1])
