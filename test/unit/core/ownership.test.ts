@@ -56,7 +56,7 @@ tape('a report of silent owners counts for its own epoch, and is not noted after
   const host = Object.assign(new PartHost(), { awake: 5000, send: (_: string, message: Message) => { sent.push(message) } })
   const silences = new SilenceNotes(host)
   const ownViews = { knownView: { epoch: 4, coordinator: 'b', members: ['a', 'b', 'c'] }, vow: { epoch: 4 } }
-  const delivery = new Delivery(host, playedBy({ onHeard () {}, isObserver: () => false }, { ownViews, role: { silences } }))
+  const delivery = new Delivery(host, playedBy({ onHeard () {}, endSilence () {}, isObserver: () => false }, { ownViews, role: { silences } }))
   delivery.take('b', { type: 'silent', epoch: 4, number: 1, owners: [{ origin: 7, ms: 3000 }] })
   delivery.take('c', { type: 'silent', epoch: 4, number: 2, owners: [] })
   ownViews.vow.epoch = 5
