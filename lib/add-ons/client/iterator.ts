@@ -7,9 +7,8 @@ import type { ToData } from '../../database/transaction-view.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
-import type { Connection } from './connection.ts'
 import type { Session } from './session.ts'
-import type { HeldState, StateRead } from './state.ts'
+import type { HeldState, ReadConnection, StateRead } from './state.ts'
 import { readState, RunState, throwLost } from './state.ts'
 
 const [FIRST_ENTRIES, NEXT_ENTRIES] = [128, 1024]
@@ -19,7 +18,7 @@ const KEEP_ALIVE_MS = 5000
 type Entry = [key: Data | undefined, value: Data | undefined]
 
 interface Opened {
-  readonly connection: Connection
+  readonly connection: ReadConnection
   readonly handle: number
 }
 

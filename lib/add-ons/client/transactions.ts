@@ -14,6 +14,7 @@ import type { Connection } from './connection.ts'
 import { clientClosedError, withOutcome } from './errors.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
+import type { ReadAhead } from './state.ts'
 import { RunState } from './state.ts'
 
 /** One conversation: the transaction of one node that stands for a call of the client. */
@@ -24,7 +25,14 @@ interface Conversation {
   readonly handle: number
   /** The node has ended its transaction, or will without being told. */
   isOver: boolean
+  /** For the next run. */
+  ahead: ReadAhead | null
 }
+
+/** After a conflict, the client reads ahead until so many transactions have committed in their first run. */
+const CALM_COMMITS = 16
+/** The reads ahead wait on the node, and must leave room for other calls in the window of the connection. */
+const READS_AHEAD_MAX = 128
 
 const repeated: Ending = { value: undefined }
 
@@ -36,6 +44,10 @@ export class Transactions {
   readonly #session: Session
   readonly #pipeline: Pipeline
   readonly #host: ConstructorParameters<typeof Run>[1]
+  /** The first runs that have committed since one has not. */
+  #calmCommits = CALM_COMMITS
+  /** Those that are not answered. */
+  #readsAhead = 0
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.#session = session
@@ -58,7 +70,8 @@ export class Transactions {
         const connection = connector.connection?.isOpen === true
           ? connector.connection
           : await connector.connected(call.deadline, call.signal).catch(error => this.#giveUp(call, error))
-        const ending = await this.#converse({ call, slot, connection, handle: connection.nextId(), isOver: false })
+        const handle = connection.nextId()
+        const ending = await this.#converse({ call, slot, connection, handle, isOver: false, ahead: null })
         if (ending === null) continue
         if ('error' in ending) throw ending.error
         return ending.value
@@ -88,12 +101,13 @@ export class Transactions {
       if (idempotencyKey === '') begun.catch(() => {})
       else if ((await call.within(begun)).is === 'repeated') return repeated
       for (let isFirst = true; ; isFirst = false) {
-        const state = new RunState(connection, handle, deadline)
+        const state = new RunState(connection, handle, deadline, conversation.ahead)
+        conversation.ahead = null
         run = new Run(call, this.#host, { snapshot: state }, null)
         await run.done
         await call.within(begun)
         if (state.failure !== null) throw state.failure
-        const is = await this.#end(conversation, run, isFirst)
+        const is = await this.#end(conversation, run, state, isFirst)
         conversation.isOver = is === 'done' || is === 'repeated'
         if (is === 'done') return await run.settle(run.result).then(() => (run as Run).result)
         run.discard()
@@ -117,8 +131,9 @@ export class Transactions {
 
   /** Tells the node that the function has ended, and resolves with the verdict. */
   async #end (
-    { call, slot, connection, handle }: Conversation, run: Run, isFirst: boolean
+    conversation: Conversation, run: Run, state: RunState, isFirst: boolean
   ): Promise<Verdict['is'] | 'void'> {
+    const { call, slot, connection, handle } = conversation
     const { tickets, leases } = this.#session
     const hasThrown = 'error' in run.result
     if (!run.writes) {
@@ -139,11 +154,28 @@ export class Transactions {
     const deadlines = operations.flatMap((operation, index) =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
     const [body, sending] = [encodeOperations(operations), leases.begin()]
-    const attempt = await tickets.attempt(connection, slot, call.deadline, ticket =>
-      connection.call('end', { handle, hasThrown, write: { ticket, body, deadlines } }, call.deadline))
+    const attempt = await tickets.attempt(connection, slot, call.deadline, ticket => {
+      const ended = connection.call('end', { handle, hasThrown, write: { ticket, body, deadlines } }, call.deadline)
+      // A further run has its turn, and nearly always commits.
+      const expectsRun = isFirst && this.#calmCommits < CALM_COMMITS
+      if (expectsRun) conversation.ahead = this.#readAhead(conversation, [...state.keys])
+      return ended
+    })
     if (attempt === 'void') return attempt
     const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
     if (is === 'done') leases.onWritten([body], yielded, sending)
+    if (isFirst) this.#calmCommits = is === 'again' ? 0 : this.#calmCommits + 1
     return is
+  }
+
+  /** Behind an `end`: gets these keys in the next run, if there is one. Its function then need not wait for them. */
+  #readAhead ({ call, connection, handle }: Conversation, keys: readonly Uint8Array[]): ReadAhead | null {
+    // A node of 0.5.0 may read in the run that ends.
+    if (keys.length === 0 || connection.admission.revision === 0 || this.#readsAhead >= READS_AHEAD_MAX) return null
+    this.#readsAhead++
+    // If the next run needs a key that could not be read, its own call reports the error.
+    const values = connection.call('get', { state: handle, keys }, call.deadline).catch(() => null)
+    void values.then(() => { this.#readsAhead-- })
+    return { keys, values }
   }
 }

@@ -28,6 +28,8 @@ export class Conversation implements Handle {
   #announce!: (next: Turn | Promise<Verdict>) => void
   readonly #ended: Promise<Verdict>
   #isEnding = false
+  /** The current run, once the client has been told of it. */
+  #told: Turn | null = null
 
   constructor (host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean) {
     this.#writes = writes
@@ -59,7 +61,9 @@ export class Conversation implements Handle {
   /** Resolves with `again` once the client's function is to run, or with the end of the transaction. */
   async verdict (): Promise<Verdict> {
     const next = await this.#next
-    return 'tx' in next ? { is: 'again', yielded: nothingYielded } : next
+    if (!('tx' in next)) return next
+    this.#told = next
+    return { is: 'again', yielded: nothingYielded }
   }
 
   /** The transaction of the current run, for the reads of the client. */
@@ -72,13 +76,17 @@ export class Conversation implements Handle {
   async end ({ hasThrown, write }: ArgsOf<'end'>): Promise<Verdict> {
     if (this.#isEnding) throw new WireError('a run ends twice')
     this.#isEnding = true
+    const told = this.#next === this.#ended ? null : this.#told
+    this.#told = null
     try {
-      const next = await this.#next
+      // A run that the client knows of ends without an await: the reads behind this call belong to the next run.
+      const next = told ?? await this.#next
       if (!('tx' in next)) return next
       // The transaction may have ended since, by its timeout.
       if (this.#next !== this.#ended) this.#expect()
+      const view = Transaction.viewOf(next.tx)
       if (hasThrown) next.finish(Promise.reject(thrown))
-      else next.finish(write === undefined ? nothingYielded : this.#writes.enter(Transaction.viewOf(next.tx), write))
+      else next.finish(write === undefined ? nothingYielded : this.#writes.enter(view, write, told !== null))
       return await this.verdict()
     } finally {
       this.#isEnding = false

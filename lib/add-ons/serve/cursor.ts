@@ -6,12 +6,16 @@ import type { Handle } from './handles.ts'
 import { lostError } from './handles.ts'
 import type { Rights } from './rights.ts'
 import type { SizeEstimator } from './value-sizes.ts'
+import { SMALL_BYTES } from './value-sizes.ts'
 
 /** A piece ends with the entry that takes it beyond this. */
 export const PIECE_BYTES = 256 * 1024
 
 /** What an entry takes as objects, beside its bytes. */
 export const ENTRY_BYTES = 512
+
+/** The first read of a piece has so many entries; a piece of up to twice as many small ones takes a single read. */
+const FIRST_ENTRIES = 16
 
 const EMPTY = new Uint8Array(0)
 
@@ -46,10 +50,11 @@ export class Cursor implements Handle {
     }
     const entries: Array<{ key: Uint8Array, value: Uint8Array }> = []
     const count = Math.min(size, CALL_KEYS_MAX)
+    const first = count <= 2 * FIRST_ENTRIES && this.#sizes.ofAny <= SMALL_BYTES ? count : FIRST_ENTRIES
     for (let bytes = 0; entries.length < count && bytes < PIECE_BYTES;) {
       if (this.#ahead.length === 0) {
         // Not every store limits the bytes of a read, so the reads grow only while the entries turn out to be small.
-        const step = entries.length === 0 ? 16 : Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries.length))
+        const step = entries.length === 0 ? first : Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries.length))
         await this.#read(Math.min(step, count - entries.length))
       }
       const entry = this.#ahead.pop()

@@ -53,9 +53,15 @@ export class Receipts {
     throw new ReplicatorError(codes.withdrawn, 'The write has come too late', { outcome: 'aborted' })
   }
 
-  /** Adds the receipt to a transaction, which then commits only if the ticket is valid. */
-  async sign (view: TransactionView, ticket: Ticket, yielded: Yielded): Promise<void> {
-    this.assertValid(ticket, await this.#read(view, ticket))
+  /**
+   * Adds the receipt to a transaction, which then commits only if the ticket is valid. `precedesTicket`: the run began
+   * before the client made the ticket. Its state then has a lower number in the receipt, which need not be read: it is
+   * enough that the coordinator finds the receipt unchanged.
+   */
+  async sign (view: TransactionView, ticket: Ticket, yielded: Yielded, precedesTicket = false): Promise<void> {
+    // Either way, the receipt enters the read set.
+    const stored = precedesTicket ? view.written(this.keyOf(ticket)) : await this.#read(view, ticket)
+    this.assertValid(ticket, stored ?? undefined)
     view.write([this.put(ticket, yielded)], 0, false)
   }
 

@@ -107,9 +107,9 @@ export class Writes {
     return this.#transact(timeoutMs, view => this.#receipts.settle(view, ticket))
   }
 
-  /** Adds what a client's function has written to the node's transaction. */
+  /** Adds what a client's function has written to the node's transaction. `precedesTicket`: see `sign()`. */
   async enter (
-    view: TransactionView, { ticket, body, deadlines }: NonNullable<ArgsOf<'end'>['write']>
+    view: TransactionView, { ticket, body, deadlines }: NonNullable<ArgsOf<'end'>['write']>, precedesTicket: boolean
   ): Promise<Yielded> {
     const operations = this.#rights.operations(body)
     for (const { index, age } of deadlines) {
@@ -121,7 +121,7 @@ export class Writes {
     }
     const yielded = await this.leases.grant(operations)
     view.write(operations, 0, false)
-    await this.#receipts.sign(view, ticket, yielded)
+    await this.#receipts.sign(view, ticket, yielded, precedesTicket)
     return yielded
   }
 
