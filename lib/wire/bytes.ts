@@ -31,7 +31,7 @@ export class ByteWriter {
   #buffer: Uint8Array
   #length = 0
 
-  constructor (sizeHint = 64, slab?: Slab) {
+  constructor (sizeHint = 64, slab?: Pick<Slab, 'take'>) {
     this.#buffer = slab === undefined ? new Uint8Array(sizeHint) : slab.take(sizeHint)
   }
 

@@ -25,6 +25,9 @@ const [CALL_BYTES, KEY_BYTES] = [4096, 256]
 const FRAME_BYTES = 256 * 1024
 
 const noBytes = new Uint8Array(0)
+/** Each answer is encoded here, and at once copied into its frame. Growing a new buffer costs more than filling it. */
+const answerBuffer = new Uint8Array(32 * 1024)
+const answerMemory = { take: (): Uint8Array => answerBuffer }
 
 /** What the sessions of a node share. */
 export interface SessionOwner extends CallsOwner {
@@ -179,16 +182,16 @@ export class ClientSession implements LinkHandler {
 
   #answer<Value> (id: number, codec: Codec<Value>, value: Value, isResult: boolean): void {
     if (this.#link.error !== null) return
-    const answer = new ByteWriter(256, scratchSlab)
+    const { serving, kernel } = this.#owner.host
+    // A lock's fencing token must not be before the state that an answer has read.
+    if (serving.applied !== this.#frameApplied) this.#flush()
+    const answer = new ByteWriter(answerBuffer.length, answerMemory)
     answer.varint(id)
     answer.flag(isResult)
     codec.write(answer, value)
     if (answer.length > BYTES_MAX - 2 * FRAME_BYTES) {
       throw new ReplicatorError(codes.tooLarge, `An answer of ${answer.length} bytes is too large for a client`)
     }
-    const { serving, kernel } = this.#owner.host
-    // A lock's fencing token must not be before the state that an answer has read.
-    if (serving.applied !== this.#frameApplied) this.#flush()
     if (this.#frame === null) {
       const applied = this.#frameApplied = serving.applied
       this.#frame = new ByteWriter(answer.length + 16, scratchSlab)
