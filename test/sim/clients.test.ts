@@ -84,6 +84,24 @@ tape('clients: under faults, reads are linearizable, and writes take effect once
   }
 })
 
+tape('clients: the end of a transaction that reaches its node after it was settled has no effect', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, replicator: { minConsensus: 1 } })
+  const { db, connections } = sockets.connect('client', { timeoutMs: MINUTE })
+  await cluster.until(db.put('key', 'first'))
+  const { machine, calls } = connections.at(-1) as SimConnection
+  const wakesAt = cluster.world.now + 20_000
+  // Nobody writes what it reads, so only its receipt can stop it.
+  await cluster.until(db.transaction(async tx => {
+    await tx.get('absent')
+    calls.stalledUntil = wakesAt
+    void tx.put('key', 'old')
+  }))
+  await cluster.until(db.put('key', 'new'))
+  t.ok(connections.at(-1)?.machine !== machine && cluster.world.now < wakesAt, 'the client has moved during the stall')
+  await cluster.run(() => false, wakesAt + 2000 - cluster.world.now)
+  t.equal(await cluster.until(machine.db.get('key')), 'new')
+})
+
 // After 10 minutes, the receipts have expired.
 for (const [fault, minutes] of [['stall', 1], ['stall', 11], ['pause', 1], ['pause', 11], ['suspend', 11]] as const) {
   tape(`clients: calls that reach their node after a ${fault} of ${minutes} min have no effect`, timeout, async (t) => {
