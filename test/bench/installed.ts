@@ -2,7 +2,12 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
 /** Programs that the bench looks for on the PATH, and their packages in Debian. */
-const packages = { etcd: 'etcd-server', 'redis-server': 'redis-server, 7.2 or later', strace: 'strace' }
+const packages = {
+  etcd: 'etcd-server',
+  postgres: 'postgresql, in /usr/lib/postgresql/*/bin',
+  'redis-server': 'redis-server, 7.2 or later',
+  strace: 'strace'
+}
 
 export type Program = keyof typeof packages
 

@@ -6,6 +6,7 @@ import { scratch } from './build.ts'
 export const pouchdbPackage = 'pouchdb-node@9.0.0'
 export const etcd3Package = 'etcd3@1.1.2'
 export const ioredisPackage = 'ioredis@6.2.0'
+export const pgPackage = 'pg@8.23.1'
 
 /**
  * Installs a package for the bench alone, once, and returns the directory. They are no devDependencies: PouchDB alone has some 65 packages

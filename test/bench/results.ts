@@ -21,6 +21,8 @@ export interface Results {
     etcd: string | null
     redis: string | null
     strace: string | null
+    /** Likewise. Older files lack it. */
+    postgres?: string | null
     /** Processes that ran before the bench did: of something else. */
     loadAverage: number
   }
@@ -42,6 +44,7 @@ export async function newResults ({ settings, lineup }: BenchOptions): Promise<R
       etcd: await versionOf('etcd'),
       redis: await versionOf('redis-server'),
       strace: await versionOf('strace'),
+      postgres: await versionOf('postgres'),
       loadAverage: Math.round(loadavg()[0]! * 100) / 100
     },
     begun: new Date().toISOString(),

@@ -21,8 +21,9 @@ import { replacement } from './scenarios/replacement.ts'
 import { scaling } from './scenarios/scaling.ts'
 import { scrub } from './scenarios/scrub.ts'
 import { slowMember } from './scenarios/slow-member.ts'
+import { tables } from './scenarios/tables.ts'
 import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, tables, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]

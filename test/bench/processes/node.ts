@@ -15,6 +15,7 @@ import type { FootprintMethods } from './footprint.ts'
 import { GroupCommit } from './group-commit.ts'
 import { levelWriter, openLevel, putOf } from './level.ts'
 import type { Level } from './level.ts'
+import { levelTickets } from './level-tickets.ts'
 import { fill, Load } from './load.ts'
 import type { Fill, LoadMethods, LoadSpec } from './load.ts'
 import { readerMethods } from './readers.ts'
@@ -30,6 +31,8 @@ import { scrubMethods } from './scrubs.ts'
 import type { ScrubMethods } from './scrubs.ts'
 import { slowdownMethods } from './slowdowns.ts'
 import type { SlowdownMethods } from './slowdowns.ts'
+import { ticketMethods } from './tickets.ts'
+import type { TicketMethods } from './tickets.ts'
 import { troubleMethods } from './troubles.ts'
 import type { TroubleMethods } from './troubles.ts'
 import { serve } from './serve.ts'
@@ -59,7 +62,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, CostMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, CostMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TicketMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -132,6 +135,7 @@ const methods: NodeMethods = {
   ...scrubMethods(replicator),
   ...servingMethods(replicator, config.library),
   ...costMethods(db, replicator),
+  ...ticketMethods(levelTickets(replicator)),
   ...troubleMethods(replicator),
   ready: () => replicator.ready(),
   stats () {

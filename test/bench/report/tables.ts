@@ -12,7 +12,8 @@ const nothing = '-'
 export function report ({ machine, begun, commit, runs }: Results, scenarios: readonly Scenario[]): string {
   const measured = scenarios.filter(({ name }) => runs.some((run) => run[name] !== undefined))
   const { processors, memoryGigabytes, system, node, loadAverage } = machine
-  const programs = (['etcd', 'redis', 'strace'] as const).map((name) => `${name} ${machine[name] ?? 'NOT INSTALLED'}`)
+  const programs = (['etcd', 'redis', 'postgres', 'strace'] as const)
+    .filter((name) => name !== 'postgres' || name in machine).map((name) => `${name} ${machine[name] ?? 'NOT INSTALLED'}`)
   const hasTargets = targets.some(({ compute }) => computeAll(runs, compute) !== null)
   return [
     `${processors}, ${memoryGigabytes} GB, ${system}, Node.js ${node}, ${programs.join(', ')}`,

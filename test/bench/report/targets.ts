@@ -4,6 +4,7 @@
  */
 import { costComparisons } from '../scenarios/costs.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
+import { tableRates, tableRatios } from '../scenarios/tables.ts'
 import type { Compute } from './figures.ts'
 
 export interface Target {
@@ -121,4 +122,10 @@ const clients: Target[] = [
 
 const transacting: Target[] = costComparisons.map(({ name, target }) => ratio(name, (find) => find('costs', name, 'ratio'), target))
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...exchanging, ...archiving]
+const indexing: Target[] = [
+  ...tableRates.flatMap(({ name, atLeast }) => (['client', 'node'] as const).map((place) =>
+    ratio(`table, ${name}, ${place} / PostgreSQL`, (find) => find('tables', `${name}, ${place}`, 'ratio'), { atLeast: atLeast[place] }))),
+  ...Object.values(tableRatios).map(({ name, target }) => ratio(`table, ${name}`, (find) => find('tables', name, 'ratio'), target))
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...indexing, ...exchanging, ...archiving]

@@ -1,0 +1,17 @@
+/** A client in the scenario `tables`. */
+import { levelTickets } from './level-tickets.ts'
+import { postgresTickets } from './postgres-tickets.ts'
+import { clientSecret } from './remote.ts'
+import { serve } from './serve.ts'
+import type { OpenTickets } from './tickets.ts'
+import { ticketMethods } from './tickets.ts'
+
+export type TableClientConfig = { system: 'quorum-level', port: number } | { system: 'pg', port: number, installed: string }
+
+async function connectTo (config: TableClientConfig): Promise<OpenTickets> {
+  if (config.system === 'pg') return postgresTickets(config.port, config.installed)
+  const { connect } = await import('../../../lib/add-ons/client/index.ts')
+  return levelTickets(connect({ peers: [{ host: '127.0.0.1', port: config.port }], secret: clientSecret }))
+}
+
+serve({ ...ticketMethods(await connectTo(JSON.parse(process.argv[2] as string) as TableClientConfig)) })

@@ -1,0 +1,105 @@
+/** The load of the scenario `tables`, which is the same on a node, in a client and for PostgreSQL. */
+import { freshKey, numberedKey, valueOf } from './entries.ts'
+import type { Rate } from './remote.ts'
+import { measureRate } from './remote.ts'
+
+export interface Ticket {
+  id: string
+  agent: string
+  status: string
+  createdAt: number
+  mail: string
+  text: string
+}
+
+export const ticketIndexes = {
+  byAgent: { fields: ['agent', 'status', 'createdAt'] },
+  byMail: { fields: ['mail'], unique: true },
+  byStatus: { fields: ['status', 'createdAt'] }
+} as const
+
+export type TicketIndex = keyof typeof ticketIndexes
+
+export interface TicketTable {
+  insert (ticket: Ticket): Promise<unknown>
+  insertAll (tickets: Ticket[]): Promise<unknown>
+  /** The agent's open tickets, newest first. */
+  page (agent: string, limit: number): Promise<Ticket[]>
+  /** The number of rows, followed by that of each index's entries where they can be counted. */
+  counts (): Promise<number[]>
+}
+
+/** Resolves when the table exists and these indexes are built. */
+export type OpenTickets = (name: string, indexes: readonly TicketIndex[]) => Promise<TicketTable>
+
+export interface TicketMethods {
+  openTickets (name: string, indexes: readonly TicketIndex[]): Promise<void>
+  /** Writes the rows that `pageRate()` expects. */
+  fillTickets (name: string, rows: number): Promise<void>
+  insertRate (name: string, callers: number, ms: number): Promise<Rate>
+  /** Each page is that of a random agent, and is verified. */
+  pageRate (name: string, rows: number, callers: number, ms: number): Promise<Rate>
+  startInserts (name: string, callers: number): void
+  stopInserts (): Promise<Rate>
+  /** Throws unless the table and each of its indexes have so many rows. */
+  verifyTickets (name: string, rows: number): Promise<void>
+}
+
+const pageSize = 20
+const rowsPerAgent = 50
+const rowsPerFill = 250
+const textBytes = 100
+const below = (limit: number): number => Math.floor(Math.random() * limit)
+const agentsOf = (rows: number): number => Math.max(1, Math.floor(rows / rowsPerAgent))
+
+function ticketOf (id: string, agent: number, createdAt: number): Ticket {
+  return { id, agent: `agent${agent}`, status: 'open', createdAt, mail: `${id}@example.com`, text: valueOf(textBytes) }
+}
+
+/** The agents take turns, so the rows of a page are spread over the table. */
+async function readPage (table: TicketTable, rows: number): Promise<void> {
+  const agents = agentsOf(rows)
+  const agent = below(agents)
+  const newest = rows - 1 - (rows - 1 - agent) % agents
+  const page = await table.page(`agent${agent}`, pageSize)
+  if (page.length !== pageSize || page.some((row, i) => row.createdAt !== newest - i * agents || row.text.length !== textBytes)) {
+    throw new Error(`the page of agent${agent} is wrong: ${JSON.stringify(page.map(({ id }) => id))}`)
+  }
+}
+
+export function ticketMethods (open: OpenTickets): TicketMethods {
+  const tables = new Map<string, TicketTable>()
+  const insert = (name: string): Promise<unknown> => tables.get(name)!.insert(ticketOf(freshKey(), below(200), Date.now()))
+  let stop: () => Promise<Rate>
+  return {
+    async openTickets (name, indexes) { tables.set(name, await open(name, indexes)) },
+    async fillTickets (name, rows) {
+      let next = 0
+      await Promise.all(Array.from({ length: 4 }, async () => {
+        while (next < rows) {
+          const numbers = Array.from({ length: Math.min(rowsPerFill, rows - next) }, () => next++)
+          await tables.get(name)!.insertAll(numbers.map(n => ticketOf(numberedKey(n), n % agentsOf(rows), n)))
+        }
+      }))
+    },
+    insertRate: (name, callers, ms) => measureRate(() => insert(name), callers, ms),
+    pageRate: (name, rows, callers, ms) => measureRate(() => readPage(tables.get(name)!, rows), callers, ms),
+    startInserts (name, callers) {
+      const begun = performance.now()
+      const state = { calls: 0, isStopped: false }
+      const loops = Promise.all(Array.from({ length: callers }, async () => {
+        for (; !state.isStopped; state.calls++) await insert(name)
+      }))
+      stop = async () => {
+        state.isStopped = true
+        await loops
+        return { calls: state.calls, perSecond: state.calls / (performance.now() - begun) * 1000 }
+      }
+    },
+    stopInserts: () => stop(),
+    async verifyTickets (name, rows) {
+      const counts = await tables.get(name)!.counts()
+      if (counts.some(count => count !== rows)) throw new Error(`${rows} rows were acknowledged, and ${name} and its indexes have ${counts.join(', ')}`)
+    }
+  }
+}
