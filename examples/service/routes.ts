@@ -57,7 +57,7 @@ export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMin
     } else if (await shop.signUp(request.params.id, name)) response.json({ name })
     else response.status(409).json({ message: 'The name is taken' })
   })
-  router.get('/users', (request, response) => { streams.serve(request, response, { user: '', db: shop.users }) })
+  router.get('/users', (request, response) => { streams.serve(request, response, { user: '', db: shop.users.rows }) })
   router.get('/initials', async (_request, response) => {
     let counts = await cache.get('initials')
     if (counts === undefined) await cache.set('initials', counts = await shop.initials(), 10_000)
@@ -86,7 +86,10 @@ export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMin
     if (request.session.user === undefined) response.status(401).json({ message: 'Log in first' })
     else next()
   })
-  router.get('/me', async (request, response) => { response.json(await shop.users.get(request.session.user as string)) })
+  router.get('/me', async (request, response) => {
+    const user = await shop.users.get(request.session.user as string)
+    response.json({ name: user?.name })
+  })
   router.get('/me/inbox', (request, response) => {
     const user = request.session.user as string
     // The stream ends with the session, on whichever node the user logs out.

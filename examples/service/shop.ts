@@ -1,11 +1,8 @@
 import type { AnyLevel, Replicator } from 'quorum-level'
-import { Indexed } from './indexed.ts'
 import { Queue } from './queue.ts'
 import type { QueueOptions } from './queue.ts'
-
-export interface User {
-  name: string
-}
+import { isNameTaken, migrate, usersOf } from './users.ts'
+import type { Users } from './users.ts'
 
 export interface Report {
   users: number
@@ -19,33 +16,37 @@ const json = { valueEncoding: 'json' }
 /** All that the service knows. Each method may be called again if nobody knows whether it was carried out. */
 export class Shop {
   readonly replicator: Replicator
-  readonly users: AnyLevel<string, User>
+  readonly users: Users
   /** The messages of all users, under `USER/ID`. */
   readonly inbox: AnyLevel<string, string>
   readonly counters: AnyLevel<string, number>
   readonly reports: AnyLevel<string, Report>
-  readonly #byName: Indexed<User>
   readonly #welcomes: Queue<{ user: string, name: string }>
+  #migration: Promise<void> | undefined
 
   constructor (replicator: Replicator, jobs: QueueOptions = {}) {
     const { db } = replicator
     this.replicator = replicator
-    this.users = db.sublevel<string, User>('users', json)
+    this.users = usersOf(replicator)
     this.inbox = db.sublevel<string, string>('inbox', json)
     this.counters = db.sublevel<string, number>('counters', json)
     this.reports = db.sublevel<string, Report>('reports', json)
-    this.#byName = new Indexed(replicator, this.users, 'users-by-name', ({ name }) => [name.toLowerCase()])
     this.#welcomes = new Queue(replicator, 'welcomes', jobs)
   }
 
   /** False: somebody else has this name. The caller makes the id, so whoever asks again is no second user. */
   async signUp (id: string, name: string): Promise<boolean> {
     const { users, counters } = this
+    await this.#migrated()
     return await this.replicator.transaction(async tx => {
-      const user = await tx.get(id, { db: users })
+      const user = await users.get(id, { tx })
       if (user !== undefined) return user.name === name
-      if ((await this.#byName.find(tx, name.toLowerCase())).length > 0) return false
-      await this.#byName.put(tx, id, { name })
+      try {
+        await users.insert({ name }, { key: id, tx })
+      } catch (error) {
+        if (isNameTaken(error)) return false
+        throw error
+      }
       tx.put('users', (await tx.get('users', { db: counters }) ?? 0) + 1, { db: counters })
       this.#welcomes.add(tx, { user: id, name })
       return true
@@ -54,8 +55,9 @@ export class Shop {
 
   /** The id of the user with this name, in any case. */
   async idOf (name: string): Promise<string | undefined> {
-    const [found] = await this.replicator.transaction(tx => this.#byName.find(tx, name.toLowerCase()))
-    return found?.[0]
+    await this.#migrated()
+    const { keys } = await this.users.find('byName', { eq: [name.toLowerCase()] })
+    return keys[0]
   }
 
   /** A worker: welcomes new users until `signal` aborts. */
@@ -69,7 +71,7 @@ export class Shop {
   /** How many names begin with each letter. It reads all users. */
   async initials (): Promise<Record<string, number>> {
     const counts: Record<string, number> = {}
-    for await (const { name } of this.users.values()) {
+    for await (const { name } of this.users.rows.values()) {
       const [initial = ''] = name.toUpperCase()
       counts[initial] = (counts[initial] ?? 0) + 1
     }
@@ -92,5 +94,14 @@ export class Shop {
       const [users = 0, visits = 0] = await tx.getMany(['users', 'visits'], { db: counters })
       tx.put(period, { users, visits, by }, { db: reports })
     })
+  }
+
+  /** Resolves when every user is in the index. After a failure, the next call tries again. */
+  #migrated (): Promise<void> {
+    this.#migration ??= migrate(this.users).catch((error: unknown) => {
+      this.#migration = undefined
+      throw error
+    })
+    return this.#migration
   }
 }

@@ -75,7 +75,7 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   t.equal(await count('users'), users.size, 'as many users as were told so')
   t.equal(await count('visits'), visits, 'each visit counts once')
 
-  const expected = [...users].sort(([a], [b]) => a < b ? -1 : 1).map(([id, name]) => [id, { name }])
+  const expected = [...users].sort(([a], [b]) => a < b ? -1 : 1).map(([id, name]) => [id, { name, lowerName: name }])
   t.deepEqual(await (await Follower.start(t, service, '/users')).entries(), expected, 'the users are those who were told so')
   t.deepEqual(followed, expected, 'and so says the live list')
 
@@ -116,5 +116,5 @@ test('a single node stores its last write in the backup when it is stopped', { t
   t.equal(await service.kill(0, 'SIGTERM'), 0, 'it exits by itself, with a live stream open')
   const restored = new MemoryLevel<string, string>()
   await restore({ folder: service.backup, into: restored })
-  t.equal(await restored.sublevel('users').get('17'), '{"name":"Ann"}')
+  t.equal(await restored.sublevel('users').get('17'), '{"name":"Ann","lowerName":"ann"}')
 })

@@ -1,10 +1,9 @@
 /** Tickets in `quorum-level/table`, on a node or in a client. */
-import type { Replicator } from '../../../index.ts'
-import type { Client } from '../../../lib/add-ons/client/index.ts'
+import type { TableOwner } from '../../../lib/add-ons/table/index.ts'
 import type { OpenTickets, Ticket } from './tickets.ts'
 import { ticketIndexes } from './tickets.ts'
 
-export function levelTickets (owner: Replicator<any> | Client): OpenTickets {
+export function levelTickets (owner: TableOwner): OpenTickets {
   return async (name, names) => {
     // Loaded here, so that it counts in no other scenario's memory.
     const { table } = await import('../../../lib/add-ons/table/index.ts')
@@ -16,7 +15,7 @@ export function levelTickets (owner: Replicator<any> | Client): OpenTickets {
       insertAll: all => owner.transaction(tx => Promise.all(all.map(ticket => tickets.insert(ticket, { tx })))),
       page: async (agent, limit) => (await tickets.find('byAgent', { eq: [agent, 'open'], reverse: true, limit })).rows as Ticket[],
       async counts () {
-        const counts = [(await tickets.rows.keys().all()).length]
+        const counts = [await tickets.count('primary')]
         for (const index of names) counts.push(await tickets.count(index))
         return counts
       }
