@@ -16,9 +16,9 @@ type Callers = Record<'client' | 'node', Caller> & { postgres?: Caller }
 
 const fewRows = 10_000
 const indexes = ['byAgent', 'byMail'] as const
-const warmUpRounds = 3
+const warmUpRounds = 2
 /** Writers beside a build stop after so many times `windowMs`, if it has not ended by then. */
-const buildWindowsMax = 16
+const buildWindowsMax = 10
 
 /** The rows beside PostgreSQL, with the least share of its rate. The lone caller comes last: by then V8 has optimised what it runs. */
 export const tableRates = [
@@ -111,7 +111,8 @@ async function measureSizes (bench: Bench): Promise<Row[]> {
     Cluster.use(bench, { count: 1, replicator: { minConsensus: 0 } }, ({ coordinator }) => use(coordinator))
   const tenth = await withNode(node => fillAndBuild(bench, node, Math.ceil(tableRows / 10)))
   return await withNode(few => withNode(async many => {
-    await fillAndBuild(bench, few, fewRows)
+    await few.call('openTickets', 'sized', indexes)
+    await few.call('fillTickets', 'sized', fewRows)
     const { megabytes, builtPerSecond } = await fillAndBuild(bench, many, tableRows)
     bench.note('pages at two sizes')
     const rates = await alternate(bench, [
