@@ -28,13 +28,16 @@ test('the users that 0.5.0 has stored log in and keep their names, though a node
   const { a, b, c, cluster, until } = await simulatedTrio()
   const old = Array.from({ length: 130 }, (_, i) => [`id-${i}`, `Ünï ${i}`] as const)
   await until(storeOld(a.replicator, old))
+  const dying = new Shop(c.replicator)
   let rewritten = 0
-  c.db.on('write', (operations) => { if (String(operations[0].key).startsWith('!users!')) rewritten++ })
-  void new Shop(c.replicator).idOf('nobody').catch(() => {})
-  t.ok(await cluster.run(() => rewritten > 0) && rewritten < old.length, 'it has begun')
+  dying.users.rows.hooks.prewrite.add(() => { rewritten++ })
+  void dying.idOf('nobody').catch(() => {})
+  await cluster.run(() => rewritten > 100)
   c.cutPower()
 
   const [one, other] = [new Shop(a.replicator), new Shop(b.replicator)]
+  const migrated = await until(one.users.rows.values().all()).then(rows => rows.filter(row => 'lowerName' in row).length)
+  t.ok(migrated > 0 && migrated < old.length, `it has migrated ${migrated} users`)
   t.deepEqual(await until(Promise.all([one.signUp('new', 'üNÏ 99'), other.signUp('id-99', 'Ünï 99')])), [false, true])
   t.deepEqual(await until(Promise.all(old.map(([, name]) => other.idOf(name.toUpperCase())))), old.map(([id]) => id))
   t.deepEqual(await until(one.users.check({ repair: false })), { rows: old.length, missing: 0, stale: 0, duplicates: [], invalid: [] })
@@ -48,7 +51,7 @@ test('an old row with a name that is taken stops no other user', { timeout }, as
   const { a, b, until } = await simulatedTrio()
   await until(new Shop(a.replicator).signUp('2', 'Ann'))
   await until(storeOld(a.replicator, [['1', 'ANN'], ['3', 'Bob']]))
-  const logged = t.capture(console, 'error')
+  const logged = t.capture(console as any, 'error')
   const shop = new Shop(b.replicator)
   t.deepEqual(await until(Promise.all([shop.idOf('ann'), shop.idOf('bob')])), ['2', '3'])
   t.match(String(logged()[0]?.args[0]), /user 1 cannot log in/)
