@@ -38,7 +38,7 @@ const presets = {
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
   clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
-  tableRows: { full: 1_000_000, quick: 30_000, about: 'in a table whose indexes are built and read, and a tenth of that' },
+  tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and a tenth of that' },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
   exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
   exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },

@@ -14,7 +14,7 @@ export function levelTickets (owner: TableOwner): OpenTickets {
       insert: ticket => tickets.insert(ticket),
       insertAll: all => names.length === 0
         ? tickets.rows.batch(all.map(ticket => ({ type: 'put', key: tickets.keyOf(ticket.id), value: ticket })))
-        : owner.transaction(tx => Promise.all(all.map(ticket => tickets.insert(ticket, { tx })))),
+        : Promise.all(all.map(ticket => tickets.insert(ticket))),
       page: async (agent, limit) => (await tickets.find('byAgent', { eq: [agent, 'open'], reverse: true, limit })).rows as Ticket[],
       async counts () {
         const counts = [await tickets.count('primary')]

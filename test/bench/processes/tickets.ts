@@ -47,7 +47,7 @@ export interface TicketMethods {
 
 const pageSize = 20
 const rowsPerAgent = 50
-const rowsPerFill = 250
+const rowsPerFill = 50
 const textBytes = 100
 const below = (limit: number): number => Math.floor(Math.random() * limit)
 const agentsOf = (rows: number): number => Math.max(1, Math.floor(rows / rowsPerAgent))

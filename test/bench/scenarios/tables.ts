@@ -55,6 +55,8 @@ export const tables: Scenario = {
       await cluster.untilAllLive()
       return await withClient({ system: 'quorum-level', port: coordinator.config.port }, async client => {
         const ours = { client, node: coordinator.child }
+        for (const caller of [client, ours.node]) await caller.call('openTickets', 'built', indexes)
+        await ours.node.call('fillTickets', 'built', builtRows(bench))
         const rates = await withPeer(bench, peer => measureRates(bench, { ...ours, ...peer }, cluster.participant.child))
         return [...rates, await measureWriters(bench, ours)]
       })
@@ -68,7 +70,8 @@ async function measureRates (bench: Bench, callers: Callers, follower: Caller): 
   const { client, node, postgres } = callers
   const all = postgres === undefined ? [client, node] : [client, node, postgres]
   for (const caller of [...all, follower]) for (const name of ['paged', 'inserted']) await caller.call('openTickets', name, indexes)
-  for (const caller of all.slice(1)) {
+  // The fills also warm up the inserts of the client and of the node.
+  for (const caller of all.filter(caller => caller !== node)) {
     await caller.call('fillTickets', 'paged', fewRows)
     await caller.call('verifyTickets', 'paged', fewRows)
   }
@@ -89,12 +92,15 @@ async function measureRates (bench: Bench, callers: Callers, follower: Caller): 
   return rows
 }
 
-async function measureWriters ({ settings, note }: Bench, { client, node }: Callers): Promise<Row> {
-  note('inserts during a build')
-  const filled = Math.max(fewRows, Math.ceil(settings.tableRows / 10))
-  for (const caller of [client, node]) await caller.call('openTickets', 'built', indexes)
-  await node.call('fillTickets', 'built', filled)
-  const before = await client.call('insertRate', 'built', 64, 3 * settings.windowMs)
+/** How many rows the table `built` has before its writers start. */
+function builtRows ({ settings }: Bench): number {
+  return Math.max(fewRows, Math.ceil(settings.tableRows / 10))
+}
+
+async function measureWriters (bench: Bench, { client, node }: Callers): Promise<Row> {
+  bench.note('inserts during a build')
+  const [{ settings }, filled] = [bench, builtRows(bench)]
+  const before = await client.call('insertRate', 'built', 64, 2 * settings.windowMs)
   await client.call('startInserts', 'built', 64)
   const begun = performance.now()
   const building = node.call('openTickets', 'built', [...indexes, 'byStatus']).then(() => performance.now() - begun)
@@ -116,8 +122,8 @@ async function measureSizes (bench: Bench): Promise<Row[]> {
     const { megabytes, builtPerSecond } = await fillAndBuild(bench, many, tableRows)
     bench.note('pages at two sizes')
     const rates = await alternate(bench, [
-      ms => many.call('pageRate', 'sized', tableRows, 64, ms),
-      ms => few.call('pageRate', 'sized', fewRows, 64, ms)
+      ms => many.call('pageRate', 'sized', tableRows, 64, ms / 2),
+      ms => few.call('pageRate', 'sized', fewRows, 64, ms / 2)
     ])
     const [over, under] = rates.map(list => list.map(rate => 1e6 / rate))
     return [
