@@ -93,10 +93,11 @@ export function entriesOf (
   return entries
 }
 
-export const KEY_VALUE = 'a safe integer, or a string without lone surrogates'
+export const KEY_VALUE = 'a safe integer, or a string without a lone surrogate or a leading byte order mark'
 
+/** Neither survives UTF-8: with some stores, the decoding of a key drops its byte order mark. */
 export function isKeyValue (value: unknown): value is string | number {
-  return typeof value === 'string' ? !/\p{Surrogate}/u.test(value) : Number.isSafeInteger(value)
+  return typeof value === 'string' ? !/^\uFEFF|\p{Surrogate}/u.test(value) : Number.isSafeInteger(value)
 }
 
 /** The key of a row with `count` key fields; with fewer values, the prefix of such keys. */

@@ -31,6 +31,8 @@ interface Piece {
 /** Runs queries. It returns a row only if the row, as it was read, has the entry that led to it. */
 export class Reader {
   readonly #storage: Storage
+  /** As last read outside of a transaction, so they were committed. */
+  #committed: Definitions | undefined
 
   constructor (storage: Storage) {
     this.#storage = storage
@@ -97,13 +99,15 @@ export class Reader {
       const row = parseRow(texts[i])
       if (entriesOf([index], key, row).has(entry)) matches.push({ position: entry.slice(skip), key, row: row as Row })
     }
-    const isSame = this.#ready(storage.definitionsOf(head), name).id === index.id
+    const definitions = storage.definitionsOf(head)
+    if (tx === undefined) this.#committed = definitions
+    const isSame = this.#ready(definitions, name).id === index.id
     return { matches, last, isExact: isSame && matches.length === found.length }
   }
 
   /** Without a transaction, the last known definitions will do: the read of the rows confirms them. */
   async #index (tx: Transaction | undefined, name: string): Promise<Index> {
-    const known = tx === undefined ? indexNamed(this.#storage.lastDefinitions, name) : undefined
+    const known = tx === undefined ? indexNamed(this.#committed, name) : undefined
     return known?.ready === true ? known : this.#ready(await this.#storage.readDefinitions(tx), name)
   }
 

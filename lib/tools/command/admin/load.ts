@@ -8,11 +8,12 @@ import type { Output } from '../output.ts'
 import { base64, Client, nodeHelp, tokenOption } from './client.ts'
 import { afterPart, confirm, counted, yesOption } from './confirm.ts'
 import { Keys, sublevelOption } from './keys.ts'
+import { WrittenTables } from './tables.ts'
 
 export const load = command({
   summary: 'Imports a dump into the running cluster.',
   notes: `${nodeHelp} FILE is checked whole before the first write; - is standard input, which cannot be. ` +
-    'A load is not atomic: repeat it if it is interrupted.',
+    'A load is not atomic: repeat it if it is interrupted. It does not update the indexes of tables.',
   words: 'NODE FILE',
   options: {
     ...sublevelOption,
@@ -39,6 +40,7 @@ export const load = command({
     if (!await confirm(output, plan, options.yes || checked?.entries === 0)) return false
 
     let [entries, written, lostTtls] = [0, 0, 0]
+    const tables = new WrittenTables()
     const batches = new Batches<Put>({
       async batch (entries) {
         const end = await client.call('put', { entries, ifAbsent })
@@ -52,6 +54,7 @@ export const load = command({
         const flushed = batches.add(put, key.length + value.length)
         if (!options.ttl && entry.ttlMs !== undefined) lostTtls++
         entries++
+        tables.add(key)
         if (flushed === null) continue
         await flushed
         if (checked === null) output.count(() => entriesText(entries))
@@ -64,7 +67,7 @@ export const load = command({
     const kept = entries === written ? '' : `, and kept ${counted(entries - written, 'key')} that existed`
     const lost = lostTtls === 0 ? '' : `\nIgnored the TTL of ${entriesText(lostTtls)}: to keep it, add --ttl`
     const result = { entries, written, ...lostTtls > 0 && { lostTtls } }
-    await output.tell(result, `Wrote ${entriesText(written)}${kept}${lost}`)
+    await output.tell(result, `Wrote ${entriesText(written)}${kept}${lost}${await tables.warning(client)}`)
     return true
   }
 })

@@ -13,10 +13,12 @@ import { momentOf, restore, withFlags } from '../restore.ts'
 import { base64, Client, nodeHelp, tokenOption } from './client.ts'
 import { afterPart, confirm, counted, yesOption } from './confirm.ts'
 import { boundOptions, keyOptions, Keys } from './keys.ts'
+import { WrittenTables } from './tables.ts'
 
 export const restoreRange = command({
   summary: 'Brings deleted keys of a range back from an archive into the running cluster. It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The archive is read here, not by the node.`,
+  notes: `${environmentHelp} ${nodeHelp} The archive is read here, not by the node. ` +
+    'It does not update the indexes of tables.',
   words: 'FOLDER NODE',
   options: {
     ...restore.options,
@@ -44,7 +46,8 @@ export const restoreRange = command({
     await client.call('members', {})
 
     let written = 0
-    const target = targetOf(client, count => { written += count })
+    const tables = new WrittenTables()
+    const target = targetOf(client, tables, count => { written += count })
     const pass = async (moment: Partial<SourceOptions>, dryRun: boolean): Promise<RestoredRange> =>
       await restoreSpan(new Source({ ...archive, ...moment }), span, target, {
         overwrite,
@@ -73,7 +76,7 @@ export const restoreRange = command({
       // The archive goes on growing, and a checkpoint's name may be given again.
       const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
       const restored = await pass(shown, false)
-      await output.tell(restored, `Wrote ${counted(restored.written, 'key')}`)
+      await output.tell(restored, `Wrote ${counted(restored.written, 'key')}${await tables.warning(client)}`)
       return true
     } catch (error) {
       if (error instanceof ReplicatorError) error.message = withFlags(error.message)
@@ -82,7 +85,7 @@ export const restoreRange = command({
   }
 })
 
-function targetOf (client: Client, onWritten: (count: number) => void): RangeTarget {
+function targetOf (client: Client, tables: WrittenTables, onWritten: (count: number) => void): RangeTarget {
   return {
     async getMany (keys) {
       const values: Array<Uint8Array | undefined> = []
@@ -92,8 +95,9 @@ function targetOf (client: Client, onWritten: (count: number) => void): RangeTar
       return values
     },
     async write (operations, overwrite) {
-      const entries = (operations as ReadonlyArray<{ key: Uint8Array, value: Uint8Array, ttlMs?: number }>)
-        .map(({ key, value, ttlMs }) => ({ key: base64(key), value: base64(value), ttlMs }))
+      const puts = operations as ReadonlyArray<{ key: Uint8Array, value: Uint8Array, ttlMs?: number }>
+      for (const { key } of puts) tables.add(key)
+      const entries = puts.map(({ key, value, ttlMs }) => ({ key: base64(key), value: base64(value), ttlMs }))
       const { written } = await client.call('put', { entries, ifAbsent: !overwrite })
       onWritten(written)
       return written

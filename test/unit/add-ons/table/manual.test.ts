@@ -1,8 +1,13 @@
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { z } from 'zod'
+import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
+import { live } from '../../../../lib/add-ons/live/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { manual } from '../../../support/toolkit.ts'
+import { defer, eventually, manual } from '../../../support/toolkit.ts'
+import type { Fetch } from '../live/support.ts'
+import { createSite, secret, url } from '../live/support.ts'
 
 const timeout = 60_000
 const page = manual('docs/tables.md')
@@ -30,3 +35,24 @@ for (const kind of ['node', 'client']) {
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })
   })
 }
+
+test('a mutator writes to a table, and its live copy follows', { timeout }, async (t) => {
+  const { db, replicator } = createSite(t)
+  const streams = live(replicator, { secret, devices: db.sublevel('devices'), onError () {} })
+  const tickets = await page.run<any>('declare', { db: replicator, z, table }, 'tickets')
+  for (const tenant of ['acme', 'acme2']) await tickets.insert({ tenant, id: 't1', number: 1, title: 'No sound', agent: 'ann', createdAt: 1 })
+  const mutators = await page.run<any>('mutator', { tickets, tenant: 'acme', tenantOf: () => 'acme' }, 'mutators')
+  mutators.spoil = (_: unknown, __: unknown, server: any) => server && tickets.put({}, { tx: server.tx })
+  const stream = { user: 'ann', db: tickets.rows, ...tickets.range(['acme']), mutators }
+  const fetch: Fetch = (url, init) => streams.response(new Request(url, init), stream)
+  const local = new MemoryLevel<string, any>({ valueEncoding: 'json' })
+  const copy: any = await mirror(local, url, { user: 'ann', mutators, fetch })
+  defer(t, () => copy.close())
+  await copy.sync()
+  await copy.mutate('spoil')
+  await copy.mutate('close', { id: 't1' })
+  await eventually(async () => (await copy.outbox()).pending.length === 0)
+  t.deepEqual((await copy.outbox()).rejected.map(({ name }: any) => name), ['spoil'], 'an invalid row is not retried')
+  t.equal(await tickets.count('byAgent', { eq: ['acme', 'ann', 'closed'] }), 1)
+  t.deepEqual([(await copy.db.get('acme/t1')).status, await copy.db.get('acme2/t1')], ['closed', undefined])
+})

@@ -9,6 +9,7 @@ import { archive, dump } from '../../../../lib/add-ons/archive/index.ts'
 import { run as runLine } from '../../../../lib/tools/command/run.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
 import { deskOf, fill, serve, startNode, TOKEN, valuesOf } from '../../../support/admin.ts'
 import { runCommand } from '../../../support/run-command.ts'
 import { createMember, createTrio, Switchboard } from '../../replicator/trio.ts'
@@ -303,4 +304,12 @@ test('restore-range: shows what is missing, and brings it back', { timeout }, as
   t.ok(await replicator.timeLeft('!orders!soon') !== null, 'with its TTL')
   t.equal(valuesOf(await run(`${line} --to before --overwrite -y --json`))[0].written, 1)
   t.equal(await db.get('!orders!00001'), 'v')
+
+  await db.clear()
+  await table(replicator, 'orders').ready()
+  const warning = 'The indexes of a table were not updated: call check() to repair them\n'
+  t.equal((await run(`${line} --to before -y`)).stdout, `Wrote 301 keys\n${warning}`)
+  const file = join(folder, 'rows.ndjson')
+  await writeFile(file, '{"key":"!orders!a","value":"{}"}\n{"key":"!other!a","value":"{}"}\n')
+  t.equal((await run(`load ${node} ${file} -y`)).stdout, `Wrote 2 entries\n${warning}`, 'a load says so, too')
 })
