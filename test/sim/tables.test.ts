@@ -116,7 +116,7 @@ async function runSeed (seed: number, seen: Set<string>): Promise<string[]> {
     ...maybe('code', random.pick(TERMS), 0.3),
     ...maybe('tags', Array.from({ length: random.below(4) }, () => random.pick(TERMS)))
   })
-  const randomRow = (owner: string, id: unknown) => ({ owner, id, ...randomFields(), ...maybe('deep', { b: random.pick(TERMS) }) })
+  const randomRow = (owner: string, id: Term) => ({ owner, id, ...randomFields(), ...maybe('deep', { b: random.pick(TERMS) }) })
   const randomBounds = () => ({
     ...maybe(random.pick(['gt', 'gte']), random.pick(TERMS), 0.4), ...maybe(random.pick(['lt', 'lte']), random.pick(TERMS), 0.4)
   })

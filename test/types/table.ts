@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { Replicator } from '../../index.ts'
 import type { Client } from '../../lib/add-ons/client/index.ts'
+import type { Table } from '../../lib/add-ons/table/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 
 const Ticket = z.object({
@@ -53,7 +54,8 @@ export async function withZod (db: Client): Promise<unknown> {
   table(db, 'tickets', { schema: Ticket, key: ['name'] })
   // @ts-expect-error An object is no term.
   table(db, 'tickets', { schema: Ticket, key: ['id'], indexes: { byCustomer: ['customer'] } })
-  return [due, status]
+  const untyped: Table = tickets
+  return [due, status, await untyped.get(1), await untyped.find('any', { eq: [1], gt: null })]
 }
 
 export async function withValibotOrNothing (): Promise<unknown> {

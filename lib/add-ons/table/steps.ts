@@ -42,7 +42,7 @@ export class Steps {
     }, { when: ({ code }) => transient.has(code) && ++failures < FAILURES_MAX, pause: backoff(env, 50, 2000), signal })
     this.#pauseMs = Math.min(5000, (env.now() - started) * PAUSE_FACTOR)
     const fitting = Math.ceil(this.#keys * STEP_SIZE / Math.max(1, result.size))
-    this.#keys = Math.min(KEYS_MAX, fitting, runs > 1 ? this.#keys : this.#keys * 2)
+    this.#keys = Math.min(KEYS_MAX, fitting, runs > 1 || result.size === 0 ? this.#keys : this.#keys * 2)
     return result
   }
 }

@@ -48,7 +48,9 @@ type TermOf<Value> = unknown extends Value ? Term | Date
   : Value extends ReadonlyArray<infer Item> ? TermOf<Item>
     : Value extends Term ? string extends Value ? Value | Date : Value : never
 
-type Terms<Row, Fields> = { readonly [At in keyof Fields]: TermOf<ValueAt<Row, Fields[At]>> }
+/** `0 extends 1 & Fields` holds for `any`, as in the type `Table` without arguments, which takes all terms. */
+type Terms<Row, Fields> = 0 extends 1 & Fields ? ReadonlyArray<Term | Date>
+  : { readonly [At in keyof Fields]: TermOf<ValueAt<Row, Fields[At]>> }
 
 /** A tuple, and each of its beginnings. */
 type Prefixes<Tuple> = Tuple extends readonly [...infer Head, unknown] ? Tuple | Prefixes<Readonly<Head>> : Tuple
@@ -68,8 +70,9 @@ export type IndexOptions<Row = any> = ReadonlyArray<Path<Row>> | {
 export type KeyFields<Row = any> = ReadonlyArray<Path<Row>> | undefined
 
 /** The values of the key's fields. One value needs no array. A table without `key` has plain strings. */
-export type Key<Row, Fields> = Fields extends readonly [infer Only] ? Terms<Row, Fields> | TermOf<ValueAt<Row, Only>>
-  : Fields extends readonly unknown[] ? Terms<Row, Fields> : string
+export type Key<Row, Fields> = 0 extends 1 & Fields ? Terms<Row, Fields> | Term | Date
+  : Fields extends readonly [infer Only] ? Terms<Row, Fields> | TermOf<ValueAt<Row, Only>>
+    : Fields extends readonly unknown[] ? Terms<Row, Fields> : string
 
 /** The first values of a key. */
 export type KeyPrefix<Row, Fields> = Fields extends readonly unknown[] ? Prefixes<Terms<Row, Fields>> : readonly []
@@ -107,8 +110,9 @@ export interface PutOptions extends DelOptions {
   key?: string | undefined
 }
 
-type Bound<Row, Fields> = Fields extends readonly [] ? string
-  : Fields extends readonly unknown[] ? TermOf<ValueAt<Row, Fields[number]>> : never
+type Bound<Row, Fields> = 0 extends 1 & Fields ? Term | Date
+  : Fields extends readonly [] ? string
+    : Fields extends readonly unknown[] ? TermOf<ValueAt<Row, Fields[number]>> : never
 
 export interface CountQuery<Row = any, Fields = readonly string[]> extends ReadOptions {
   /** The values of the first fields. The bounds apply to the next field. */
