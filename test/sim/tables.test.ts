@@ -54,6 +54,7 @@ function expected (tab: Table, rows: any[], name: string, query: any): any[] {
   }))).filter(({ terms }) => {
     const next = terms[eq.length]
     return !terms.includes(undefined) && eq.every((term: Term, i: number) => term === terms[i]) &&
+      [gt, gte, lt, lte].every(bound => bound == null || typeof bound === typeof next) &&
       (gt === undefined || compare(next, gt) > 0) && (gte === undefined || compare(next, gte) >= 0) &&
       (lt === undefined || compare(next, lt) < 0) && (lte === undefined || compare(next, lte) <= 0)
   })

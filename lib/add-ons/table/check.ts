@@ -45,7 +45,9 @@ async function checkEntries (storage: Storage, steps: Steps, index: Index, repai
   for (let gte: string | undefined = range.gte; gte !== undefined;) {
     const rest: { gte: string, lte: string } = { gte, lte }
     const { next, stale } = await steps.run(async (tx, limit) => {
-      const entries = await storage.scan(tx, 'meta', { ...rest, limit })
+      // No write maintains the entries of a dropped index.
+      const isStored = (await storage.readDefinitions(tx))?.indexes.some(({ id }) => id === index.id) === true
+      const entries = isStored ? await storage.scan(tx, 'meta', { ...rest, limit }) : []
       const { live, size } = await liveEntries(storage, tx, [index], entries)
       const stale = entries.filter(([entry]) => !live.has(entry))
       if (repair) await Promise.all(stale.map(([entry]) => storage.del(tx, entryAt(entry))))

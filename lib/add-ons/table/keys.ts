@@ -54,6 +54,11 @@ export function encodeTerm (term: Term): string {
   return `n${hex((float.getUint32(0) ^ high) >>> 0, 8)}${hex((float.getUint32(4) ^ low) >>> 0, 8)}\0`
 }
 
+/** The range of the encoded terms that have the type of this one. */
+export function rangeOfType (term: Exclude<Term, null>): { gte: string, lt: string } {
+  return typeof term === 'boolean' ? { gte: 'b', lt: 'd' } : rangeOf(typeof term === 'number' ? 'n' : 's')
+}
+
 /** UTF-8 cannot hold a lone surrogate, so that becomes the character before all surrogates, and its number. */
 function escapeCharacter (character: string): string {
   const code = character.charCodeAt(0)

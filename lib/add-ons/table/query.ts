@@ -8,7 +8,7 @@ import { crc32c } from '../../wire/crc32c.ts'
 import type { Declaration } from './definitions.ts'
 import { PRIMARY } from './definitions.ts'
 import { invalidKey, TableError } from './errors.ts'
-import { encodeKey, encodeTerm, isKeyValue, isTerm, KEY_VALUE, rangeOf } from './keys.ts'
+import { encodeKey, encodeTerm, isKeyValue, isTerm, KEY_VALUE, rangeOf, rangeOfType } from './keys.ts'
 import type { Term } from './types.ts'
 
 const BOUNDS = ['gt', 'gte', 'lt', 'lte'] as const
@@ -73,6 +73,12 @@ export class QueryRange {
       const limit = bound === 'gt' || bound === 'lte' ? endOf(values) : encode(values)
       if (bound.startsWith('g')) this.#raise(limit)
       else this.#lower(limit)
+      const term = asJson(query[bound]) as Term
+      if (isPrimary || term === null) continue
+      // As in SQL, `lt: 5` does not match null.
+      const { gte, lt } = rangeOfType(term)
+      this.#raise(this.#prefix + gte)
+      this.#lower(this.#prefix + lt)
     }
     if (after != null) this.continueAfter(this.#positionOf(after))
   }

@@ -85,12 +85,18 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   }
 
   /** Adds a row, and resolves with it as it is stored. `LEVEL_CONDITION_FAILED`: its key or a unique value is taken. */
-  insert (row: Input, options: PutOptions = {}): Promise<Row> {
+  insert (row: Input, options?: PutOptions & { idempotencyKey?: undefined }): Promise<Row>
+  /** Resolves with `undefined` if an earlier call with this `idempotencyKey` has taken effect. */
+  insert (row: Input, options: PutOptions): Promise<Row | undefined>
+  insert (row: Input, options: PutOptions = {}): Promise<Row | undefined> {
     return this.#put(row, options, true)
   }
 
   /** Adds a row, or replaces all of it. */
-  put (row: Input, options: PutOptions = {}): Promise<Row> {
+  put (row: Input, options?: PutOptions & { idempotencyKey?: undefined }): Promise<Row>
+  /** Resolves with `undefined` if an earlier call with this `idempotencyKey` has taken effect. */
+  put (row: Input, options: PutOptions): Promise<Row | undefined>
+  put (row: Input, options: PutOptions = {}): Promise<Row | undefined> {
     return this.#put(row, options, false)
   }
 
@@ -212,7 +218,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     return await check(this.#storage, repair, signal)
   }
 
-  async #put (given: Input, options: PutOptions, isInsert: boolean): Promise<Row> {
+  async #put (given: Input, options: PutOptions, isInsert: boolean): Promise<Row | undefined> {
     const { ttlMs, key: givenKey, ...call } = readPut(options)
     const { declared } = this.#storage
     if ((declared.key === null) === (givenKey === undefined)) {
@@ -220,8 +226,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     }
     const row = await validRow(declared, given)
     const key = declared.key === null ? this.keyOf(givenKey as Key<Row, Fields>) : keyOfRow(declared.key, row) as string
-    await this.#writer.put(callOf(call), key, row, ttlMs, isInsert)
-    return row as Row
+    return await this.#writer.put(callOf(call), key, row, ttlMs, isInsert) as Row | undefined
   }
 }
 

@@ -24,6 +24,26 @@ export async function validRow ({ schema, key, indexes }: Declaration, given: un
   return row
 }
 
+/**
+ * `update()` passes a stored row through the schema again, so a transform such as `x => x * 100` would change it each
+ * time. Refuses a `row` that the schema would change again. One that adds a time or a random value is let through.
+ */
+export async function assertSettled (schema: Schema, given: unknown, row: Row): Promise<void> {
+  if (JSON.stringify(given) === JSON.stringify(row)) return
+  const changedBy = async (input: unknown): Promise<string[]> => {
+    const result = await schema['~standard'].validate(input)
+    if (result.issues !== undefined) return []
+    const output = asStored(result.value)
+    return Object.keys(row).filter(name => JSON.stringify(output[name]) !== JSON.stringify(row[name]))
+  }
+  const changed = await changedBy(asStored(row))
+  const varying = changed.length === 0 ? [] : await changedBy(given)
+  const field = changed.find(name => !varying.includes(name))
+  if (field === undefined) return
+  throw invalidField(field, 'The schema changes its own output, so each update() would change this field again: ' +
+    'convert the value before the table gets it, or use put()')
+}
+
 function asStored (value: unknown): Row {
   let row: unknown
   try {

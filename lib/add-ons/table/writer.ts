@@ -12,7 +12,7 @@ import type { Entry, Index, Row } from './keys.ts'
 import { entriesOf, ENTRY_LENGTH_MAX, isRowKey, keyOfRow, parseRow } from './keys.ts'
 import type { Storage } from './storage.ts'
 import { DEFINITIONS, entryAt, rowAt } from './storage.ts'
-import { keepUnknownFields, validRow } from './validation.ts'
+import { assertSettled, keepUnknownFields, validRow } from './validation.ts'
 
 /** How many rows of an existing sublevel are compared with the declared key before it becomes a table. */
 const SAMPLE_ROWS = 16
@@ -62,7 +62,8 @@ export class Writer {
     return definitions
   }
 
-  put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<void> {
+  /** Resolves with undefined if the idempotency key of the call was used before. */
+  put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row | undefined> {
     return this.#run(call, key, (tx, serialize) => serialize('entries', async () => {
       const guessed = entriesOf(this.#storage.lastDefinitions?.indexes.filter(({ unique }) => unique) ?? [], key, row)
       const state = await this.#read(tx, key, [...guessed.keys()])
@@ -70,6 +71,7 @@ export class Writer {
         throw new TableError(codes.condition, `The table ${this.#storage.name} has the row ${nameOf(key)}`, { key })
       }
       await this.#change(tx, state, key, row, ttlMs === undefined ? null : { leftMs: ttlMs }, true)
+      return row
     }))
   }
 
@@ -98,7 +100,10 @@ export class Writer {
       if (declared.key !== null && keyOfRow(declared.key, row) !== key) {
         throw invalidRow([{ message: 'update() cannot change the key: delete the row, and insert another' }])
       }
-      if (declared.schema !== undefined) await keepUnknownFields(declared.schema, JSON.parse(state.text), given, row)
+      if (declared.schema !== undefined) {
+        await assertSettled(declared.schema, given, row)
+        await keepUnknownFields(declared.schema, JSON.parse(state.text), given, row)
+      }
       const next = ttlMs === undefined ? ttl : ttlMs === null ? null : { leftMs: ttlMs }
       await serialize('entries', () => this.#change(tx, state, key, row, next, ttlMs !== undefined))
       return row
@@ -138,8 +143,12 @@ export class Writer {
   ): Promise<void> {
     const storage = this.#storage
     const { definitions: { indexes }, owners } = state
-    const before = entriesOf(indexes, key, parseRow(state.text))
-    const after = entriesOf(indexes, key, row, index => { throw tooLong(index, key) })
+    const blocked = new Set<Index>()
+    const before = entriesOf(indexes, key, parseRow(state.text), index => blocked.add(index))
+    // A row that was too long already stops the build of that index, and stays writable meanwhile.
+    const after = entriesOf(indexes, key, row, index => {
+      if (index.ready || !blocked.has(index)) throw tooLong(index, key)
+    })
     const removed = [...before].filter(([entry]) => !after.has(entry))
     const added = [...after].filter(([entry]) => rewritesAll || !before.has(entry))
 

@@ -205,6 +205,36 @@ onBoth('check() repairs what bypassed the table', async (t, { users }) => {
   t.deepEqual(ids(await tab.find('byCity', { eq: ['Rome'] })), [1])
 })
 
+onBoth('update() refuses a schema that would change a field each time', async (t, { users }) => {
+  let ticks = 0
+  const fields = { id: z.number(), name: z.string().toLowerCase(), at: z.any().optional().transform(() => ++ticks) }
+  const steady = users({ schema: z.object(fields) })
+  await steady.put({ id: 1, name: 'ann' })
+  t.equal((await steady.update(1, row => ({ ...row, name: 'Bo' }))).name, 'bo')
+
+  const priced = users({ schema: z.object({ ...fields, cents: z.number().transform(euros => euros * 100) }) })
+  await priced.put({ id: 2, name: 'cy', cents: 1 })
+  const error = await priced.update(2, row => row).catch(error => error)
+  t.deepEqual([error.code, error.issues[0].path, (await priced.get(2)).cents], ['LEVEL_INVALID_ROW', ['cents'], 100])
+})
+
+onBoth('a repeated idempotency key gives no row that was not stored', async (t, { users }) => {
+  const tab = users()
+  t.deepEqual(await tab.insert({ id: 1 }, { idempotencyKey: 'request' }), { id: 1 })
+  t.deepEqual([await tab.insert({ id: 2 }, { idempotencyKey: 'request' }), await tab.get(2)], [undefined, undefined])
+})
+
+onBoth('a row that is too long for a new index stays writable', async (t, { users }) => {
+  const [old, next] = [users(), users({ indexes: { byText: ['text'] } })]
+  await old.put({ id: 1, text: 'x'.repeat(16_000) })
+  t.equal(await errorCode(next.ready()), 'LEVEL_TOO_LARGE')
+  t.equal((await old.update(1, row => ({ ...row, isRead: true }))).isRead, true)
+  t.equal(await errorCode(old.put({ id: 2, text: 'x'.repeat(16_000) })), 'LEVEL_TOO_LARGE')
+  await old.update(1, row => ({ ...row, text: 'short' }))
+  await next.ready()
+  t.equal(await next.count('byText'), 1)
+})
+
 onBoth('a nested sublevel is adopted', async (t, { owner, db }) => {
   const rows = db.sublevel('shop').sublevel('people', json)
   await rows.put('user:1', { id: '1', city: 'Oslo' })
