@@ -28,7 +28,8 @@ export interface MergedOptions {
   readonly bytesMax: number
   readonly sizeOf: (key: Data, value: Data) => number
   readonly signal: AbortSignal | null | undefined
-  readonly item: (key: Data, value: Data) => unknown
+  /** `isStored`: the entry comes from `stored`, not from `written`. */
+  readonly item: (key: Data, value: Data, isStored: boolean) => unknown
 }
 
 /** Iterates over the stored entries, with the writes of a transaction on top. */
@@ -92,11 +93,11 @@ export class MergedIterator implements FedIterator {
       }
       last = key
       bytesLeft -= sizeOf(key, value as Data)
-      items.push(item(key, value as Data))
+      items.push(item(key, value as Data, order < 0))
     }
     // Text with a replacement character does not tell which bytes it was.
     if (typeof last === 'string' && last.includes('\ufffd')) read.end()
-    else if (last !== undefined) read.reach(toBytes(last))
+    else if (last !== undefined) read.reach(new Uint8Array(toBytes(last)))
     this.#given += items.length
     return items
   }

@@ -2,7 +2,7 @@ import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../config/limits.ts'
 import type { FeedOptions } from './iterator-feed.ts'
 import type { Gate } from './gate.ts'
-import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
+import type { Data, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import type { View } from './ranges.ts'
 import type { Submission } from './submission.ts'
@@ -222,9 +222,13 @@ export class RangeReads {
 
   #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
     const { keyEncoding, valueEncoding } = options
-    const toKey = (key: Data): Data => this.#toData(stripPrefix(key, view.prefix.length), keyEncoding)
-    const toValue = (_: Data, value: Data): Data => this.#toData(value, valueEncoding)
-    const toEntry = (key: Data, value: Data): unknown => [toKey(key), toValue(key, value)]
+    const { flushes } = this.#store
+    // LevelDB makes new buffers for each read, so they need no copy. The keys of a `KeyIndex` are no buffers.
+    const own = (data: Data, format: Format | undefined, isStored: boolean): Data =>
+      isStored && flushes && format !== 'utf8' && data.constructor !== Uint8Array ? data : this.#toData(data, format)
+    const toKey: Items['item'] = (key, _, isStored) => own(stripPrefix(key, view.prefix.length), keyEncoding, isStored)
+    const toValue: Items['item'] = (_, value, isStored) => own(value, valueEncoding, isStored)
+    const toEntry: Items['item'] = (key, value, isStored) => [toKey(key, value, isStored), toValue(key, value, isStored)]
     const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
     const hasKeys = kind !== '_values' && options.keys !== false
     const hasValues = kind !== '_keys' && options.values !== false
