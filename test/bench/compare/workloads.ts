@@ -225,6 +225,7 @@ export const workloads: readonly Workload[] = [
   extra(writes('all-64', 'put, c=64 on each node', onAll, { concurrency: 64 }, 3)),
   mixed('ycsb-a', 0.5),
   mixed('ycsb-b', 0.95),
+  extra(mixed('ycsb-c', 1)),
   { ...writes('batch', 'batches of 100, c=16', onCoordinator, { concurrency: 16, perWrite: 100 }, 0.03), systems: [...all, 'bare'] },
   extra(writes('large', 'put of 10 KB, c=16', onCoordinator, { concurrency: 16, valueBytes: 10_000 }, 0.1))
 ]

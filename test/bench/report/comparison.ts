@@ -38,6 +38,7 @@ const named = {
   batch: rate('batch', 'batches of 100, c=16'),
   ycsbA: rate('ycsb-a', 'YCSB A (50% reads)'),
   ycsbB: rate('ycsb-b', 'YCSB B (95% reads)'),
+  ycsbC: rate('ycsb-c', 'YCSB C (only reads)'),
   readingP99: time('put-reading', 'p99Ms', 'p99 of put while all nodes read'),
   put1P99: time('put-1', 'p99Ms', 'p99 of put, c=1'),
   put64P99: time('put-64', 'p99Ms', 'p99 of put, c=64'),
