@@ -228,7 +228,8 @@ export class RangeReads {
       isStored && flushes && format !== 'utf8' && data.constructor !== Uint8Array ? data : this.#toData(data, format)
     const toKey: Items['item'] = (key, _, isStored) => own(stripPrefix(key, view.prefix.length), keyEncoding, isStored)
     const toValue: Items['item'] = (_, value, isStored) => own(value, valueEncoding, isStored)
-    const toEntry: Items['item'] = (key, value, isStored) => [toKey(key, value, isStored), toValue(key, value, isStored)]
+    const toEntry: Items['item'] = (key, value, isStored) =>
+      [toKey(key, value, isStored), toValue(key, value, isStored)]
     const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
     const hasKeys = kind !== '_values' && options.keys !== false
     const hasValues = kind !== '_keys' && options.values !== false

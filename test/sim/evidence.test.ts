@@ -86,7 +86,10 @@ test('only an operator declares a member of a lease-free view dead', { timeout }
 })
 
 test('a member that answers to any other keeps its place', { timeout }, async t => {
-  const [fleet, ...machines] = await Fleet.founded(3)
+  const fleet = new Fleet(3)
+  // Otherwise, the member that hears both would take over.
+  const machines = fleet.add(3, { coordinator: 'fixed' }) as [SimMachine, ...SimMachine[]]
+  t.ok(await fleet.settle())
   const { coordinator } = machines[0].replicator.stats()
   const leader = machines.find(({ replicator }) => replicator.stats().id === coordinator?.id) as SimMachine
   const [old, other] = machines.filter(machine => machine !== leader) as [SimMachine, SimMachine]

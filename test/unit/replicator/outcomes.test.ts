@@ -81,7 +81,10 @@ test('a write that may yet come is pending, for those who have no connection to 
   for (const [from, to] of links) board.refuse(from, to)
   const error = await rejection(a.db.put('x', '1'))
   t.equal(error?.outcome, 'unknown', 'it needs b')
-  t.equal(await b.replicator.outcome(error?.transaction as string), 'pending')
+  // The write itself is decided as soon as c has taken over. A later one of its node may still come.
+  const early = await b.replicator.outcome(error?.transaction as string)
+  const [origin, number] = String(error?.transaction).split(':').map(Number) as [number, number]
+  t.equal(await b.replicator.outcome(`${origin}:${number + 100}`), 'pending')
   for (const [from, to] of links) board.allow(from, to)
   const told = new Set<string>()
   for (const { replicator, db } of [a, b, c]) {
@@ -91,6 +94,7 @@ test('a write that may yet come is pending, for those who have no connection to 
     t.equal(await db.get('x'), outcome === 'committed' ? '1' : undefined)
   }
   t.equal(told.size, 1, `all alike: ${[...told].join()}`)
+  t.ok(early === 'pending' || told.has(early), `and b has told no other: ${early}`)
 })
 
 test('a write under a key takes effect once', { timeout }, async (t) => {
