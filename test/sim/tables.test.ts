@@ -255,12 +255,15 @@ async function runSeed (seed: number, seen: Set<string>): Promise<string[]> {
 test('tables: rows and indexes agree with a model, through faults, builds and drops', { timeout }, async (t) => {
   const [first = 1, last = first] = process.env.TABLE_SEEDS?.split('-').map(Number) ?? [1, scaled(2)]
   const seen = new Set<string>()
-  for (let seed = first; seed <= last; seed++) {
+  const wanted = ['ready ok', 'drop ok', 'query ok', 'query LEVEL_INDEX_NOT_READY', 'put LEVEL_CONDITION_FAILED']
+  const isKillSeen = (): boolean => [...seen].some(ending => ending.endsWith('ABANDONED'))
+  const needsMore = (): boolean => last > first && !(isKillSeen() && wanted.every(ending => seen.has(ending)))
+  // Any change in the protocol's timing changes what a seed reaches, so a few more may follow.
+  for (let seed = first; seed <= last || (seed <= last + 6 && needsMore()); seed++) {
     const problems = await runSeed(seed, seen)
     t.equal(problems.length, 0, `seed ${seed} ${problems[0] ?? ''}`)
   }
   if (last === first) return
-  const wanted = ['ready ok', 'drop ok', 'query ok', 'query LEVEL_INDEX_NOT_READY', 'put LEVEL_CONDITION_FAILED']
   t.deepEqual(wanted.filter(ending => !seen.has(ending)), [], 'the seeds reach each ending')
-  t.ok([...seen].some(ending => ending.endsWith('ABANDONED')), 'and a kill strikes a call')
+  t.ok(isKillSeen(), 'and a kill strikes a call')
 })
