@@ -1,4 +1,4 @@
-import type { Environment } from '../../base/env.ts'
+import type { Environment, Timer } from '../../base/env.ts'
 import { fixedLimits } from '../../config/limits.ts'
 
 const BYTES_MAX = fixedLimits.clientsReadBytes.value
@@ -8,6 +8,11 @@ const CLIENT_BYTES_MAX = BYTES_MAX / 2
 const READS_MAX = 32
 /** No read reserves more: that is the largest answer. */
 const READ_BYTES_MAX = fixedLimits.clientBytes.value
+/** A turn of the event loop is slow if it goes on for so long after a read has ended. */
+const SLOW_TURN_MS = 10
+const REST_MS_MAX = 500
+
+type Clock = Pick<Environment, 'now' | 'nextTurn' | 'setTimer'>
 
 interface Waiter {
   readonly estimate: () => number
@@ -25,16 +30,21 @@ interface Group {
 /**
  * The memory for the running reads of all clients. The secret that has reserved least goes first, and its clients take
  * turns, one read each.
+ *
+ * Reads also take CPU, and each step of another client's call needs a turn of the event loop. So a client with waiting
+ * reads whose answers have made a turn slow starts no read for as long again.
  */
 export class ReadBudget {
   reserved = 0
   /** The groups with waiting reads. */
   readonly waiting = new Set<Group>()
   readonly #groups = new WeakMap<object, Group>()
-  readonly #env: Pick<Environment, 'nextTurn'>
+  /** The accounts with waiting reads of which another read has ended in this turn. */
+  readonly answered = new Set<ReadAccount>()
+  readonly #env: Clock
   #isDue = false
 
-  constructor (env: Pick<Environment, 'nextTurn'>) {
+  constructor (env: Clock) {
     this.#env = env
   }
 
@@ -49,8 +59,12 @@ export class ReadBudget {
   schedule (): void {
     if (this.#isDue || this.waiting.size === 0) return
     this.#isDue = true
+    const since = this.#env.now()
     this.#env.nextTurn(() => {
       this.#isDue = false
+      const turnMs = this.#env.now() - since
+      if (turnMs > SLOW_TURN_MS) for (const each of this.answered) each.rest(this.#env, Math.min(turnMs, REST_MS_MAX))
+      this.answered.clear()
       while (this.waiting.size > 0) {
         const group = [...this.waiting].reduce((a, b) => b.reserved < a.reserved ? b : a)
         const account = group.waiting.values().next().value as ReadAccount
@@ -74,6 +88,7 @@ export class ReadAccount {
   #reserved = 0
   #reads = 0
   #isPaused = false
+  #rest: Timer | null = null
   #error: Error | null = null
 
   constructor (budget: ReadBudget, group: Group) {
@@ -108,7 +123,17 @@ export class ReadAccount {
     this.#reserved -= bytes
     this.#group.reserved -= bytes
     this.#budget.reserved -= bytes
+    if (this.#waiters.length > 0) this.#budget.answered.add(this)
     this.#enqueue()
+  }
+
+  /** No read starts for so long. */
+  rest (env: Clock, ms: number): void {
+    this.#rest?.cancel()
+    this.#rest = env.setTimer(() => {
+      this.#rest = null
+      this.#enqueue()
+    }, ms, false)
   }
 
   /** No read starts while the client leaves answers unread. */
@@ -134,7 +159,7 @@ export class ReadAccount {
   }
 
   #admissible (estimate: () => number): number | null {
-    if (this.#isPaused || this.#reads >= READS_MAX) return null
+    if (this.#isPaused || this.#rest !== null || this.#reads >= READS_MAX) return null
     const bytes = Math.min(READ_BYTES_MAX, estimate())
     return this.#reserved + bytes <= CLIENT_BYTES_MAX ? bytes : null
   }
