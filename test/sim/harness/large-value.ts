@@ -5,7 +5,10 @@ import type { WearParts } from '../checkers/steady-trouble.ts'
 const BYTES = 40_000
 /** So many failure time-outs a value takes to the coordinator, and as many from there. */
 const TIME_OUTS = 3
-/** With less for a write, it could not be done in any case. */
+/**
+ * A write needs so many failure time-outs, and so many delays of a link: where those vary much, the send window can stay
+ * at a fortieth of the value for each round trip.
+ */
 const TIME_OUTS_MIN = 40
 /** With less, it may be refused at once. */
 const QUEUE_MIN = 100
@@ -16,8 +19,9 @@ const APPLY_MS = 200
 export async function largeValue (
   members: readonly SimMachine[], settings: SimSettings, { cluster, write }: WearParts
 ): Promise<string | null> {
-  const { failureTimeoutMs, writeTimeoutMs, queueMax = Infinity } = settings
-  if (!settings.largeValue || writeTimeoutMs < TIME_OUTS_MIN * failureTimeoutMs || queueMax < QUEUE_MIN) return null
+  const { failureTimeoutMs, writeTimeoutMs, delayMaxMs, queueMax = Infinity } = settings
+  const neededMs = TIME_OUTS_MIN * Math.max(failureTimeoutMs, delayMaxMs)
+  if (!settings.largeValue || writeTimeoutMs < neededMs || queueMax < QUEUE_MIN) return null
   const { behaviour } = cluster.fabric
   const { bandwidth } = behaviour
   behaviour.bandwidth = BYTES / (TIME_OUTS * failureTimeoutMs)
