@@ -3,7 +3,7 @@ import type { Ttl } from '../../database/transaction-view.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { liveEntries } from './entries.ts'
 import type { Entry, Index } from './keys.ts'
-import { entriesOf, isRowKey, keyOfRow, parseRow } from './keys.ts'
+import { entriesOf, isRowKey, keyOfRow, parseRow, unindexableField } from './keys.ts'
 import { STEP_SIZE } from './steps.ts'
 import type { Storage } from './storage.ts'
 import { entryAt, rowAt } from './storage.ts'
@@ -51,7 +51,9 @@ export async function backfill (storage: Storage, tx: Transaction, job: Backfill
   for (const [key, text] of found.filter(([key]) => isRowKey(key))) {
     const [row, fields] = [parseRow(text), storage.declared.key]
     result.rows++
-    if (row === undefined || (fields !== null && keyOfRow(fields, row) !== key)) result.invalid.push(key)
+    const isValid = row !== undefined && (fields === null || keyOfRow(fields, row) === key) &&
+      indexes.every(index => unindexableField(index, row) === undefined)
+    if (!isValid) result.invalid.push(key)
     for (const [entry, details] of entriesOf(indexes, key, row, () => result.tooLong.push(key))) {
       wanted.push({ ...details, entry, key })
       written += entry.length + key.length

@@ -34,6 +34,7 @@ export function isTerm (value: unknown): value is Term {
 
 /** Only own properties count: a row without the field `constructor` does not have that of `Object`. */
 export function fieldOf (row: Row, path: string): unknown {
+  if (!path.includes('.')) return Object.hasOwn(row, path) ? row[path] : undefined
   let value: unknown = row
   for (const name of path.split('.')) value = isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined
   return value
@@ -41,17 +42,19 @@ export function fieldOf (row: Row, path: string): unknown {
 
 const float = new DataView(new ArrayBuffer(8))
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
+/** A page encodes the terms of each row, and `toString(16)` of a large number takes longer than all the rest. */
+const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => hex(byte, 2))
+// eslint-disable-next-line no-control-regex
+const [MAY_ESCAPE, ESCAPED] = [/[\0\x01\uD7FF-\uDFFF]/, /[\0\x01\uD7FF-\uDFFF]/gu]
 
 /** The UTF-8 of the results sorts like the terms. Each ends with a zero byte, and has no other. */
 export function encodeTerm (term: Term): string {
-  if (typeof term === 'string') {
-    // eslint-disable-next-line no-control-regex
-    return `s${term.replace(/[\0\x01\uD7FF-\uDFFF]/gu, escapeCharacter)}\0`
-  }
+  if (typeof term === 'string') return `s${MAY_ESCAPE.test(term) ? term.replace(ESCAPED, escapeCharacter) : term}\0`
   if (typeof term !== 'number') return term === null ? 'a\0' : term ? 'c\0' : 'b\0'
   float.setFloat64(0, term === 0 ? 0 : term)
-  const [high, low] = term < 0 ? [-1, -1] : [1 << 31, 0]
-  return `n${hex((float.getUint32(0) ^ high) >>> 0, 8)}${hex((float.getUint32(4) ^ low) >>> 0, 8)}\0`
+  let digits = ''
+  for (let i = 0; i < 8; i++) digits += HEX_BYTES[float.getUint8(i) ^ (term < 0 ? 0xff : i === 0 ? 0x80 : 0)]
+  return `n${digits}\0`
 }
 
 /** The range of the encoded terms that have the type of this one. */
@@ -82,20 +85,30 @@ export function entriesOf (
   if (row === undefined) return entries
   for (const index of indexes) {
     const values = index.fields.map(field => fieldOf(row, field))
-    const at = index.each === undefined ? -1 : index.fields.indexOf(index.each)
-    const elements = values[at]
+    const at = index.each === undefined ? null : index.fields.indexOf(index.each)
+    const elements = at === null ? undefined : values[at]
     const combinations = Array.isArray(elements)
       ? elements.map(element => values.map((value, i) => i === at ? element : value))
       : [values]
     for (const terms of combinations) {
       if (!terms.every(isTerm)) continue
       const isExclusive = index.unique && !terms.includes(null)
-      const entry = entryPrefix(index.id) + terms.map(encodeTerm).join('') + (isExclusive ? '' : key)
+      let entry = entryPrefix(index.id)
+      for (const term of terms) entry += encodeTerm(term)
+      if (!isExclusive) entry += key
       if (entry.length > ENTRY_LENGTH_MAX) onTooLong?.(index)
       else entries.set(entry, { index, terms, isExclusive })
     }
   }
   return entries
+}
+
+/** The first field of this index that is present in the row, and has no value that an index takes. */
+export function unindexableField ({ fields, each }: Pick<Index, 'fields' | 'each'>, row: Row): string | undefined {
+  return fields.find(field => {
+    const value = fieldOf(row, field)
+    return value !== undefined && !(field === each && Array.isArray(value) ? value.every(isTerm) : isTerm(value))
+  })
 }
 
 export const KEY_VALUE = 'a safe integer, or a string without a lone surrogate or a leading byte order mark'

@@ -2,7 +2,7 @@
 import type { Declaration } from './definitions.ts'
 import { invalidField, invalidRow } from './errors.ts'
 import type { Row } from './keys.ts'
-import { fieldOf, isKeyValue, isObject, isTerm, KEY_VALUE } from './keys.ts'
+import { fieldOf, isKeyValue, isObject, KEY_VALUE, unindexableField } from './keys.ts'
 import type { Schema } from './types.ts'
 
 /** The schema's output, after JSON. */
@@ -13,13 +13,11 @@ export async function validRow ({ schema, key, indexes }: Declaration, given: un
   for (const field of key ?? []) {
     if (!isKeyValue(fieldOf(row, field))) throw invalidField(field, `A field of the key must be ${KEY_VALUE}`)
   }
-  for (const { name, fields, each } of indexes) {
-    for (const field of fields) {
-      const value = fieldOf(row, field)
-      const terms = field === each && Array.isArray(value) ? value : [value]
-      if (value === undefined || terms.every(isTerm)) continue
-      throw invalidField(field, `The index '${name}' takes strings, numbers, booleans and null, and arrays with 'each'`)
-    }
+  for (const index of indexes) {
+    const field = unindexableField(index, row)
+    if (field === undefined) continue
+    const message = `The index '${index.name}' takes strings, numbers, booleans and null, and arrays with 'each'`
+    throw invalidField(field, message)
   }
   return row
 }

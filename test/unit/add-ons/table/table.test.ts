@@ -203,6 +203,26 @@ onBoth('check() repairs what bypassed the table', async (t, { users }) => {
   for (const repair of [false, true]) t.deepEqual(await tab.check({ repair }), { ...left, missing: 1, stale: 2 })
   t.deepEqual(await tab.check(), { ...left, missing: 0, stale: 0 })
   t.deepEqual(ids(await tab.find('byCity', { eq: ['Rome'] })), [1])
+  await tab.rows.put(tab.keyOf(8), { id: 8, city: ['Oslo', 'Rome'] })
+  t.deepEqual((await tab.check()).invalid, ['#a8', 'text'], "an array in a field without 'each' is in no index")
+})
+
+onBoth('check() does not count the entries of an index that is dropped meanwhile', async (t, { users, owner, db }) => {
+  const tab = users({ indexes: { byEmail } })
+  await fill(tab, 40, id => ({ email: `${id}` }))
+  await tab.ready()
+  const meta = db.sublevel('users.table', json)
+  const transaction = owner.transaction.bind(owner)
+  let steps = 0
+  // A drop has removed the definition, and has not deleted the entries yet. No write maintains them from then on.
+  owner.transaction = async (...args: unknown[]) => {
+    if (++steps === 2) {
+      await meta.put('definitions', { ...await meta.get('definitions'), indexes: [], dropped: [1] })
+      await tab.rows.clear()
+    }
+    return await transaction(...args)
+  }
+  t.deepEqual([await tab.check({ repair: false }), steps], [{ rows: 0, ...clean }, 3])
 })
 
 onBoth('update() refuses a schema that would change a field each time', async (t, { users }) => {
