@@ -25,7 +25,7 @@ export function toBytes (data: Data): Uint8Array {
 export function assertEncoded (data: Data | null | undefined, what: 'key' | 'value'): asserts data is Data {
   if (data != null) return
   const message =
-    `The encoding of this ${what} has no form for it: JSON, for example, has none for a function or a symbol`
+    `This ${what} cannot be encoded: JSON, for example, has no functions or symbols`
   throw Object.assign(new TypeError(message), { code: `LEVEL_INVALID_${what.toUpperCase()}` })
 }
 

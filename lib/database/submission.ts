@@ -224,7 +224,7 @@ export function idempotencyKeyOf ({ idempotencyKey }: WriteOptions): string {
   const bytes = isText ? toBytes(idempotencyKey) : new Uint8Array(0)
   // Refuse lone surrogates: they all encode to the same bytes.
   if (!isText || new TextDecoder().decode(bytes) !== idempotencyKey) {
-    throw new TypeError("The option 'idempotencyKey' must be a non-empty string of whole characters")
+    throw new TypeError("The option 'idempotencyKey' must be a non-empty string, without lone surrogates")
   }
   if (bytes.length > KEY_BYTES_MAX) {
     throw tooLarge(`An idempotencyKey of ${bytes.length} bytes exceeds the limit of ${KEY_BYTES_MAX}`)

@@ -82,7 +82,7 @@ export class TransactionView {
     return this.#ended
       ? new ReplicatorError(
         codes.transactionEnded,
-        'The transaction has ended: await all that its function does before it returns',
+        'The transaction has ended: await each call on tx before its function returns',
         { outcome: 'aborted' }
       )
       : null
@@ -148,7 +148,7 @@ export class TransactionView {
 function notHeldError (): ReplicatorError {
   return new ReplicatorError(
     codes.notSupported,
-    'This observer holds a part of the data, and a transaction on it reads nothing else',
+    'This observer does not hold these keys: run the transaction on a member',
     { outcome: 'aborted' }
   )
 }

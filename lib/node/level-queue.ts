@@ -28,7 +28,7 @@ export class LevelQueue {
     held.bytes += body.length
     // All wait at the same time: where the cluster is away, their timeouts would else add up.
     const reached = Promise.resolve().then(() =>
-      suffices ? null : reachLevel(node, 'Keys that go by themselves', level))
+      suffices ? null : reachLevel(node, 'TTLs and ephemeral keys', level))
     const turn = Promise.allSettled([this.#last, reached]).then(() => reached)
     const written = turn.then(() => node.requests.write(body, key, owns), error => { throw notWritten(error) })
     this.#last = Promise.allSettled([turn]).then(() => {

@@ -100,7 +100,7 @@ export class Reads {
 
   lateError (): ReplicatorError {
     if (this.#readableCore !== null) {
-      const message = 'A write to what this reads is not decided yet: read again when more members are up'
+      const message = 'The read waits for a write whose outcome is not known yet: try again when more members are up'
       return new ReplicatorError(codes.inDoubt, message)
     }
     const { waitingFor } = this.#host

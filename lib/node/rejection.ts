@@ -17,16 +17,14 @@ const codeOf = {
 } as const satisfies Record<Rejection, ErrorCode>
 
 const reasonOf = {
-  timeout: 'it took too long',
+  timeout: 'it timed out',
   withdrawn: 'it was withdrawn',
   seeded: 'the data of the founders are in the log already',
-  differs: 'another write has the same idempotencyKey',
-  conflict: 'what it had read was written since',
-  crowded: 'too many nodes own keys already (half of those whose writes are told apart: see docs/limits.md)',
-  ended:
-    'the cluster had not heard of this node for so long that its keys are gone, ' +
-    'and this one would have been one of them',
-  copied: 'this node got a copy of the data meanwhile, and did not see what became of the write',
+  differs: 'its idempotencyKey was used for another write. Use a new key',
+  conflict: 'a key that it read has changed since',
+  crowded: 'too many nodes have ephemeral keys: see docs/limits.md',
+  ended: 'the ephemeral keys of this node expired while it was cut off. Put them again',
+  copied: 'this node was catching up by a snapshot, and missed the result',
   unreachable: 'too few peers can be reached',
   closed: 'the replicator is closed',
   failed: 'this node has stopped'
@@ -46,7 +44,8 @@ export function rejectionError (
 ): ReplicatorError {
   const { outcome, why, transaction } = settlement
   const verdict = outcome === 'aborted' ? 'The write was not applied' : 'The outcome of the write is unknown'
-  const hint = waitingFor !== '' ? ` (${waitingFor})` : ''
+  const advice = outcome === 'unknown' ? '. It may still take effect: see docs/guarantees.md#outcomes' : ''
+  const hint = (waitingFor !== '' ? ` (${waitingFor})` : '') + advice
   const cause = why === 'failed' ? failure : null
   return new ReplicatorError(cause?.code ?? codeOf[why], `${verdict}: ${cause?.message ?? reasonOf[why]}${hint}`, {
     outcome,

@@ -187,7 +187,7 @@ export class Requests {
     if (await synced) return
     throw new ReplicatorError(
       codes.timeout,
-      'No live member has told this observer in time what is committed: try again once it is connected'
+      'This observer could not reach a member in time: try again once it is connected'
     )
   }
 

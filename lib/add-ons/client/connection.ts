@@ -230,7 +230,7 @@ export class Connection implements LinkHandler {
     for (const call of [...this.#sent.values(), ...this.#queue]) {
       if (call.deadline > due) continue
       call.deadline = Infinity
-      call.reject(new ReplicatorError(codes.timeout, 'The node has not answered this call in time'))
+      call.reject(new ReplicatorError(codes.timeout, 'The node did not answer in time: try again, or raise timeoutMs'))
     }
   }
 }

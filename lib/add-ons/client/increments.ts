@@ -88,7 +88,8 @@ export class Increments {
 }
 
 function lateError (): ReplicatorError {
-  return new ReplicatorError(codes.timeout, 'The increment has waited for earlier calls', { outcome: 'aborted' })
+  const message = 'The increment timed out behind earlier calls of this client, and was not applied: try again'
+  return new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
 }
 
 /** Whether a hook or a listener has to see the writes of `db`. */

@@ -197,7 +197,7 @@ export class Pipeline {
     const [sent, queued] = [takeDue(this.#batch, time), takeDue(this.#queue, time)]
     if (sent.length + queued.length === 0) return
     for (const { body } of queued) this.#queueBytes -= body.length
-    const message = `The write has taken too long. ${this.#session.connector.waitingFor}`.trim()
+    const message = `The write timed out. ${this.#session.connector.waitingFor || 'Try again, or raise timeoutMs'}`
     const error = cause ?? new ReplicatorError(codes.timeout, message)
     for (const write of [...sent, ...queued]) fail(write, error)
   }

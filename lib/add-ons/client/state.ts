@@ -37,7 +37,7 @@ export function readState<Result> (session: Session, held: HeldState | null, rea
 /** No other node has the same state, so the loss of a connection is final for a snapshot or an iterator. */
 export function throwLost (error: unknown, connection: ReadConnection): never {
   if (connection.isOpen || !isOfNode(error)) throw error
-  const message = 'The node that held the state of this iterator or snapshot is gone: begin again, after the last key'
+  const message = 'The connection that held this iterator or snapshot was lost: open a new one, after the last key'
   throw new ReplicatorError(codes.snapshotLost, message, { cause: error })
 }
 

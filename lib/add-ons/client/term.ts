@@ -56,6 +56,7 @@ export class Term {
 
   readonly #expire = (): void => {
     if (this.#controller === null) return
-    this.lapse(new ReplicatorError(codes.timeout, 'This client has not renewed its ephemeral keys in time'))
+    const message = 'This client could not renew its locks and ephemeral keys in time, and may have lost them'
+    this.lapse(new ReplicatorError(codes.timeout, message))
   }
 }

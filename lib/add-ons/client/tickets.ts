@@ -45,7 +45,8 @@ export class Tickets {
     }
     if (!takes()) await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
     if (slot !== undefined) return slot
-    throw new ReplicatorError(codes.timeout, 'Too many transactions of this client came first', { outcome: 'aborted' })
+    const message = `The transaction timed out behind ${SLOTS_MAX - 2} others of this client: run fewer at a time`
+    throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
   }
 
   free (slot: number): void {
@@ -69,7 +70,8 @@ export class Tickets {
         if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
         wasVoid = true
         if (connector.env.now() < deadline) continue
-        throw new ReplicatorError(codes.timeout, 'The write has taken too long', { outcome: 'aborted' })
+        const message = 'The write timed out, and was not applied: try again'
+        throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
       } catch (error) {
         throw isKeyed && wasVoid ? withOutcome(error, 'unknown') : error
       }
@@ -97,7 +99,8 @@ export class Tickets {
     connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
   ): Promise<Attempt<Answer>> {
     if (this.#connector.settings.readOnly) {
-      throw new ReplicatorError(codes.unauthorized, "This client has the option 'readOnly'", { outcome: 'aborted' })
+      const message = "This client cannot write: it has the option 'readOnly'"
+      throw new ReplicatorError(codes.unauthorized, message, { outcome: 'aborted' })
     }
     if (!connection.isOpen) return 'void'
     const ticket = { slot, number: ++this.#number, age: connection.progress.age }
@@ -123,7 +126,8 @@ export class Tickets {
         return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
       }, deadline)
       if (is !== 'forgotten') return is === 'void' ? is : { yielded }
-      throw new ReplicatorError(codes.connectionLost, 'The answer to this write was lost, and no node has a receipt')
+      const message = 'The answer to this write was lost, and no node knows its outcome: read its keys to find out'
+      throw new ReplicatorError(codes.connectionLost, message)
     } catch (error) {
       throw withOutcome(error, 'unknown')
     }

@@ -45,7 +45,7 @@ export class ReplicatorHandle implements Handle {
     if (!this.isEventual) return
     throw new ReplicatorError(
       codes.notSupported,
-      "With eventual consistency each node decides alone, so a lock would keep no other out: say consistency: 'strong'"
+      "Locks do not work with eventual consistency, where each node decides alone: use consistency: 'strong'"
     )
   }
 

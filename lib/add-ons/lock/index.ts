@@ -83,7 +83,7 @@ export class Lock {
 
   #lose (): void {
     if (this.signal.aborted) return
-    this.#end('The lock may be lost: the cluster has not heard of its holder for long, or the database was closed')
+    this.#end('The lock may be lost: its holder was cut off from the cluster, or has closed. Stop, and lock again')
     // If this gets through, the next caller need not wait for the end of this node.
     this.#place.leave().catch(() => {})
   }
@@ -218,7 +218,7 @@ function insist<Result> (
 }
 
 function abortedError (name: string, cause: unknown): Error {
-  return abortError(`The waiting for ${JSON.stringify(name)} was aborted by its signal`, cause)
+  return abortError(`The wait for the lock ${JSON.stringify(name)} was aborted by its signal`, cause)
 }
 
 async function stand (
@@ -235,8 +235,8 @@ async function stand (
   if (lines.has(name) && !queue) {
     throw new ReplicatorError(
       codes.lockHeld,
-      `This ${handleOf(replicator).isClient ? 'client' : 'node'} holds the lock ${JSON.stringify(name)} ` +
-        'already, or waits for it, and might wait for itself: release it first, or say queue: true'
+      `This ${handleOf(replicator).isClient ? 'client' : 'node'} already holds the lock ${JSON.stringify(name)}, or ` +
+        'waits for it. Release it first, or pass queue: true to wait behind it'
     )
   }
   lines.set(name, (lines.get(name) ?? 0) + 1)

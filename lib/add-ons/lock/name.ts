@@ -1,5 +1,6 @@
 /** Throws unless it is a text that can be stored: half of a character would be taken for any other half. */
 export function assertName (name: unknown, argument: 'first' | 'second'): void {
   if (typeof name === 'string' && name !== '' && name.length <= 1000 && !/\p{Surrogate}/u.test(name)) return
-  throw new TypeError(`The ${argument} argument 'name' must be a text of 1 to 1,000 whole characters`)
+  const message = `The ${argument} argument 'name' must be a string of 1 to 1,000 characters, without lone surrogates`
+  throw new TypeError(message)
 }

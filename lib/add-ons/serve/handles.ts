@@ -131,6 +131,7 @@ export class Handles {
 }
 
 export function lostError (): ReplicatorError {
-  const message = 'The node no longer holds this iterator or snapshot: it was unused for too long, or held too much'
+  const message = 'The node has closed this iterator or snapshot, which was idle for too long or took too much ' +
+    'memory: open a new one'
   return new ReplicatorError(codes.snapshotLost, message, { outcome: 'aborted' })
 }

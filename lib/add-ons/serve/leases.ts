@@ -98,7 +98,7 @@ export class Leases {
     if (result !== undefined) return result
     const first = await serving.loggedUnder(idempotencyKey).catch(error => { throw notWritten(error) })
     if (first === null || isRepetition(operations, decodeOperations(first))) return nothingYielded
-    const message = 'The write was not applied: another write has the same idempotencyKey'
+    const message = 'The write was not applied: its idempotencyKey was used for another write. Use a new key'
     throw new ReplicatorError(codes.keyReused, message, { outcome: 'aborted' })
   }
 

@@ -35,7 +35,7 @@ export class Rights {
   }
 
   assertWrites (): void {
-    if (this.isReadOnly) throw denied('The secret of this client allows only reading')
+    if (this.isReadOnly) throw denied('The secret of this client allows only reading: use another one to write')
   }
 
   /** The stored form of a key of the user. */
@@ -91,7 +91,7 @@ export class Rights {
       if (operation.type === 'del') continue
       const { key, value: { length }, lasts } = operation
       if (length > valueBytesMax) {
-        throw tooLarge(`A value of ${length} bytes exceeds the limit of ${valueBytesMax}: raise it on the nodes`)
+        throw tooLarge(`A value of ${length} bytes exceeds the nodes' valueBytesMax, ${valueBytesMax}: raise that`)
       }
       if (typeof lasts === 'number' && lasts > TTL_MS_MAX) throw tooLarge(`A TTL exceeds ${TTL_MS_MAX} ms`)
       if (isReserved(key) && (lasts !== 'owned' || length > 0)) throw denied('The place of a lock must be ephemeral')

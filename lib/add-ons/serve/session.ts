@@ -190,7 +190,8 @@ export class ClientSession implements LinkHandler {
     answer.flag(isResult)
     codec.write(answer, value)
     if (answer.length > BYTES_MAX - 2 * FRAME_BYTES) {
-      throw new ReplicatorError(codes.tooLarge, `An answer of ${answer.length} bytes is too large for a client`)
+      const message = `An answer of ${answer.length} bytes is too large for a client: read less at a time`
+      throw new ReplicatorError(codes.tooLarge, message)
     }
     if (this.#frame === null) {
       const applied = this.#frameApplied = serving.applied

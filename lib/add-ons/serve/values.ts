@@ -71,5 +71,5 @@ export async function readAtOnce (getMany: GetMany, keys: Uint8Array[], sizes: S
 
 /** Throws before values are copied into an answer that could not be sent. */
 export function assertFits (sum: number): void {
-  if (sum > fixedLimits.clientBytes.value) throw tooLarge(`Values of ${sum} bytes are too large for one answer`)
+  if (sum > fixedLimits.clientBytes.value) throw tooLarge(`${sum} bytes are too much for one call: get fewer keys`)
 }

@@ -132,7 +132,7 @@ export class Writes {
       const snapshot = await kernel.snapshot(this.#signal)
       const [stored] = await snapshot.getMany([this.#receipts.keyOf(ticket)]).finally(() => snapshot.close())
       this.#receipts.assertValid(ticket, stored)
-      if (kernel.env.now() >= deadline) throw new ReplicatorError(codes.timeout, 'The write has taken too long')
+      if (kernel.env.now() >= deadline) throw new ReplicatorError(codes.timeout, 'The write timed out: try again')
       return { line: snapshot.placeAt(snapshot.position + 1).line, position: snapshot.position }
     } catch (error) {
       throw notWritten(error)

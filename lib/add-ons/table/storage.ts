@@ -57,8 +57,7 @@ export class Storage {
     }
     this.handle = handleOf(owner)
     if (this.handle.isEventual) {
-      const message = 'With eventual consistency each node decides alone, so indexes could not follow their rows: ' +
-        "say consistency: 'strong'"
+      const message = "Tables do not work with eventual consistency: use consistency: 'strong'"
       throw new ReplicatorError(codes.notSupported, message)
     }
     this.#owner = owner

@@ -222,7 +222,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     const { ttlMs, key: givenKey, ...call } = readPut(options)
     const { declared } = this.#storage
     if ((declared.key === null) === (givenKey === undefined)) {
-      throw invalidKey("A write takes the option 'key' if, and only if, its table has no 'key' fields")
+      throw invalidKey("Pass the option 'key' if the table has no 'key' fields, and only then")
     }
     const row = await validRow(declared, given)
     const key = declared.key === null ? this.keyOf(givenKey as Key<Row, Fields>) : keyOfRow(declared.key, row) as string

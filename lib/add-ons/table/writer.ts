@@ -68,7 +68,8 @@ export class Writer {
       const guessed = entriesOf(this.#storage.lastDefinitions?.indexes.filter(({ unique }) => unique) ?? [], key, row)
       const state = await this.#read(tx, key, [...guessed.keys()])
       if (isInsert && state.text !== undefined) {
-        throw new TableError(codes.condition, `The table ${this.#storage.name} has the row ${nameOf(key)}`, { key })
+        const message = `The table ${this.#storage.name} already has the row ${nameOf(key)}: put() would replace it`
+        throw new TableError(codes.condition, message, { key })
       }
       await this.#change(tx, state, key, row, ttlMs === undefined ? null : { leftMs: ttlMs }, true)
       return row
@@ -161,8 +162,8 @@ export class Writer {
     for (const [entry, { index, terms }] of added) {
       // A duplicate that was there before the index keeps its value, and stays writable.
       if (!taken.has(entry) || before.has(entry)) continue
-      const message = `The unique index ${quoted(index.name)} of the table ${storage.name} has ` +
-        `${terms.map(nameOf).join(', ')} already`
+      const message = `Another row of the table ${storage.name} already has ${terms.map(nameOf).join(', ')} in the ` +
+        `unique index ${quoted(index.name)}`
       throw new TableError(codes.condition, message, { index: index.name, key })
     }
 

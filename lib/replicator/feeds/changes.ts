@@ -228,7 +228,7 @@ export class Changes {
     if (!isRangeInPart(this.#part, range)) {
       throw new ReplicatorError(
         codes.notSupported,
-        'This observer holds a part of the data, and knows of no changes elsewhere'
+        'This observer does not hold this range: follow it on a member'
       )
     }
     const { node, ...followed } = await this.#followed(stop, live)

@@ -51,7 +51,7 @@ export function decodePlace (text: string, range: KeyRange): Place | null {
     reader.end()
     return isOurs ? place : null
   } catch (error) {
-    throw new TypeError("The option 'since' must be the position of a change", { cause: error })
+    throw new TypeError("The option 'since' must be a position that changes() has given", { cause: error })
   }
 }
 

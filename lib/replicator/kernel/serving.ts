@@ -108,7 +108,7 @@ export class Serving {
     await node.requests.sync()
     const first = node.core?.digestOf(idempotencyKey)
     if (first === undefined || first === digestOf(body)) return
-    const message = 'The write was not applied: another write has the same idempotencyKey'
+    const message = 'The write was not applied: its idempotencyKey was used for another write. Use a new key'
     throw new ReplicatorError(codes.keyReused, message, { outcome: 'aborted' })
   }
 }

@@ -73,7 +73,7 @@ export class Call {
     this.#unlisten = signal === undefined
       ? null
       : onAbort(signal, () => {
-        this.end(abortError('The transaction was aborted by its signal, and not applied', signal.reason))
+        this.end(abortError('The transaction was aborted by its signal, and was not applied', signal.reason))
       })
   }
 
@@ -131,14 +131,14 @@ export class Call {
     return this.conflicts > 0
       ? new ReplicatorError(
         codes.conflict,
-          `The transaction was not applied: ${this.conflicts} times in a row, ` +
-            'others, or its own function by another way than its argument, had written what it had read. ' +
-          'Let it read less, or write less often',
+          `The transaction was not applied: ${this.conflicts} times in a row, a key that it read changed before it ` +
+            'could commit. Read fewer keys, raise timeoutMs, and in the function write through tx, not through db',
           { outcome: 'aborted' }
       )
       : new ReplicatorError(
         codes.timeout,
-          `The transaction was not applied: it took too long${reason === '' ? '' : ` (${reason})`}`,
+          `The transaction timed out, and was not applied${reason === '' ? '' : ` (${reason})`}. ` +
+            'Try again, or raise timeoutMs',
           { outcome: 'aborted' }
       )
   }

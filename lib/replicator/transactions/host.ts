@@ -108,8 +108,8 @@ export function transactionsOf (
       const extras = hasExtras(reads) ? 1 + (reads.deadlines?.length ?? 0) : 0
       if (read + extras + operations.length > WRITE_ITEMS_MAX) {
         throw tooLarge(
-          `has read ${read} keys and ranges, and the limit is ${WRITE_ITEMS_MAX}, with what it writes: ` +
-            'read a range instead of many keys'
+          `reads ${read} keys and ranges, and with its writes that exceeds the limit of ${WRITE_ITEMS_MAX}: read a ` +
+            'range instead of many keys'
         )
       }
       const body = encodeOperations(operations)

@@ -307,7 +307,7 @@ export class Transaction<KDefault = any, VDefault = any> {
 
 function reading<Result> (read: (db: AnyLevel, options: any) => Result): StepCall<Result> {
   return (db, options, step) => {
-    if (options.ifAbsent != null || options.ifValue != null) throw new TypeError('A read takes no condition')
+    if (options.ifAbsent != null || options.ifValue != null) throw new TypeError('Only writes take conditions')
     return read(db, cheapToSpread(Object.assign(options, { snapshot: step })))
   }
 }
