@@ -10,5 +10,5 @@ export interface ClientAcceptor {
    * or returns the code of its refusal.
    */
   accept (link: RpcLink, secret: number, payload: Uint8Array, reply: (payload: Uint8Array) => void): ErrorCode | null
-  onWrongSecret (): void
+  onWrongSecret (stream: object): void
 }

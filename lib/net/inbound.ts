@@ -231,7 +231,7 @@ export class Inbound implements LinkHandler {
   /** A stranger may be one of the nodes whose options are wrong: so this side has to report it, too. */
   #turnAway (code: ErrorCode, why: string): void {
     this.#refuse(code, undefined)
-    if (this.#clients !== null) return this.#clients.onWrongSecret()
+    if (this.#clients !== null) return this.#clients.onWrongSecret(this.#stream)
     if (code !== codes.unauthorized) return
     const message = `Cannot accept a connection: the other side ${why}. ${secretAdvice}`
     this.#context.report(new ReplicatorError(code, message), null)

@@ -111,6 +111,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/replicator/logger',
   'unit/replicator/notices',
   'unit/replicator/observer',
+  'unit/tools/command/serve-access',
   'unit/replicator/one-node',
   'unit/replicator/split-keys',
   'unit/store/file-log',

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
 import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
 import { mergedWritesOf } from '../serve/stats.ts'
+import type { DataToken, DataTokens } from './admin/data-tokens.ts'
 import { adminOf } from './admin/index.ts'
 import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
@@ -15,6 +16,7 @@ import type { Archive, Watched } from './self.ts'
 import { describeSelf, statsOf } from './self.ts'
 
 export type { Absence } from './absence.ts'
+export type { DataToken } from './admin/data-tokens.ts'
 export type { ExchangeReport } from './exchange-report.ts'
 export type { OwnExchange, OwnLink, OwnSite } from './exchanges.ts'
 export type { FailureTolerance } from './failure-tolerance.ts'
@@ -50,6 +52,14 @@ export interface MonitorOptions {
    * has this token can read and change everything. At least 16 characters. Default: there are no such routes.
    */
   adminToken?: string | Uint8Array | undefined
+  /**
+   * Switches on the HTTP API for tokens that reach only the data: all of them, a sublevel, or only for reading.
+   *
+   * @defaultValue none
+   * @example
+   * monitor(replicator, { dataTokens: [{ token, sublevel: 'orders', readOnly: true }] })
+   */
+  dataTokens?: readonly DataToken[] | undefined
 }
 
 const readOptions = optionsOf<MonitorOptions>('any argument')({
@@ -58,7 +68,8 @@ const readOptions = optionsOf<MonitorOptions>('any argument')({
   archive: optional(withMethod('stats', 'an archive, with stats()'), null),
   registry: optional(withMethod('registerMetric', 'a registry of prom-client or @prometheus-io/client'), null),
   database: optional(checked("a name, such as 'orders'", name => typeof name === 'string' && name !== ''), ''),
-  adminToken: unchecked
+  adminToken: unchecked,
+  dataTokens: unchecked
 })
 
 /** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
@@ -75,17 +86,22 @@ const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAK
 
 /**
  * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. Without
- * `adminToken`, it changes nothing, and shows neither keys nor values.
+ * `adminToken` and `dataTokens`, it changes nothing, and shows neither keys nor values.
  */
 export function monitor (replicator: Watched, options?: MonitorOptions): MonitorListener
-/** @internal `quorum-level serve` passes the monitors of the present members. `Parameters<>` sees this overload. */
-export function monitor (replicator: Watched, options?: MonitorOptions, found?: { others (): URL[] }): MonitorListener
+/**
+ * @internal `quorum-level serve` passes the monitors of the present members, and tokens that it keeps up to date.
+ * `Parameters<>` sees this overload.
+ */
 export function monitor (
-  replicator: Watched, options: MonitorOptions = {}, found?: { others?(): URL[] }
+  replicator: Watched, options?: MonitorOptions, found?: { others (): URL[], dataTokens?: DataTokens | undefined }
+): MonitorListener
+export function monitor (
+  replicator: Watched, options: MonitorOptions = {}, found?: { others?(): URL[], dataTokens?: DataTokens | undefined }
 ): MonitorListener {
-  const { path = '', others: urls, archive, registry, database, adminToken } = readOptions(options)
+  const { path = '', others: urls, archive, registry, database, adminToken, dataTokens } = readOptions(options)
   const prefix = prefixOf(path)
-  const admin = adminOf(replicator, adminToken)
+  const admin = adminOf(replicator, adminToken, found?.dataTokens ?? dataTokens)
   const source = { replicator, archive, database }
   if (registry !== null) register(registry, source)
   const history = new History(() => statsOf(replicator), () => mergedWritesOf(replicator))

@@ -12,7 +12,7 @@ import { AgeCeiling } from './age-ceiling.ts'
 import type { Host } from './host.ts'
 import { Rights } from './rights.ts'
 import type { Grant } from './server.ts'
-import { Server } from './server.ts'
+import { ALIASES, Server } from './server.ts'
 import type { ClientStats } from './stats.ts'
 import { clientServers } from './stats.ts'
 
@@ -80,7 +80,12 @@ const readAccess = optionsOf<ClientAccess>()({
  * @example
  * serve(replicator, { clients: [{ secret }, { secret: other, sublevel: 'public', readOnly: true }] })
  */
-export function serve (replicator: Replicator<any>, options: ServeOptions): ClientServer {
+export function serve (replicator: Replicator<any>, options: ServeOptions): ClientServer
+/** @internal `quorum-level serve` logs refused secrets. `Parameters<>` sees this overload. */
+export function serve (
+  replicator: Replicator<any>, options: ServeOptions, onWrongSecret?: (from: string | undefined) => void
+): ClientServer
+export function serve (replicator: Replicator<any>, options: ServeOptions, onWrongSecret?: unknown): ClientServer {
   const kernel = requireKernel(replicator)
   const { clientsMax } = readOptions(options)
   const { db, settings } = kernel
@@ -100,6 +105,7 @@ export function serve (replicator: Replicator<any>, options: ServeOptions): Clie
     throw new ReplicatorError(codes.notSupported, 'This replicator serves clients already: use update() or close()')
   }
   const server = new Server(host, readGrants(options.clients, kernel), clientsMax)
+  if (typeof onWrongSecret === 'function') server.onWrongSecret = onWrongSecret as Server['onWrongSecret']
   const forget = (): void => { if (clientServers.get(db) === server) clientServers.delete(db) }
   clientServers.set(db, server)
   void server.stopped.then(forget)
@@ -126,6 +132,7 @@ function readGrants (clients: readonly ClientAccess[], { settings }: Kernel): Gr
       throw new TypeError(`The option 'clients[${i}].secret' must differ from the members' secrets and from the others`)
     }
     taken.push(secret)
-    return { secret, rights: new Rights([sublevel].flat().map(name => `!${name}!`).join(''), readOnly, settings) }
+    const rights = new Rights([sublevel].flat().map(name => `!${name}!`).join(''), readOnly, settings)
+    return { secret, rights, aliases: (entry as { [ALIASES]?: Uint8Array[] })[ALIASES] }
   })
 }

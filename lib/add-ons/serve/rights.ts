@@ -103,8 +103,7 @@ export class Rights {
   idempotencyKey (key: string): string {
     if (key === '') return key
     this.assertWrites()
-    const scoped = toBytes(this.root + key)
-    return scoped.length <= KEY_BYTES_MAX ? this.root + key : toHex(sha256(scoped))
+    return scopedIdempotencyKey(this.root, key)
   }
 
   /** The inverse, for feeds; empty for a key of another root. */
@@ -121,6 +120,11 @@ export class Rights {
     if (compareBytes(key.subarray(0, LOCKS.length), LOCKS) !== 0) throw denied('This is not the place of a lock')
     return concat(this.#lockPrefix, key.subarray(LOCKS.length))
   }
+}
+
+export function scopedIdempotencyKey (root: string, key: string): string {
+  const scoped = toBytes(root + key)
+  return scoped.length <= KEY_BYTES_MAX ? root + key : toHex(sha256(scoped))
 }
 
 function denied (message: string): ReplicatorError {

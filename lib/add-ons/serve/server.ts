@@ -30,9 +30,14 @@ const FEEDS_HEAP_SHARE = 0.4
 const SPARE_MS = 10_000
 const SWEEP_MS = 1000
 
+/** The key under which `quorum-level serve` adds `Grant.aliases` to an entry of the option `clients`. */
+export const ALIASES = Symbol('aliases')
+
 /** One entry of the option `clients`. */
 export interface Grant {
   readonly secret: Uint8Array
+  /** Other bytes that count as this secret. */
+  readonly aliases?: readonly Uint8Array[] | undefined
   readonly rights: Rights
 }
 
@@ -44,6 +49,8 @@ export class Server implements SessionOwner {
   readonly sizes = new ValueSizes()
   readonly heldBytes = { feeds: 0, states: 0 }
   callBytes = 0
+  /** `from`: the client's IP address, if the transport has one. */
+  onWrongSecret: ((from: string | undefined) => void) | undefined
   /** Resolves after `close()`, or when the replicator has closed. */
   readonly stopped: Promise<void>
   readonly #clientsMax: number
@@ -76,10 +83,14 @@ export class Server implements SessionOwner {
   /** Replaces the secrets. A client stays connected if its secret stays, with the same rights. */
   grant (grants: readonly Grant[]): void {
     this.#grants = grants
+    const accepted = grants.flatMap(grant => [grant.secret, ...grant.aliases ?? []].map(secret => ({ secret, grant })))
     this.host.serving.acceptor = {
-      secrets: grants.map(({ secret }) => new Secret(secret)),
-      accept: (link, index, payload, reply) => this.#accept(link, grants[index] as Grant, payload, reply),
-      onWrongSecret: () => { this.counts.refusals.secret++ }
+      secrets: accepted.map(({ secret }) => new Secret(secret)),
+      accept: (link, index, payload, reply) => this.#accept(link, accepted[index]?.grant as Grant, payload, reply),
+      onWrongSecret: (stream: { remoteAddress?: string }) => {
+        this.counts.refusals.secret++
+        this.onWrongSecret?.(stream.remoteAddress)
+      }
     }
     for (const [session, grant] of this.#sessions) {
       const current = grants[this.#indexOf(grant)]

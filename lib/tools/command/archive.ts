@@ -1,17 +1,22 @@
 import type { Address } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
+import type { ArchiveOptions, Folder } from '../../add-ons/archive/index.ts'
 import { archive as keep } from '../../add-ons/archive/index.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted, quotedAddress } from '../../base/quoted.ts'
+import { onAbort } from '../../base/wait.ts'
 import { readAddress } from '../../config/read-peers.ts'
 import { command, durationOf, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
-import { secretHint, secretOf } from './secret.ts'
+import type { Output } from './output.ts'
+import { secretFormsOf, secretHint } from './secret.ts'
 
 const HOUR_MS = 3_600_000
 /** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
 const PATIENCE_MS = 5000
+/** How long the other nodes have to accept a secret that one has refused. */
+const REFUSAL_MS = 2000
 const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
 
 export const archive = command({
@@ -21,7 +26,7 @@ export const archive = command({
   options: {
     data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
     keep: { value: 'AGE', what: 'delete older moments: 90m, 36h, 30d, 8w; a number alone is days (default: keep all)' },
-    'secret-file': { value: 'FILE', what: 'the secret of the cluster: all bytes of the file, with a final newline' }
+    'secret-file': { value: 'FILE', what: 'the secret of the cluster; tried as it is saved, and then trimmed' }
   },
   examples: [
     ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'beside a cluster whose program knows nothing of archives'],
@@ -34,72 +39,119 @@ export const archive = command({
     // All is checked before a database is made.
     const peers = nodes.flatMap(readNodes)
     const retention = age === undefined ? {} : { keepMs: readAge(age) }
-    const [key, secret, folder] = [keyOf(), await secretOf(secretFile), await checkedFolderOf(text)]
+    const [key, forms, folder] = [keyOf(), await secretFormsOf(secretFile), await checkedFolderOf(text)]
     const stop = interruption()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
-    const stopped = new Promise<void>(resolve => { stop.addEventListener('abort', () => { resolve() }) })
-    const closing: Array<() => Promise<void>> = []
-    try {
-      const db = await openDatabase(data, folder)
-      closing.unshift(async () => { await db.close() })
-      const replicator = Replicator(db, {
-        peers,
-        role: 'observer',
-        secret,
-        // It takes values as they are, whatever the program has made of them.
-        schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
-      })
-      closing.unshift(async () => { await replicator.close() })
-      const failed = new Promise<never>((resolve, reject) => {
-        replicator.on('error', (error: Error & { code?: unknown }) => {
-          // Nothing follows any more, so whoever has started this has to know.
-          if (replicator.status === 'failed') reject(error)
-          else if (error.code === codes.unauthorized) output.note(`${error.message}. ${secretHint(secretFile, secret)}`)
-          else output.note(error.message)
-        })
-      })
-      failed.catch(() => {})
-      const kept = keep(replicator, folder, {
-        key,
-        onError: (error: Error & { code?: unknown }) => {
-          // These two end the command, with their own message.
-          if (replicator.status === 'failed' || error.code === codes.archiveBehind) return
-          output.note(`Waiting: ${error.message}`)
-        },
-        ...retention
-      })
-      // On the way out after another error, that one is the cause.
-      closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
-      const isThere = await Promise.race([kept.flush().then(() => true), stopped, failed])
-      const stats = kept.stats()
-      if (isThere === true) {
-        // It goes on, whether or not anybody can read this.
-        await output
-          .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
-          .catch(() => {})
-      }
-      const waits = setTimeout(() => {
-        const { running, error } = kept.stats()
-        if (running || error !== null || isThere !== true) return
-        output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
-      }, PATIENCE_MS).unref()
-      await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
-      // An observer lags: what was acknowledged before the signal belongs into the archive.
-      const doubt = replicator.status === 'ready'
-        ? await replicator.sync().then(() => null, ({ message }: Error) => message)
-        : replicator.stats().waitingFor
-      await kept.close()
-      if (doubt !== null) {
-        const held = kept.stats().position === 0 ? 'Nothing was archived' : 'The last writes may be missing'
-        throw new ReplicatorError(codes.archiveBehind, `${held}, since the cluster could not be asked: ${doubt}`)
-      }
-    } finally {
-      for (const close of closing) await close()
+    const plan = { text, data, peers, folder, options: { key, ...retention } }
+    for (let tries = 1; ; tries++) {
+      const secret = forms[(tries - 1) % forms.length]
+      const hint = secretHint(secretFile, secret)
+      const attempt = { secret, hint, isQuiet: tries < forms.length, hasOtherForm: forms.length > 1 }
+      if (await follow(plan, attempt, output, stop) === 'stopped') return true
     }
-    return true
   }
 })
+
+interface Plan {
+  /** The folder, as it was typed. */
+  readonly text: string
+  readonly data: string
+  readonly peers: Address[]
+  readonly folder: Folder
+  readonly options: ArchiveOptions
+}
+
+interface Attempt {
+  readonly secret: Buffer | undefined
+  /** What a refusal advises. */
+  readonly hint: string
+  /** A form of the secret is still untried, so a refusal is no news. */
+  readonly isQuiet: boolean
+  readonly hasOtherForm: boolean
+}
+
+/** Keeps the archive until `stop` aborts, or until the nodes have refused this form of the secret. */
+async function follow (
+  { text, data, peers, folder, options }: Plan, { secret, hint, isQuiet, hasOtherForm }: Attempt,
+  output: Output, stop: AbortSignal
+): Promise<'stopped' | 'refused'> {
+  let unlisten = (): void => {}
+  const stopped = new Promise<void>(resolve => { unlisten = onAbort(stop, () => { resolve() }) })
+  const closing: Array<() => Promise<void>> = []
+  try {
+    const db = await openDatabase(data, folder)
+    closing.unshift(async () => { await db.close() })
+    const replicator = Replicator(db, {
+      peers,
+      role: 'observer',
+      secret,
+      // It takes values as they are, whatever the program has made of them.
+      schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
+    })
+    closing.unshift(async () => { await replicator.close() })
+    let isAccepted = false
+    replicator.once('connect', () => { isAccepted = true })
+    const failed = new Promise<never>((resolve, reject) => {
+      replicator.on('error', (error: Error & { code?: unknown }) => {
+        // Nothing follows any more, so whoever has started this has to know.
+        if (replicator.status === 'failed') reject(error)
+        else if (error.code !== codes.unauthorized) output.note(error.message)
+        else if (isAccepted || !isQuiet) output.note(`${error.message}. ${hint}`)
+      })
+    })
+    failed.catch(() => {})
+    const kept = keep(replicator, folder, {
+      ...options,
+      onError: (error: Error & { code?: unknown }) => {
+        // These two end the command, with their own message.
+        if (replicator.status === 'failed' || error.code === codes.archiveBehind) return
+        output.note(`Waiting: ${error.message}`)
+      }
+    })
+    // On the way out after another error, that one is the cause.
+    closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
+    const refused = hasOtherForm ? [refusalOf(replicator, () => isAccepted)] : []
+    const isThere = await Promise.race([kept.flush().then(() => true), stopped, failed, ...refused])
+    if (isThere === 'refused') return isThere
+    const stats = kept.stats()
+    if (isThere === true) {
+      // It goes on, whether or not anybody can read this.
+      await output
+        .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
+        .catch(() => {})
+    }
+    const waits = setTimeout(() => {
+      const { running, error } = kept.stats()
+      if (running || error !== null || isThere !== true) return
+      output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
+    }, PATIENCE_MS).unref()
+    await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
+    // An observer lags: what was acknowledged before the signal belongs into the archive.
+    const doubt = replicator.status === 'ready'
+      ? await replicator.sync().then(() => null, ({ message }: Error) => message)
+      : replicator.stats().waitingFor
+    await kept.close()
+    if (doubt !== null) {
+      const held = kept.stats().position === 0 ? 'Nothing was archived' : 'The last writes may be missing'
+      throw new ReplicatorError(codes.archiveBehind, `${held}, since the cluster could not be asked: ${doubt}`)
+    }
+  } finally {
+    unlisten()
+    for (const close of closing) await close()
+  }
+  return 'stopped'
+}
+
+/** Resolves if a node has refused the secret, and no node has accepted it soon after. */
+function refusalOf (replicator: Replicator<any>, isAccepted: () => boolean): Promise<'refused'> {
+  return new Promise(resolve => {
+    replicator.on('error', ({ code }) => {
+      if (code !== codes.unauthorized || isAccepted()) return
+      setTimeout(() => { if (!isAccepted()) resolve('refused') }, REFUSAL_MS).unref()
+    })
+  })
+}
 
 /** One node, or several with commas between them. */
 function readNodes (word: string): Address[] {

@@ -38,6 +38,8 @@ export interface Command<O extends Options = any> {
    * code is 2.
    */
   readonly run: (words: readonly string[], options: Given<O>, output: Output) => Promise<boolean>
+  /** With `--json`, tells the error that ends it, in place of the plain line. */
+  readonly report?: (message: string, code: string | undefined, output: Output) => void
 }
 
 /** Gives the options that `run` gets their types. */

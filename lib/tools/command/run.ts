@@ -24,6 +24,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
   const [name = '--help', ...rest] = inOrder(typed)
   // As soon as the options are known, they say how the output is wanted.
   let output = new Output(false, streams)
+  let report: Command['report']
   try {
     if (typed.length === 0) {
       // A script whose variable is empty must not take this for success.
@@ -46,6 +47,8 @@ export async function run (commands: Commands, typed: readonly string[], streams
       throw new UsageError(`There is no command '${name}'${hint} These are there: ${names.join(', ')}`)
     }
     const command = await load()
+    // Before the options are read, since they may be wrong.
+    if (rest.includes('--json')) report = command.report
     const { words, options: { json, help, ...options } } = read(name, command, rest)
     if (help === true) {
       await output.tell(null, describe(name, command))
@@ -55,6 +58,11 @@ export async function run (commands: Commands, typed: readonly string[], streams
     output = new Output(json === true, streams)
     return await command.run(words, options, output) ? 0 : 1
   } catch (error) {
+    if (report !== undefined) {
+      const { code } = error as { code?: unknown }
+      report(messageOf(error as Error), typeof code === 'string' ? code : undefined, new Output(true, streams))
+      return 2
+    }
     // The `outcome` of any other error is that of one write, not of the command.
     const { message, code, outcome } = ((error as Error).name === 'AdminError' ? error : {}) as Partial<AdminError>
     // A script has to know whether it may have changed something.

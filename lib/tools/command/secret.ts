@@ -1,15 +1,64 @@
-/** The secret of a cluster, for a command that connects to it as a node. */
+/** How all commands read secrets and tokens from files and variables. No message quotes a secret. */
+import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
 import { readSecret } from '../../config/read-options.ts'
 import { UsageError } from './command.ts'
 
-/** The bytes of `--secret-file` as they are, as a program reads them; or else the variable. */
-export async function secretOf (
-  file: string | undefined, { QUORUM_LEVEL_SECRET: variable } = process.env
-): Promise<Uint8Array | undefined> {
+export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be'
+
+/** Null if the bytes are binary. Windows PowerShell saves UTF-16. */
+export function encodingOf (bytes: Buffer): TextEncoding | null {
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
+  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes[2] === 0) return 'utf-16be'
+  return isUtf8(bytes) ? 'utf-8' : null
+}
+
+/** All characters, a BOM too; null if the bytes are binary. */
+export function decode (bytes: Buffer): string | null {
+  const encoding = encodingOf(bytes)
+  if (encoding !== 'utf-16be') return encoding && bytes.toString(encoding)
+  return Buffer.from(bytes.subarray(0, bytes.length - bytes.length % 2)).swap16().toString('utf-16le')
+}
+
+export function encode (text: string, encoding: TextEncoding): Buffer {
+  return encoding === 'utf-16be' ? Buffer.from(text, 'utf-16le').swap16() : Buffer.from(text, encoding)
+}
+
+/** Without a BOM and the whitespace around it, and with the line ends of Unix; null if it is binary. */
+export function textOf (bytes: Buffer): string | null {
+  return decode(bytes)?.replaceAll('\r\n', '\n').trim() ?? null
+}
+
+/** Binary secrets have no whitespace. */
+export function trimmed (bytes: Buffer): Buffer {
+  return Buffer.from(textOf(bytes) ?? bytes)
+}
+
+export function unique (secrets: readonly Buffer[]): Buffer[] {
+  return secrets.filter((secret, i) => secrets.findIndex(other => other.equals(secret)) === i)
+}
+
+export function isLongEnough (secret: Buffer): boolean {
   try {
-    const secret = file === undefined ? variable : await readFile(file)
-    return secret === undefined ? undefined : readSecret(secret)
+    readSecret(secret)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/**
+ * The forms of the cluster's secret that a command tries when it connects as a node: as it was saved, which is how a
+ * program reads a file, and trimmed, which is how `serve` does. Empty if none is given.
+ */
+export async function secretFormsOf (
+  file: string | undefined, { QUORUM_LEVEL_SECRET: variable } = process.env
+): Promise<Buffer[]> {
+  try {
+    const saved = file === undefined ? variable : await readFile(file)
+    if (saved === undefined) return []
+    const exact = Buffer.from(readSecret(saved))
+    return unique([exact, trimmed(exact)]).filter(isLongEnough)
   } catch (error) {
     const source = file === undefined ? 'QUORUM_LEVEL_SECRET' : '--secret-file'
     throw new UsageError(`${source} is wrong: ${(error as Error).message}`)
@@ -21,5 +70,5 @@ export function secretHint (file: string | undefined, secret: Uint8Array | undef
   if (secret === undefined) return 'Give the secret of the cluster with --secret-file FILE, or in QUORUM_LEVEL_SECRET'
   return file === undefined
     ? 'If the nodes read their secret from a file, use --secret-file FILE: $(cat FILE) drops the newline at its end'
-    : 'All bytes of --secret-file count. If the nodes trim the file, use QUORUM_LEVEL_SECRET="$(cat FILE)" instead'
+    : '--secret-file was tried with and without the whitespace around the secret. Give it a copy of the nodes\' file'
 }

@@ -1,8 +1,10 @@
-/** The routes that read and write entries. Keys are those of the replicated database, in bytes. */
+/** The routes that read and write entries. Keys are bytes, within the sublevels of the token and the request. */
+import type { Operations } from '../../archive/batches.ts'
 import { Batches } from '../../archive/batches.ts'
 import { dump, toJson } from '../../archive/dump.ts'
 import { putAll } from '../../archive/range-target.ts'
 import { toBatch } from '../../archive/target.ts'
+import { scopedIdempotencyKey } from '../../serve/rights.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { NO_LINE } from '../../../core/model/read-set.ts'
 import { decoderOf } from '../../../database/decoder.ts'
@@ -11,16 +13,22 @@ import { isLegacyPlace } from '../../../store/own-keys.ts'
 import { bytes, count, flag, list, object, optional, text } from './fields.ts'
 import type { AdminNode, Lines, Route } from './job.ts'
 import { line } from './job.ts'
+import type { Bytes, Entry } from './protocol.ts'
+import { rangeFields, Scope, sublevel, takesAll } from './scope.ts'
 
 const keyView = { keyEncoding: 'view' } as const
 const view = { ...keyView, valueEncoding: 'view' } as const
-const range = { gte: optional(bytes), lt: optional(bytes) }
+const writeFields = { sublevel, idempotencyKey: optional(text) }
 /** A scan sends about this many characters at once. */
 const CHUNK_LENGTH = 2 ** 16
 
-export const get: Route = (node, request) => {
-  const { keys, ttl, local } = object({ keys: list(bytes), ttl: flag, local: flag })(request, 'request')
+export const get: Route = (node, request, root) => {
+  const shape = { keys: list(bytes), sublevel, ttl: flag, local: flag }
+  const { ttl, local, ...given } = object(shape)(request, 'request')
+  const scope = new Scope(root, given.sublevel)
+  const keys = given.keys.map(key => scope.stored(key))
   return {
+    fieldsOf: lines => ({ values: lines.map(({ value }) => value) }),
     run: () => withSnapshot(node, local, async function * (snapshot) {
       for (const key of keys) {
         const value = await node.kernel.db.get<Uint8Array, Uint8Array>(key, { ...view, ...snapshot })
@@ -32,15 +40,18 @@ export const get: Route = (node, request) => {
   }
 }
 
-export const scan: Route = (node, request) => {
-  const shape = { ...range, limit: optional(count), reverse: flag, keysOnly: flag, local: flag, ttl: flag }
+export const scan: Route = (node, request, root) => {
+  const shape = { ...rangeFields, limit: optional(count), reverse: flag, keysOnly: flag, local: flag, ttl: flag }
   const { limit = Infinity, reverse, keysOnly, local, ttl, ...bounds } = object(shape)(request, 'request')
+  const scope = new Scope(root, bounds.sublevel)
+  const withLocalKey = (entry: Entry): string => line({ ...entry, key: scope.local(entry.key) })
   return {
+    fieldsOf: entries => ({ entries }),
     run: () => withSnapshot(node, local, async function * (snapshot) {
-      const options = { ...boundsOf(bounds), reverse, values: !keysOnly, ttl, ...snapshot }
+      const options = { ...scope.range(bounds), reverse, values: !keysOnly, ttl, ...snapshot }
       let [chunk, left] = ['', limit]
       for await (const entry of dump(node.kernel.db, options)) {
-        chunk += entry
+        chunk += scope.isWhole ? entry : withLocalKey(JSON.parse(entry))
         if (--left === 0) break
         if (chunk.length < CHUNK_LENGTH) continue
         yield chunk
@@ -52,10 +63,12 @@ export const scan: Route = (node, request) => {
   }
 }
 
-export const watch: Route = (node, request) => {
-  const { since, ...bounds } = object({ ...range, since: optional(text) })(request, 'request')
-  const options = { ...boundsOf(bounds), ...view }
+export const watch: Route = (node, request, root) => {
+  const { since, ...bounds } = object({ ...rangeFields, since: optional(text) })(request, 'request')
+  const scope = new Scope(root, bounds.sublevel)
+  const options = { ...scope.range(bounds), ...view }
   return {
+    fieldsOf: null,
     async * run (signal) {
       const position = since ?? await presentPosition(node, options)
       const feed = node.replicator.changes<Uint8Array, Uint8Array>({ ...options, since: position, signal })
@@ -68,7 +81,7 @@ export const watch: Route = (node, request) => {
           )
         }
         const shown = changes.filter(({ key }) => !isLegacyPlace(key)).map(({ key, value, ...change }) =>
-          ({ ...change, key: toJson(key), ...value === undefined ? {} : { value: toJson(value) } }))
+          ({ ...change, key: scope.local(key), ...value === undefined ? {} : { value: toJson(value) } }))
         yield line({ position, time, changes: shown })
       }
       throw new ReplicatorError(codes.closed, 'The change feed has ended')
@@ -76,36 +89,49 @@ export const watch: Route = (node, request) => {
   }
 }
 
-export const put: Route = ({ replicator }, request) => {
-  const entry = object({ key: bytes, value: bytes, ttlMs: optional(count) })
-  const { entries, ifAbsent } = object({ entries: list(entry), ifAbsent: flag })(request, 'request')
-  const operations = entries.map(({ key, value, ttlMs }) =>
-    toBatch({ type: 'put', key, value, ...ttlMs === undefined ? {} : { lasts: ttlMs } }))
+export const put: Route = (node, request, root) => {
+  const entry = object({ key: bytes, value: bytes, ttlMs: optional(count), ifValue: expected })
+  const shape = { ...writeFields, entries: list(entry), ifAbsent: flag }
+  const { entries, ifAbsent, ...fields } = object(shape)(request, 'request')
+  const scope = new Scope(root, fields.sublevel)
+  if (ifAbsent && (fields.idempotencyKey !== undefined || entries.some(({ ifValue }) => ifValue !== undefined))) {
+    throw new ReplicatorError(codes.protocol, "'ifAbsent' goes with neither 'ifValue' nor 'idempotencyKey'")
+  }
+  const operations = entries.map(({ key, value, ttlMs, ifValue }) => withCondition(
+    toBatch({ type: 'put', key: scope.stored(key), value, ...ttlMs === undefined ? {} : { lasts: ttlMs } }), ifValue
+  ))
   return {
     change: { keys: entries.length, ifAbsent },
-    run: async () => ({ written: await putAll(replicator, operations, !ifAbsent) })
+    async run () {
+      if (ifAbsent) return { written: await putAll(node.replicator, operations, false) }
+      await write(node, operations, scope, root, fields.idempotencyKey)
+      return { written: operations.length }
+    }
   }
 }
 
-export const del: Route = ({ kernel }, request) => {
-  const { key } = object({ key: bytes })(request, 'request')
+export const del: Route = (node, request, root) => {
+  const { key, ifValue, ...fields } = object({ ...writeFields, key: bytes, ifValue: expected })(request, 'request')
+  const scope = new Scope(root, fields.sublevel)
+  const operation = withCondition(toBatch({ type: 'del', key: scope.stored(key) }), ifValue)
   return {
     change: { keys: 1 },
     async run () {
-      await kernel.db.del(key, keyView)
+      if (ifValue === undefined && fields.idempotencyKey === undefined) await node.kernel.db.del(operation.key, keyView)
+      else await write(node, [operation], scope, root, fields.idempotencyKey)
       return {}
     }
   }
 }
 
 /** Not `db.clear()`: this counts, spares the locks, and stops when the client has gone. */
-export const clear: Route = (node, request) => {
-  const { all, ...bounds } = object({ ...range, all: flag })(request, 'request')
-  const isBounded = (bounds.gte?.length ?? 0) > 0 || bounds.lt !== undefined
-  if (!isBounded && !all) throw new ReplicatorError(codes.protocol, "Without 'gte' or 'lt', 'all' must be true")
+export const clear: Route = (node, request, root) => {
+  const { all, ...bounds } = object({ ...rangeFields, all: flag })(request, 'request')
+  const range = new Scope(root, bounds.sublevel).range(bounds)
   const { db } = node.kernel
   return {
-    change: { all: !isBounded },
+    change: { all: takesAll(bounds, all) && bounds.sublevel === '' },
+    fieldsOf: () => ({}),
     run: () => withSnapshot(node, false, async function * (snapshot) {
       let deleted = 0
       const batches = new Batches({
@@ -114,7 +140,7 @@ export const clear: Route = (node, request) => {
           deleted += operations.length
         }
       })
-      for await (const key of db.keys<Uint8Array>({ ...boundsOf(bounds), ...keyView, ...snapshot })) {
+      for await (const key of db.keys<Uint8Array>({ ...range, ...keyView, ...snapshot })) {
         const flushed = isLegacyPlace(key) ? null : batches.add(toBatch({ type: 'del', key }), key.length)
         if (flushed === null) continue
         await flushed
@@ -126,13 +152,46 @@ export const clear: Route = (node, request) => {
   }
 }
 
-export const erase: Route = ({ replicator }, request) => {
-  const { all, waitMs, ...bounds } = object({ ...range, all: flag, waitMs: optional(count) })(request, 'request')
-  const isBounded = (bounds.gte?.length ?? 0) > 0 || bounds.lt !== undefined
-  if (!isBounded && !all) throw new ReplicatorError(codes.protocol, "Without 'gte' or 'lt', 'all' must be true")
+export const erase: Route = ({ replicator }, request, root) => {
+  const { all, waitMs, ...bounds } = object({ ...rangeFields, all: flag, waitMs: optional(count) })(request, 'request')
+  const range = new Scope(root, bounds.sublevel).range(bounds)
   return {
-    change: { all: !isBounded },
-    run: signal => replicator.erase<Uint8Array>({ ...boundsOf(bounds), ...keyView, waitMs, signal })
+    change: { all: takesAll(bounds, all) && bounds.sublevel === '' },
+    run: signal => replicator.erase<Uint8Array>({ ...range, ...keyView, waitMs, signal })
+  }
+}
+
+/** The field `ifValue`. Null: the key must be absent. */
+function expected (json: unknown, name: string): Buffer | null | undefined {
+  return json === undefined || json === null ? json : bytes(json, name)
+}
+
+function withCondition (operation: Operations[number], ifValue: Buffer | null | undefined): Operations[number] {
+  if (ifValue === undefined) return operation
+  return { ...operation, ifValue: ifValue ?? undefined, valueEncoding: 'view' } as Operations[number]
+}
+
+/** One write. Its idempotency key belongs to the token's sublevel, as that of a client does. */
+async function write (
+  { replicator, kernel }: AdminNode, operations: Operations, scope: Scope, root: string, key: string | undefined
+): Promise<void> {
+  const options = key === undefined ? undefined : { idempotencyKey: scopedIdempotencyKey(root, key) }
+  if (!operations.some(operation => 'ifValue' in operation)) {
+    return await (options === undefined ? kernel.db.batch(operations) : kernel.db.batch(operations, options))
+  }
+  await replicator.batch(operations as never, options).catch((error: ReplicatorError) => {
+    if (error.code !== codes.condition) throw error
+    throw new ConditionFailure(scope.local(error.key as Uint8Array))
+  })
+}
+
+/** With the key as the request has named it. */
+class ConditionFailure extends ReplicatorError {
+  override readonly key: Bytes
+
+  constructor (key: Bytes) {
+    super(codes.condition, "Nothing was written: a key does not have its 'ifValue'", { outcome: 'aborted' })
+    this.key = key
   }
 }
 
@@ -155,9 +214,4 @@ async function presentPosition ({ replicator, kernel: { db } }: AdminNode, optio
   const { applied } = replicator.stats()
   const { line = NO_LINE } = replicator.lineage().filter(({ from }) => from <= applied).at(-1) ?? {}
   return encodePlace({ line, first: applied + 1, skip: 0, next: null }, decoderOf(db, db, options).range)
-}
-
-/** To abstract-level, `undefined` is a bound. */
-function boundsOf ({ gte, lt }: Record<'gte' | 'lt', Uint8Array | undefined>): { gte?: Uint8Array, lt?: Uint8Array } {
-  return { ...gte === undefined ? {} : { gte }, ...lt === undefined ? {} : { lt } }
 }

@@ -13,12 +13,14 @@ export type Lines = AsyncGenerator<string, object, void>
 export interface Job {
   /** If it changes something: what the log says of that. Never keys or values. */
   readonly change?: object
+  /** With `?reply=json`: the fields that stand for its lines; by default, `lines`. Null if the lines never end. */
+  readonly fieldsOf?: ((lines: any[]) => object) | null
   /** `signal` aborts when the client has gone. It also ends `Lines` when the node shuts down. */
   readonly run: (signal: AbortSignal) => Promise<object> | Lines
 }
 
-/** Throws if the request is wrong, and has no effect. */
-export type Route = (node: AdminNode, request: unknown) => Job
+/** Throws if the request is wrong, and has no effect. `root`: the prefix of the token's sublevel. */
+export type Route = (node: AdminNode, request: unknown, root: string) => Job
 
 export function line (value: object): string {
   return `${JSON.stringify(value)}\n`

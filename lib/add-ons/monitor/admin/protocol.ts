@@ -14,8 +14,11 @@ export const adminLimits = {
   requestBytes: 36 * 2 ** 20,
   /** Keys or entries of one request. */
   items: 10_000,
-  /** Requests that a node serves at once. */
+  /** Requests that a node serves at once for the admin token, and for each data token. */
   requests: 64,
+  dataRequests: 256,
+  /** Characters of a reply that is one JSON object, which is held in memory. */
+  wholeReplyLength: 36 * 2 ** 20,
   /** How long a request may take to arrive, and a client may leave its reply unread: that holds a snapshot. */
   stallMs: 600_000,
   /** A reply that has nothing to say sends an empty line this often. */
@@ -83,6 +86,8 @@ export interface Failure {
   readonly code?: string | undefined
   /** Only if the request was to change something. */
   readonly outcome?: 'aborted' | 'unknown' | undefined
+  /** The key whose condition did not hold. */
+  readonly key?: Bytes | undefined
 }
 
 /** Of each route: its lines, and its `end`. */
@@ -113,4 +118,12 @@ export const changingRoutes: ReadonlySet<RouteName> =
 
 export function bytesOf (json: Bytes): Buffer {
   return typeof json === 'string' ? Buffer.from(json) : Buffer.from(json.base64, 'base64')
+}
+
+/** The first key after all that begin with `prefix`. */
+export function endOf (prefix: Buffer): Buffer | undefined {
+  let length = prefix.length
+  while (prefix[length - 1] === 0xff) length--
+  if (length === 0) return undefined
+  return Buffer.concat([prefix.subarray(0, length - 1), Buffer.of(prefix.readUint8(length - 1) + 1)])
 }

@@ -5,6 +5,8 @@ import { line } from './job.ts'
 import type { Failure } from './protocol.ts'
 import { adminLimits, CONTENT_TYPE } from './protocol.ts'
 
+export const JSON_TYPE = 'application/json'
+
 const headers = {
   'content-type': CONTENT_TYPE,
   'cache-control': 'no-store, no-transform',
@@ -20,15 +22,64 @@ const requiredHeaders: Readonly<Record<number, object>> = {
 }
 
 /** Answers a request that has had no effect. The connection ends, so that its body need not be read. */
-export function refuse (response: ServerResponse, status: number, error: Failure): void {
+export function refuse (response: ServerResponse, status: number, error: Failure, type = CONTENT_TYPE): void {
   // The server may have given up waiting, and answered by itself.
   if (response.headersSent) return
-  response.writeHead(status, { ...headers, connection: 'close', ...requiredHeaders[status] })
+  response.writeHead(status, { ...headers, 'content-type': type, connection: 'close', ...requiredHeaders[status] })
   response.end(line({ error }))
 }
 
+export type Last = { end: object } | { error: Failure }
+
+/** Where the lines of a job go. */
+export interface Sink {
+  /** Aborts when the client has gone. */
+  readonly signal: AbortSignal
+  send (lines: string, signal: AbortSignal): Promise<void>
+  /** `isRefusal`: the error is that of the request, and would come again. */
+  end (last: Last, isRefusal?: boolean): void
+}
+
+/** The status of a whole reply, by the code of its error. */
+const statuses: Readonly<Record<string, number>> = {
+  [codes.unauthorized]: 401, [codes.condition]: 409, [codes.keyReused]: 409, [codes.tooLarge]: 413
+}
+
+/** For `?reply=json`: one JSON object, sent when the job has ended, so that the status tells how. */
+export class WholeReply implements Sink {
+  readonly #response: ServerResponse
+  readonly #fieldsOf: (lines: unknown[]) => object
+  readonly #gone = new AbortController()
+  #lines = ''
+
+  constructor (response: ServerResponse, fieldsOf = (lines: unknown[]): object => lines.length > 0 ? { lines } : {}) {
+    this.#response = response
+    this.#fieldsOf = fieldsOf
+    response.once('close', () => { this.#gone.abort() })
+    if (response.destroyed) this.#gone.abort()
+  }
+
+  get signal (): AbortSignal { return this.#gone.signal }
+
+  async send (lines: string, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    if ((this.#lines += lines).length <= adminLimits.wholeReplyLength) return
+    throw new ReplicatorError(codes.tooLarge, 'The reply is too large for one object: ask for less, or for lines')
+  }
+
+  end (last: Last, isRefusal = false): void {
+    if (this.#response.headersSent || this.#response.destroyed) return
+    const status = 'end' in last ? 200 : statuses[last.error.code ?? ''] ?? (isRefusal ? 400 : 503)
+    const lines = (): unknown[] => this.#lines.split('\n').slice(0, -1).map(text => JSON.parse(text))
+    const body = line('end' in last ? { ...this.#fieldsOf(lines()), ...last.end } : last)
+    this.#response.writeHead(status, {
+      ...headers, 'content-type': JSON_TYPE, 'content-length': Buffer.byteLength(body), ...requiredHeaders[status]
+    }).end(body)
+  }
+}
+
 /** The lines of a reply, as fast as the client reads them. */
-export class Reply {
+export class Reply implements Sink {
   readonly #response: ServerResponse
   readonly #gone = new AbortController()
   readonly #heartbeat: NodeJS.Timeout
@@ -44,7 +95,6 @@ export class Reply {
     }, adminLimits.heartbeatMs).unref()
   }
 
-  /** Aborts when the client has gone. */
   get signal (): AbortSignal { return this.#gone.signal }
 
   get #isOpen (): boolean { return !this.#response.writableEnded && !this.#response.destroyed }
@@ -57,7 +107,7 @@ export class Reply {
     await once(this.#response, 'drain', { signal }).finally(() => { clearTimeout(stalled) })
   }
 
-  end (last: { end: object } | { error: Failure }): void {
+  end (last: Last): void {
     clearInterval(this.#heartbeat)
     if (!this.#isOpen) return
     // A client that does not read must not hold up a server that closes.

@@ -6,3 +6,11 @@ import type { RouteName } from './protocol.ts'
 export const routes: Readonly<Record<RouteName, Route>> = {
   get, scan, watch, put, del, clear, erase, members, remove, recover, locks, scrub, overwritten, acknowledge
 }
+
+/**
+ * What a data token needs for a route. It is refused on each route that is not listed. A route belongs here only if it
+ * keeps to the token's sublevel, by passing each key through a `Scope`.
+ */
+export const dataRoutes: Readonly<Partial<Record<RouteName, 'read' | 'write'>>> = {
+  get: 'read', scan: 'read', watch: 'read', put: 'write', del: 'write', clear: 'write'
+}

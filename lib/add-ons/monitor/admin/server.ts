@@ -1,66 +1,88 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { onAbort } from '../../../base/wait.ts'
+import type { Caller } from './data-tokens.ts'
 import type { AdminNode, Job, Lines } from './job.ts'
 import { hasMoreValues } from './json-size.ts'
 import type { Failure, RouteName } from './protocol.ts'
-import { adminLimits, TOKEN_HEADER } from './protocol.ts'
-import { refuse, Reply } from './reply.ts'
-import { routes } from './routes.ts'
+import { adminLimits, CONTENT_TYPE, TOKEN_HEADER } from './protocol.ts'
+import type { Sink } from './reply.ts'
+import { JSON_TYPE, refuse, Reply, WholeReply } from './reply.ts'
+import { dataRoutes, routes } from './routes.ts'
 
 /** An entry with base64 and a TTL has six JSON values. */
 const VALUES_PER_ITEM = 16
 
-/** With these, a call has had no effect, although its error has no `outcome`. */
-const refusals = new Set<unknown>([
-  codes.changeRefused, codes.notMember, codes.notSupported, 'LEVEL_HOOK_ERROR', 'LEVEL_DATABASE_NOT_OPEN'
+const REVOKED = 'The token was revoked'
+
+const wrongRequests = new Set<unknown>([
+  codes.changeRefused, codes.notSupported, codes.reservedKey, 'LEVEL_HOOK_ERROR'
 ])
+
+/** With these, too, a call has had no effect, although its error has no `outcome`. */
+const refusals = new Set<unknown>([codes.notMember, 'LEVEL_DATABASE_NOT_OPEN'])
 
 /** Takes a request from its token to the last line of its reply. */
 export class AdminServer {
   readonly #node: AdminNode
-  readonly #isToken: (given: unknown) => boolean
-  #requests = 0
+  readonly #callerOf: (token: unknown) => Caller | null
 
-  constructor (node: AdminNode, isToken: (given: unknown) => boolean) {
+  constructor (node: AdminNode, callerOf: (token: unknown) => Caller | null) {
     this.#node = node
-    this.#isToken = isToken
+    this.#callerOf = callerOf
   }
 
-  /** Never rejects. Without the token, nothing else of the request is looked at. */
+  /** Never rejects. Without a token that allows the route, the body is not looked at. */
   async serve (name: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (!this.#isToken(request.headers[TOKEN_HEADER])) {
+    const format = new URLSearchParams(request.url?.split('?')[1]).get('reply')
+    const deny = (status: number, code: string, message: string): void => {
+      refuse(response, status, { code, message }, format === 'json' ? JSON_TYPE : CONTENT_TYPE)
+    }
+    const caller = this.#callerOf(request.headers[TOKEN_HEADER])
+    if (caller === null) {
       // Once, so that strangers cannot fill the log.
       this.#node.kernel.warn('An admin request with a missing or wrong token was refused')
-      return refuse(response, 401, { code: codes.unauthorized, message: 'The admin token is missing or wrong' })
+      return deny(401, codes.unauthorized, 'The admin token is missing or wrong')
     }
-    if (!Object.hasOwn(routes, name)) {
-      return refuse(response, 404, { code: codes.notSupported, message: 'This node has no such admin route' })
+    if (!Object.hasOwn(routes, name)) return deny(404, codes.notSupported, 'This node has no such admin route')
+    const needed = dataRoutes[name as RouteName] ?? 'admin'
+    if (caller.rights !== 'admin' && caller.rights !== needed && needed !== 'read') {
+      this.#node.kernel.warn('A request that its data token does not allow was refused')
+      const why = needed === 'admin' ? 'This route needs the admin token' : 'This token allows only reading'
+      return deny(403, codes.unauthorized, why)
     }
-    if (request.method !== 'POST') return refuse(response, 405, { code: codes.protocol, message: 'Only POST' })
-    if (this.#requests >= adminLimits.requests) {
-      const message = `This node is serving ${adminLimits.requests} admin requests already`
-      return refuse(response, 429, { code: codes.queueFull, message })
+    if (request.method !== 'POST') return deny(405, codes.protocol, 'Only POST')
+    if (format !== null && format !== 'json') return deny(400, codes.protocol, "The parameter 'reply' must be json")
+    const limit = caller.rights === 'admin' ? adminLimits.requests : adminLimits.dataRequests
+    if (caller.requests >= limit) {
+      return deny(429, codes.queueFull, `This node is serving ${limit} admin requests already for this token`)
     }
-    this.#requests++
+    caller.requests++
     try {
-      const job = routes[name as RouteName](this.#node, await readBody(request))
-      await this.#run(name, job, request.socket.remoteAddress ?? '', new Reply(response))
+      const job = routes[name as RouteName](this.#node, await readBody(request), caller.root)
+      if (caller.revoked.aborted) return deny(401, codes.unauthorized, REVOKED)
+      const { fieldsOf } = job
+      if (format !== null && fieldsOf === null) return deny(400, codes.protocol, 'This route replies only with lines')
+      const reply = format === null ? new Reply(response) : new WholeReply(response, fieldsOf ?? undefined)
+      await this.#run(name, job, caller, request.socket.remoteAddress ?? '', reply)
     } catch (error) {
       const { code, message } = error as ReplicatorError
-      refuse(response, code === codes.tooLarge ? 413 : 400, { code, message })
+      deny(code === codes.tooLarge ? 413 : 400, code, message)
     } finally {
-      this.#requests--
+      caller.requests--
     }
   }
 
-  async #run (name: string, { change, run }: Job, from: string, reply: Reply): Promise<void> {
-    const { kernel } = this.#node
+  async #run (name: string, { change, run }: Job, caller: Caller, from: string, reply: Sink): Promise<void> {
     const stop = new AbortController()
     const signal = AbortSignal.any([reply.signal, stop.signal])
+    const unlisten = onAbort(caller.revoked, () => { stop.abort(new ReplicatorError(codes.unauthorized, REVOKED)) })
+    // The writes of a data token are an application's traffic, like those of a client.
+    const log = (text: string): void => { if (caller.rights === 'admin') this.#node.kernel.log(text) }
     let isBegun = false
     try {
       // First, so that a crash leaves no change without its line.
-      if (change !== undefined) kernel.log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
+      if (change !== undefined) log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
       const running = run(signal)
       if (running instanceof Promise) return reply.end({ end: await running })
       // As a task, a stream ends when a shutdown begins, instead of keeping the HTTP server from closing.
@@ -75,16 +97,24 @@ export class AdminServer {
     } catch (thrown) {
       const error = (stop.signal.aborted ? stop.signal.reason : thrown) as ReplicatorError
       const { code, message } = error
-      if (change === undefined) return reply.end({ error: { code, message } })
+      if (change === undefined) return reply.end({ error: { code, message } }, isRefusal(error))
       const outcome = isBegun || stop.signal.aborted ? 'unknown' : outcomeOf(error)
-      kernel.log(`admin ${name} failed ${JSON.stringify({ from, code, outcome })}`)
-      reply.end({ error: { code, message, outcome } })
+      log(`admin ${name} failed ${JSON.stringify({ from, code, outcome })}`)
+      const key = code === codes.condition ? error.key as Failure['key'] : undefined
+      reply.end({ error: { code, message, outcome, key } }, isRefusal(error))
+    } finally {
+      unlisten()
     }
   }
 }
 
+/** The request itself is wrong, so it would fail on any node and at any time. */
+function isRefusal (error: ReplicatorError): boolean {
+  return error instanceof TypeError || error instanceof RangeError || wrongRequests.has(error.code)
+}
+
 function outcomeOf (error: ReplicatorError): Failure['outcome'] {
-  const isRefused = refusals.has(error.code) || error instanceof TypeError || error instanceof RangeError
+  const isRefused = refusals.has(error.code) || isRefusal(error)
   return error.outcome ?? (isRefused ? 'aborted' : 'unknown')
 }
 

@@ -11,6 +11,7 @@ import { monitorAt } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
+import { textOf } from '../secret.ts'
 
 const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
 const CONNECT_MS = 10_000
@@ -135,7 +136,7 @@ async function tokenOf (file: string | undefined): Promise<string> {
   if (given === undefined) {
     throw new UsageError(`This needs the node's admin token: set ${TOKEN_VARIABLE}, or add --token-file FILE`)
   }
-  const token = readToken(given)
+  const token = readToken(textOf(Buffer.from(given)))
   if (token === null) throw new UsageError(`${file ?? TOKEN_VARIABLE} must have ${TOKEN_RULE}`)
   return token
 }

@@ -1,7 +1,7 @@
 /** Keys, values and ranges as people type and read them. */
 import { toJson } from '../../../add-ons/archive/dump.ts'
 import type { Bytes } from '../../../add-ons/monitor/admin/protocol.ts'
-import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
+import { bytesOf, endOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import type { Given } from '../command.ts'
 import { UsageError } from '../command.ts'
 import { printable, printableInLine } from '../printable.ts'
@@ -168,14 +168,6 @@ export function rangeFields ({ gte, lt }: Range): object {
 export function shortened (text: string): string {
   const start = [...text.slice(0, 200)].slice(0, 100).join('')
   return start === text ? text : `${start}…`
-}
-
-/** The first key after all that begin with `prefix`. */
-function endOf (prefix: Buffer): Buffer | undefined {
-  let length = prefix.length
-  while (prefix[length - 1] === 0xff) length--
-  if (length === 0) return undefined
-  return Buffer.concat([prefix.subarray(0, length - 1), Buffer.of(prefix.readUint8(length - 1) + 1)])
 }
 
 const escapes: Readonly<Record<string, string>> = { '"': '\\"', '\\': '\\\\', '\n': '\\n', '\r': '\\r', '\t': '\\t' }

@@ -32,7 +32,7 @@ export const load = command({
     const name = file === '-' ? 'standard input' : file
     if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')
     // A wrong address or token shows before a large file is read.
-    await client.call('members', {})
+    await client.call('get', { keys: [], local: true })
     const checked = file === '-' ? null : await check(file, options.ttl, output)
     const what = checked === null ? 'the entries' : entriesText(checked.entries)
     const plan = `This writes ${what} of ${name}${keys.where} on ${client.label}, ` +

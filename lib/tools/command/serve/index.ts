@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { Replicator } from '../../../../index.ts'
 import type { ArchiveOptions, Folder } from '../../../add-ons/archive/index.ts'
 import { archive } from '../../../add-ons/archive/index.ts'
+import { DataTokens } from '../../../add-ons/monitor/admin/data-tokens.ts'
 import { monitor } from '../../../add-ons/monitor/index.ts'
-import type { ClientAccess } from '../../../add-ons/serve/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
-import { closedError } from '../../../base/errors.ts'
+import { closedError, codes } from '../../../base/errors.ts'
 import { isFullDisk } from '../../../base/shortage.ts'
 import { onAbort } from '../../../base/wait.ts'
 import { readOptions } from '../../../config/read-options.ts'
@@ -19,20 +19,27 @@ import { directoryOf } from '../database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { prepareDatabase } from '../open-database.ts'
 import type { Output } from '../output.ts'
-import { ClientList, createSecretFile, SECRET_FILE } from './clients.ts'
-import { loggerOf } from './logger.ts'
+import type { Access } from './access-list.ts'
+import { AccessList, clientSecrets, dataTokens } from './access-list.ts'
+import { clientsOf, createSecretFile, SECRET_FILE } from './clients.ts'
+import { NodeLog } from './logger.ts'
 import { hostAndPort, listenForHttp, monitorsOfPeers } from './monitor-server.ts'
 import type { Flags, NodeSettings } from './options.ts'
 import { options, readSettings } from './options.ts'
 import { adminToken, memberSecrets } from './secrets.ts'
+import { logProcessEvents, warnIfReadable, warnOfOtherCluster } from './warnings.ts'
+
+const LOG_TICK_MS = 1000
 
 interface Plan extends NodeSettings {
   readonly directory: string
   readonly secret: readonly Buffer[]
   readonly token: string | undefined
-  readonly list: ClientList
+  /** Null if no data tokens were given. */
+  readonly tokens: { readonly list: AccessList, readonly entries: readonly Access[] } | null
+  readonly list: AccessList
   /** Null at the first start of a node that makes the clients' secret itself. */
-  readonly clients: readonly ClientAccess[] | null
+  readonly clients: readonly Access[] | null
   /** Where it keeps that secret; null if secrets were given. */
   readonly secretFile: string | null
   readonly backup: { readonly folder: Folder, readonly options: ArchiveOptions } | null
@@ -44,6 +51,7 @@ export const serve = command({
   notes: `A PEER is HOST:PORT, dns:NAME:PORT for all addresses of a name, or srv:NAME. This node may be among them.
 Without peers, it serves the processes of this machine, and keeps a secret for them in DIR.
 In place of --clients-file, QUORUM_LEVEL_CLIENT_SECRET may hold one secret, and QUORUM_LEVEL_CLIENTS such lines.
+In place of --data-tokens-file, QUORUM_LEVEL_DATA_TOKENS may hold its lines.
 
 ${environmentHelp}`,
   words: 'DIR [PEER…]',
@@ -62,6 +70,9 @@ ${environmentHelp}`,
     await mkdir(plan.directory, { recursive: true, mode: 0o700 })
     if (!stop.aborted) await runNode(plan, output, stop)
     return true
+  },
+  report (message, code, output) {
+    new NodeLog(output).write('error', message, { event: 'exit', code })
   }
 })
 
@@ -75,32 +86,38 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   const [secret, token] = [await memberSecrets(flags, settings.isAlone), await adminToken(flags)]
   readOptions({ ...settings.replicator, secret })
   const reserved = token === undefined ? secret : [...secret, Buffer.from(token)]
-  const given = new ClientList(flags['clients-file'], reserved)
+  const given = new AccessList(clientSecrets, flags['clients-file'], reserved)
   if (!given.isGiven && !settings.isAlone) {
     throw new UsageError("Give the clients' secrets with --clients-file FILE, or one in QUORUM_LEVEL_CLIENT_SECRET")
   }
   const secretFile = given.isGiven ? null : join(directory, SECRET_FILE)
-  const list = secretFile === null ? given : new ClientList(secretFile, reserved)
+  const list = secretFile === null ? given : new AccessList(clientSecrets, secretFile, reserved)
   const clients = secretFile === null || existsSync(secretFile) ? await list.read() : null
+  const tokenList = new AccessList(dataTokens, flags['data-tokens-file'], reserved)
+  const tokens = tokenList.isGiven ? { list: tokenList, entries: await tokenList.read() } : null
   if (flags.keep !== undefined && flags.archive === undefined) throw new UsageError('--keep needs --archive')
   const keepMs = flags.keep === undefined ? undefined : readAge(flags.keep)
   const backup = flags.archive === undefined
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
-  return { ...settings, directory, secret, token, list, clients, secretFile, backup, createDatabase }
+  return { ...settings, directory, secret, token, tokens, list, clients, secretFile, backup, createDatabase }
 }
 
 /** Resolves after a graceful shutdown. Rejects if the node fails for good, so that its supervisor starts it again. */
 async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<void> {
-  const logger = loggerOf(output)
+  const logger = new NodeLog(output, plan.replicator.name)
+  if (output.isJson) logProcessEvents(logger)
+  await warnIfReadable(plan.directory, logger)
   const db = plan.createDatabase()
   const replicator = Replicator(db, { ...plan.replicator, secret: plan.secret, logger })
+  logger.stats = () => replicator.stats()
+  const ticker = setInterval(() => { logger.tick() }, LOG_TICK_MS).unref()
   const backup = plan.backup === null
     ? undefined
     : archive(replicator, plan.backup.folder, {
       ...plan.backup.options,
-      onError: ({ message }) => { logger.error(`The archive: ${message}`) }
+      onError: error => { logger.failure(error, 'The archive') }
     })
   const ended = new AbortController()
   let http: Server | undefined
@@ -113,22 +130,40 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     })
   }
 
+  function onWrongSecret (from: string | undefined): void {
+    const message = `A client${from === undefined ? '' : ` at ${from}`} was refused: its secret is not in the list`
+    // One key for all addresses, so that strangers cannot fill the log.
+    logger.write('warn', message, { event: 'refused-secret', from, code: codes.unauthorized }, 'refused-secret')
+  }
+
+  function followTokens (): DataTokens | undefined {
+    if (plan.tokens === null) return undefined
+    const tokens = new DataTokens()
+    const update = (entries: readonly Access[]): void => {
+      tokens.update(entries.map(({ secret, sublevel, readOnly }) => ({ token: secret, sublevel, readOnly })))
+    }
+    update(plan.tokens.entries)
+    void plan.tokens.list.follow(update, logger, ended.signal)
+    return tokens
+  }
+
   async function start (): Promise<void> {
     const { endpoint, monitor: at, list, clients, secretFile } = plan
     // Before the port opens, so that no client is told that this node serves none.
-    const early = clients === null ? null : serveClients(replicator, { clients })
+    const early = clients === null ? null : serveClients(replicator, { clients: clientsOf(clients) }, onWrongSecret)
     await replicator.listen({ ...endpoint, exclusive: true }).catch((error: NodeJS.ErrnoException) => {
       throw error.syscall === 'listen' ? new Error(`${error.message}. Choose another --port or --bind`) : error
     })
+    warnOfOtherCluster(replicator, plan.replicator.cluster ?? '', logger)
     if (at !== null) {
       const others = (): URL[] => plan.monitors.length > 0 ? [] : monitorsOfPeers(replicator.stats(), endpoint, at)
-      const show = monitor(replicator, { others: plan.monitors, archive: backup, adminToken: plan.token }, { others })
-      http = await listenForHttp(show, at)
-      http.on('error', ({ message }) => { logger.error(`The monitor: ${message}`) })
+      const settings = { others: plan.monitors, archive: backup, adminToken: plan.token }
+      http = await listenForHttp(monitor(replicator, settings, { others, dataTokens: followTokens() }), at)
+      http.on('error', error => { logger.failure(error, 'The monitor') })
     }
     if (early === null && secretFile !== null) await ready().then(() => createSecretFile(secretFile))
-    const server = early ?? serveClients(replicator, { clients: await list.read() })
-    void list.follow(clients => { server.update(clients) }, logger, ended.signal)
+    const server = early ?? serveClients(replicator, { clients: clientsOf(await list.read()) }, onWrongSecret)
+    void list.follow(entries => { server.update(clientsOf(entries)) }, logger, ended.signal)
     await ready()
     const { name, cluster } = replicator.stats()
     const address = hostAndPort(plan.replicator.host ?? 'localhost', endpoint.port)
@@ -147,16 +182,19 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     onAbort(stop, () => { resolve(null) })
     replicator.on('error', (error: Error & { code?: unknown }) => {
       if (replicator.status === 'failed' && !isFullDisk(error)) resolve(error)
-      else logger.error(typeof error.code === 'string' ? `${error.message} (${error.code})` : error.message)
+      else logger.failure(error)
     })
     replicator.on('closed', () => { resolve(replicator.stats().failure ?? closedError('replicator')) })
     start().catch(resolve)
   })
   ended.abort()
-  if (failure === null) logger.info('Stopping')
+  if (failure === null) logger.write('info', 'Stopping', { event: 'stopping' })
   // Clients move on, writes settle, and the archive stores the last of them. The probes answer until the end.
   const outcomes = [...await Promise.allSettled([db.close()]), ...await Promise.allSettled([backup?.close()])]
   http?.close().closeAllConnections()
+  clearInterval(ticker)
+  logger.flush()
   if (failure !== null) throw failure
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  logger.write('info', 'Stopped', { event: 'exit' })
 }

@@ -1,28 +1,178 @@
-import type { Logger } from '../../../../index.ts'
+/** The log of `quorum-level serve`. See "Logs" in `docs/production.md`. */
+import type { Logger, ReplicatorStats } from '../../../../index.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 
-/** An error comes again at each dial. */
+/** A line that comes again within this time is counted. */
 const REPEAT_MS = 60_000
+/** Members come and go, and so do observers. */
+const NAMES_MAX = 1024
 
-/** Writes lines to standard error, as JSON with `--json`. The same error is written at most once a minute. */
-export function loggerOf (output: Output): Logger {
-  const errors = new Map<string, number>()
-  const write = (level: string, text: string): void => {
-    const [time, message] = [new Date().toISOString(), text.replace(/^quorum-level( \(.*?\))?: /, '')]
-    if (output.isJson) output.note(printableJson({ time, level, message }))
-    else output.note(`${time} ${level} ${printableInLine(message)}`)
+/** How a replicator words an event of its trace, and the monitor a change: a name, and the details as JSON. */
+const EVENT = /^([a-z]+|admin [a-z-]+(?: failed)?) (\{.*\})$/s
+/** A member's id, or the start of it that messages use for a member without a name. */
+const ID = /\b[\da-f]{8}(?:[\da-f]{24})?\b/g
+
+type Level = 'info' | 'warn' | 'error'
+type Facts = Record<string, unknown>
+type Known = Pick<ReplicatorStats, 'id' | 'name' | 'status' | 'waitingFor'> & {
+  readonly peers: ReadonlyArray<{ readonly id: string, readonly name: string }>
+}
+
+interface Line {
+  readonly level: Level
+  readonly message: string
+  readonly facts: Facts
+}
+
+/** Writes lines to standard error, as JSON with `--json`. Call `tick()` about once a second, and `flush()` last. */
+export class NodeLog implements Logger {
+  /** The node, as soon as it exists. */
+  stats: (() => Known) | null = null
+  readonly #output: Pick<Output, 'isJson' | 'note'>
+  readonly #node: string | undefined
+  readonly #now: () => number
+  readonly #names = new Map<string, string>()
+  readonly #recent = new Map<string, { since: number, repeats: number, last: Line }>()
+  /** The details of a `notready` event whose reason is not known yet. */
+  #unexplained: Facts | null = null
+
+  constructor (output: Pick<Output, 'isJson' | 'note'>, node?: string, now = (): number => performance.now()) {
+    this.#output = output
+    this.#node = node
+    this.#now = now
   }
-  return {
-    debug () {},
-    info (text) { write('info', text) },
-    warn (text) { write('warn', text) },
-    error (text) {
-      const now = performance.now()
-      for (const [known, at] of errors) if (now - at >= REPEAT_MS) errors.delete(known)
-      if (errors.has(text)) return
-      errors.set(text, now)
-      write('error', text)
+
+  debug (text: string): void {
+    const { event, details } = parse(text, /: (up|waiting) \{/)
+    if (event === 'up') this.#learn(String(details.peer), String(details.name))
+    if (event !== 'waiting') return
+    if (this.#unexplained === null) this.#event('info', event, details)
+    else this.#explain(String(details.reason))
+  }
+
+  info (text: string): void { this.#text('info', text) }
+  warn (text: string): void { this.#text('warn', text) }
+  error (text: string): void { this.#text('error', text) }
+
+  /** Warnings and errors with the same `key` count as repeats of each other. */
+  write (level: Level, message: string, facts: Facts = {}, key = level === 'info' ? null : message): void {
+    const line = { level, message, facts }
+    const recent = key === null ? undefined : this.#recent.get(key)
+    if (recent !== undefined) {
+      recent.repeats++
+      recent.last = line
+      return
     }
+    if (key !== null) this.#recent.set(key, { since: this.#now(), repeats: 0, last: line })
+    this.#print(line)
+  }
+
+  /** `what`: the part of the process that has failed, if it is not the replicator. */
+  failure ({ message, code }: Error & { code?: unknown }, what?: string): void {
+    const text = `${what === undefined ? '' : `${what}: `}${this.#named(message)}`
+    if (typeof code !== 'string') this.write('error', text, { event: 'error' })
+    else this.write('error', text.includes(code) ? text : `${text} (${code})`, { event: 'error', code })
+  }
+
+  tick (): void {
+    const stats = this.#unexplained === null ? undefined : this.stats?.()
+    if (stats?.status === 'notready' && stats.waitingFor !== '') this.#explain(stats.waitingFor)
+    this.#summarize(({ since }) => this.#now() - since >= REPEAT_MS)
+  }
+
+  /** Prints the counts that are due later. */
+  flush (): void { this.#summarize(() => true) }
+
+  #text (level: Level, text: string): void {
+    const { message, event, details } = parse(text)
+    if (event === undefined) {
+      const facts = message.startsWith('autopilot: ') ? { event: 'autopilot' } : {}
+      return this.write(level, this.#named(message), facts)
+    }
+    if (event.startsWith('admin ')) {
+      const [, route, failed] = event.split(' ')
+      // No change is made without its own line.
+      return this.write(level, message, { event: failed ? 'admin-failed' : 'admin', route, ...details }, null)
+    }
+    if (event === 'ready' || event === 'stop') {
+      this.#unexplained = null
+      // The next outage is news, also if it has the same reason.
+      this.#summarize(({ last }) => last.facts.event === 'notready', true)
+    }
+    if (event === 'notready' && details.waitingFor === '') this.#unexplained = details
+    else this.#event(level, event, details)
+  }
+
+  #explain (waitingFor: string): void {
+    const details = { ...this.#unexplained, waitingFor }
+    this.#unexplained = null
+    this.#event('warn', 'notready', details)
+  }
+
+  /** `count` and `last` are the trace's own count, which is 1 when an event is logged. */
+  #event (level: Level, event: string, { count, last, ...details }: Facts): void {
+    const ids: Record<string, string> = {}
+    const named = (value: unknown): unknown =>
+      Array.isArray(value) ? value.map(named) : typeof value === 'string' ? this.#named(value, ids) : value
+    const facts = Object.fromEntries(
+      Object.entries(details).map(([field, value]) => [field, event === 'start' ? value : named(value)])
+    )
+    const message = `${event} ${JSON.stringify(facts)}`
+    // Durations differ each time.
+    const key = level === 'info' && event !== 'waiting' ? null : message.replace(/"ms":[\d.]+/, '')
+    this.write(level, message, { event, ...facts, ...Object.keys(ids).length > 0 && { ids } }, key)
+  }
+
+  /** Puts names in the place of ids, and adds them to `ids`. */
+  #named (text: string, ids: Record<string, string> = {}): string {
+    if (text.search(ID) === -1) return text
+    const stats = this.stats?.()
+    for (const { id, name } of stats === undefined ? [] : [stats, ...stats.peers]) this.#learn(id, name)
+    return text.replace(ID, found => {
+      const [id, name] = [...this.#names].find(([id]) => id.startsWith(found)) ?? []
+      // Where a text has both, the id tells two members of one name apart.
+      if (id === undefined || name === undefined || (text !== found && text.includes(name))) return found
+      ids[id] = name
+      return name
+    })
+  }
+
+  #learn (id: string, name: string): void {
+    if (id === '' || name === '') return
+    this.#names.delete(id)
+    this.#names.set(id, name)
+    if (this.#names.size > NAMES_MAX) this.#names.delete(this.#names.keys().next().value as string)
+  }
+
+  /** A line that has been repeated stays known, so that a lasting error takes one line a minute. */
+  #summarize (isDue: (recent: { since: number, last: Line }) => boolean, forgets = false): void {
+    for (const [key, recent] of this.#recent) {
+      if (!isDue(recent)) continue
+      if (recent.repeats > 0) this.#print(recent.last, recent.repeats)
+      if (recent.repeats === 0 || forgets) this.#recent.delete(key)
+      else Object.assign(recent, { since: this.#now(), repeats: 0 })
+    }
+  }
+
+  #print ({ level, message, facts }: Line, repeats?: number): void {
+    const time = new Date().toISOString()
+    const fixed = { time, level, message, node: this.#node }
+    // No fact takes the place of a fixed field.
+    if (this.#output.isJson) return this.#output.note(printableJson({ ...fixed, ...facts, ...fixed, repeats }))
+    const count = repeats === undefined ? '' : ` (repeated ${repeats === 1 ? 'once' : `${repeats} times`})`
+    this.#output.note(`${time} ${level} ${printableInLine(message)}${count}`)
+  }
+}
+
+/** `wanted` spares most debug lines the parser. */
+function parse (text: string, wanted = /^/): { message: string, event?: string | undefined, details: Facts } {
+  if (!wanted.test(text)) return { message: text, details: {} }
+  const message = text.replace(/^quorum-level( \(.*?\))?: /, '')
+  const [, event, json = '{}'] = EVENT.exec(message) ?? []
+  try {
+    return { message, event, details: JSON.parse(json) as Facts }
+  } catch {
+    return { message, details: {} }
   }
 }

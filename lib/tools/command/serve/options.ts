@@ -28,6 +28,9 @@ export const options = {
     value: 'FILE', once: true, what: 'a line for each secret of clients: SECRET [read-only] [sublevel=NAME]'
   },
   'token-file': { value: 'FILE', what: 'switches on the admin routes (default: QUORUM_LEVEL_ADMIN_TOKEN)' },
+  'data-tokens-file': {
+    value: 'FILE', once: true, what: 'a line for each token of the HTTP API: TOKEN [read-only] [sublevel=NAME]'
+  },
   monitor: { value: '[IP:]PORT', what: 'for the status page, probes and metrics, or off (default: 9000)' },
   monitors: { value: 'URL,…', many: true, what: 'those of the others (default: at their hosts, with the same port)' },
   archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },

@@ -1,11 +1,10 @@
 /** The members' secrets and the admin token of `quorum-level serve`. No message quotes a secret. */
-import { isUtf8 } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
 import { fixedLimits } from '../../../config/limits.ts'
-import { readSecret } from '../../../config/read-options.ts'
 import { UsageError } from '../command.ts'
+import { encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
 import type { Flags } from './options.ts'
 
 /** Each may take two entries of the option `secret`. */
@@ -29,19 +28,9 @@ export function fromVariables (env: NodeJS.ProcessEnv, ...names: string[]): Save
   return names.flatMap(source => env[source] ? [{ source, bytes: Buffer.from(env[source]) }] : [])
 }
 
-/** Without a BOM and the whitespace at its end; null if it is binary. Windows PowerShell saves UTF-16. */
-export function textOf (bytes: Buffer): string | null {
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe
-  if (!isUtf16 && !isUtf8(bytes)) return null
-  return bytes.toString(isUtf16 ? 'utf16le' : 'utf8').replace(/^\uFEFF/, '').replaceAll('\r\n', '\n').trimEnd()
-}
-
 export function checkedSecret (bytes: Buffer, source: string): Buffer {
-  try {
-    return Buffer.from(readSecret(bytes))
-  } catch {
-    throw new UsageError(`The secret in ${source} is too short. Make one with: openssl rand -hex 32`)
-  }
+  if (isLongEnough(bytes)) return bytes
+  throw new UsageError(`The secret in ${source} is too short. Make one with: openssl rand -hex 32`)
 }
 
 /**
@@ -60,10 +49,12 @@ export async function memberSecrets (flags: Flags, isAlone: boolean, env = proce
       "Give the members' secret with --secret-file FILE, or in QUORUM_LEVEL_SECRET. Make one with: openssl rand -hex 32"
     )
   }
-  const exact = saved.map(({ bytes }) => bytes)
-  const trimmed = saved.map(({ bytes, source }) => checkedSecret(Buffer.from(textOf(bytes)?.trim() ?? bytes), source))
-  const all = flags['exact-secret'] ? [...exact, ...trimmed] : [...trimmed, ...exact]
-  return all.filter((secret, i) => all.findIndex(other => other.equals(secret)) === i)
+  const forms = saved.map(({ bytes, source }) => {
+    const both = [checkedSecret(trimmed(bytes), source), bytes]
+    // Nodes of 0.5.0 take big-endian UTF-16 for binary, and accept only its exact bytes.
+    return flags['exact-secret'] || encodingOf(bytes) === 'utf-16be' ? both.reverse() : both
+  })
+  return unique([0, 1].flatMap(i => forms.map(both => both[i] as Buffer)))
 }
 
 export async function adminToken (flags: Flags, env = process.env): Promise<string | undefined> {

@@ -107,7 +107,7 @@ test('a wrong request is refused before it has an effect', { timeout }, async (t
     ['toString', {}, 404, /no such admin route/],
     ['clear', {}, 400, /'all' must be true/],
     ['clear', { gte: '' }, 400, /'all' must be true/],
-    ['clear', { gte: 'a', lte: 'b' }, 400, /knows no field "lte"/],
+    ['clear', { gte: 'a', end: 'b' }, 400, /knows no field "end"/],
     ['clear', { all: 'yes' }, 400, /'all' must be true or false/],
     ['del', '{"key":', 400, /not JSON/],
     ['del', 'null', 400, /must be an object/],

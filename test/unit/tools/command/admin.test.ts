@@ -92,7 +92,7 @@ test('wrong words change nothing', { timeout }, async (t) => {
     [['dump', node, folder], /is no regular file/],
     [['load', node, join(folder, 'missing')], /cannot be read \(ENOENT\)/],
     [['load', node, '-'], /needs --yes/],
-    [['watch', node, '--since', 'yesterday'], /^quorum-level: .* --since must be the position/],
+    [['watch', node, '--since', 'yesterday'], /^quorum-level: .* --since must be a position/],
     [['remove', node, 'b', '-y'], /a knows no member 'b'. Its members: a/],
     [['remove', node, 'a', '-y'], /ask another member/],
     [['recover', node, '-y'], /works: there is nothing to recover/],

@@ -163,6 +163,24 @@ test('archive: a secret file with a newline', { timeout }, async (t) => {
   t.match(await firstLine('stdout', '--secret-file', file, '--keep', '30d'), /^Everything up to position/)
 })
 
+test('archive: a secret file that was saved otherwise than that of the nodes', { timeout }, async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
+  const [secret, file] = ['a secret of some length', join(directory, 'secret')]
+  await writeFile(file, Buffer.from(`\uFEFF${secret}\r\n`, 'utf16le'))
+  const replicator = Replicator(new MemoryLevel(), { secret }).on('error', () => {})
+  const { address } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  const words = [join(directory, 'backup'), `127.0.0.1:${address.port}`, '--data', join(directory, 'archived'), '--secret-file', file]
+  const child = spawn(process.execPath, [compileCommand(), 'archive', ...words])
+  const exit = once(child, 'exit')
+  t.teardown(async () => {
+    child.kill('SIGKILL')
+    await exit
+    await replicator.close()
+    await rm(directory, { recursive: true })
+  })
+  t.match(String(await Promise.race([once(createInterface(child.stdout), 'line'), exit])), /^Everything up to position/)
+})
+
 test('what is wrong is told before anything begins', { timeout }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
   t.teardown(async () => { await rm(directory, { recursive: true }) })

@@ -1,7 +1,7 @@
 import { readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'tape'
-import { ClientList } from '../../../../lib/tools/command/serve/clients.ts'
+import { AccessList, clientSecrets } from '../../../../lib/tools/command/serve/access-list.ts'
 import type { Flags } from '../../../../lib/tools/command/serve/options.ts'
 import { readSettings } from '../../../../lib/tools/command/serve/options.ts'
 import { adminToken, memberSecrets } from '../../../../lib/tools/command/serve/secrets.ts'
@@ -33,7 +33,8 @@ test('serve: secrets as people save them', { timeout }, async (t) => {
     const both = bytes.toString() === secret ? [bytes] : [Buffer.from(secret), bytes]
     t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), both)
     t.deepEqual(await memberSecrets(flags({ 'secret-file': [file], 'exact-secret': true }), false, {}), [...both].reverse())
-    t.deepEqual((await new ClientList(file, [], {}).read()).map(({ secret }) => secret), both)
+    const accepted = (await new AccessList(clientSecrets, file, [], {}).read()).flatMap(({ secret, aliases }) => [secret, ...aliases])
+    t.deepEqual(accepted.slice(0, both.length), both)
     t.equal(await adminToken(flags({ 'token-file': file }), {}), secret)
   }
   const binary = Buffer.from(`\n${'80'.repeat(20)}\n`.replaceAll('80', '\x80'), 'latin1')
@@ -44,7 +45,7 @@ test('serve: secrets as people save them', { timeout }, async (t) => {
   t.equal(await adminToken(flags(), env), undefined)
   t.notDeepEqual(await memberSecrets(flags(), true, {}), await memberSecrets(flags(), true, {}))
   const lines = `${secret} read-only sublevel=a # reports\n${secret}2`
-  const clients = await new ClientList(undefined, [], { QUORUM_LEVEL_CLIENTS: lines }).read()
+  const clients = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: lines }).read()
   t.deepEqual(clients.map(({ readOnly, sublevel }) => [readOnly, sublevel]), [[true, ['a']], [false, undefined]])
 })
 

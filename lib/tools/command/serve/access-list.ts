@@ -1,0 +1,172 @@
+/**
+ * Who may use `quorum-level serve`: lists with a line `SECRET [read-only] [sublevel=NAME]…` for each secret of clients,
+ * or for each data token. A list with a line that may not mean what it says is refused whole.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Logger } from '../../../../index.ts'
+import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
+import { fixedLimits } from '../../../config/limits.ts'
+import { UsageError } from '../command.ts'
+import type { TextEncoding } from '../secret.ts'
+import { decode, encode, encodingOf, unique } from '../secret.ts'
+import type { Saved } from './secrets.ts'
+import { checkedSecret, fromFile, fromVariables } from './secrets.ts'
+
+const POLL_MS = 1000
+const LINES_MAX = fixedLimits.clientSecrets.value
+const BOM = '\uFEFF'
+
+/** Rights where the secret should be, or joined to it: as a secret, they would allow everything. */
+const RIGHTS = /^read-only$|sublevel=|^\W*sub-?levels?[=:]|[,;|]read-only$/i
+/** What a template leaves of a variable that it has not filled in. Anybody can guess it. */
+const PLACEHOLDERS = [
+  /^(\$\{\w+(:?[-?].*)?\}|\$\(\w+\)|\{\{[\w.-]+\}\}|%[A-Z\d]+(_[A-Z\d]+)+%|\$[A-Z\d]+(_[A-Z\d]+)+)$/,
+  /^<[\w-]*(secret|token)[\w-]*>$/i
+]
+
+export interface ListKind {
+  /** For messages. */
+  readonly title: string
+  readonly option: string
+  readonly variables: readonly string[]
+  /** Throws unless the word can be a secret of this kind. */
+  readonly check: (secret: Buffer, source: string) => void
+}
+
+export const clientSecrets: ListKind = {
+  title: "The clients' secrets",
+  option: 'clients-file',
+  variables: ['QUORUM_LEVEL_CLIENT_SECRET', 'QUORUM_LEVEL_CLIENTS'],
+  check: checkedSecret
+}
+
+export const dataTokens: ListKind = {
+  title: 'The data tokens',
+  option: 'data-tokens-file',
+  variables: ['QUORUM_LEVEL_DATA_TOKENS'],
+  check (secret, source) {
+    if (readToken(secret) === null) throw new UsageError(`The token in ${source} must have ${TOKEN_RULE}`)
+  }
+}
+
+/** One line of a list. */
+export interface Access {
+  readonly secret: Buffer
+  /** What a client gets if it reads a file with this secret, and does not trim it. */
+  readonly aliases: readonly Buffer[]
+  readonly readOnly: boolean
+  readonly sublevel: string[] | undefined
+  readonly source: string
+}
+
+/** The lines of a file and of the environment. */
+export class AccessList {
+  readonly #kind: ListKind
+  readonly #file: string | undefined
+  readonly #variables: readonly Saved[]
+  readonly #reserved: readonly Buffer[]
+  /** The content of the file that is in force. */
+  #applied: Buffer | undefined
+
+  /** `reserved`: the members' secrets and the admin token, which would give their holder all rights. */
+  constructor (kind: ListKind, file: string | undefined, reserved: readonly Buffer[], env = process.env) {
+    this.#kind = kind
+    this.#file = file
+    this.#variables = fromVariables(env, ...kind.variables)
+    this.#reserved = reserved
+  }
+
+  get isGiven (): boolean { return this.#file !== undefined || this.#variables.length > 0 }
+
+  async read (): Promise<Access[]> {
+    const saved = this.#file === undefined ? undefined : await fromFile(this.#kind.option, this.#file)
+    this.#applied = saved?.bytes
+    return this.#entries(saved)
+  }
+
+  /**
+   * Passes on each change of the file, until `signal` aborts. It polls the content, since Kubernetes and editors
+   * replace the file. A content counts once it was read twice: half a line might lack its restrictions.
+   */
+  async follow (update: (entries: Access[]) => void, logger: Logger, signal: AbortSignal): Promise<void> {
+    const { title, option } = this.#kind
+    let previous = this.#applied
+    while (this.#file !== undefined && await delay(POLL_MS, true, { signal }).catch(() => false)) {
+      try {
+        const saved = await fromFile(option, this.#file)
+        const isStable = previous?.equals(saved.bytes) === true
+        previous = saved.bytes
+        if (signal.aborted || !isStable || this.#applied?.equals(saved.bytes) === true) continue
+        if (this.#applied !== undefined) refuseJoinedLines(this.#applied, saved)
+        update(this.#entries(saved))
+        this.#applied = saved.bytes
+        logger.info(`${title} of ${this.#file} are in force`)
+      } catch (error) {
+        logger.error(`${(error as Error).message}. ${title} stay as they were`)
+      }
+    }
+  }
+
+  #entries (file: Saved | undefined): Access[] {
+    const lists = [...file === undefined ? [] : [file], ...this.#variables]
+    const entries = lists.flatMap(list => entriesOf(list, this.#kind))
+    if (entries.length === 0) throw new UsageError(`There is no secret in ${lists[0]?.source}`)
+    if (entries.length > LINES_MAX) throw new UsageError(`${this.#kind.title} can be at most ${LINES_MAX}`)
+    for (const entry of entries) {
+      const isSame = (secret: Buffer): boolean => secret.equals(entry.secret)
+      if (this.#reserved.some(isSame)) {
+        throw new UsageError(`The secret in ${entry.source} must differ from the members' secret and the admin token`)
+      }
+      const first = entries.find(({ secret }) => isSame(secret))
+      if (first !== entry) throw new UsageError(`The secret in ${entry.source} is also in ${first?.source}`)
+    }
+    return entries
+  }
+}
+
+function entriesOf ({ source: list, bytes }: Saved, kind: ListKind): Access[] {
+  const [text, encoding] = [decode(bytes), encodingOf(bytes) as TextEncoding]
+  // One shell may have appended UTF-16 to a file in UTF-8, or the other way round.
+  if (text === null || (encoding === 'utf-8' ? bytes.includes(0) : /[\w+/=-]{16}/.test(bytes.toString('latin1')))) {
+    throw new UsageError(`${list} must be text in one encoding, with a secret on each line`)
+  }
+  const lines = text.split(/(?<=\n)/)
+  return lines.flatMap((line, i): Access[] => {
+    const [word = '', ...words] = line.replace(/(^|\s)#.*/s, '').trim().split(/\s+/)
+    if (word === '') return []
+    const [secret, source] = [Buffer.from(word), `line ${i + 1} of ${list}`]
+    if (RIGHTS.test(word)) throw new UsageError(`In ${source}, a secret and a space must come before the rights`)
+    if (PLACEHOLDERS.some(pattern => pattern.test(word.replace(/^(["'])(.*)\1$/, '$2')))) {
+      throw new UsageError(`The secret in ${source} is the name of a variable, not its value`)
+    }
+    const names = words.flatMap(word => /^sublevel=([#-~]+)$/.exec(word)?.[1] ?? [])
+    if (names.length + words.filter(word => word === 'read-only').length < words.length) {
+      throw new UsageError(`After the secret in ${source}, only read-only and sublevel=NAME may follow`)
+    }
+    kind.check(secret, source)
+    const saved = line.trim() === word ? [encode(aloneIn(lines, i), encoding)] : []
+    const aliases = unique([secret, ...saved, ...usualFilesOf(word)]).slice(1)
+    const sublevel = names.length === 0 ? undefined : names
+    return [{ secret, aliases, readOnly: words.includes('read-only'), sublevel, source }]
+  })
+}
+
+/** The file as it would be if it had only this line: with its BOM, and with the blank lines around the line. */
+function aloneIn (lines: readonly string[], i: number): string {
+  const before = lines.slice(0, i).join('')
+  const after = /^([^\S\n]*(\n|$))*/.exec(lines.slice(i + 1).join(''))?.[0] ?? ''
+  return `${before.trim() === '' ? before : before.startsWith(BOM) ? BOM : ''}${lines[i]}${after}`
+}
+
+/** What the shells and editors of Unix and Windows save. It does not depend on the other lines, which may change. */
+function usualFilesOf (secret: string): Buffer[] {
+  const windows = `${BOM}${secret}\r\n`
+  return [...[`${secret}\n`, `${secret}\r\n`, windows].map(text => Buffer.from(text)), encode(windows, 'utf-16le')]
+}
+
+/** `>>` onto a file without a final newline makes one word of two secrets, which would lock out the first. */
+function refuseJoinedLines (applied: Buffer, { source, bytes }: Saved): void {
+  const [before, now] = [decode(applied) ?? '', decode(bytes) ?? '']
+  if (!/\S$/.test(before) || !now.startsWith(before) || !/^\S{16}/.test(now.slice(before.length))) return
+  throw new UsageError(`A secret was appended to line ${before.split('\n').length} of ${source}: give it its own line`)
+}

@@ -1,0 +1,46 @@
+/** What `quorum-level serve` logs about its own setup and process. */
+import { stat } from 'node:fs/promises'
+import type { Replicator } from '../../../../index.ts'
+import type { NodeLog } from './logger.ts'
+
+/** Not the group's bits: Kubernetes sets them on each volume of a pod with `fsGroup`. */
+const OTHERS_READ = 0o005
+
+/** A directory that a restore, a copy or a person has made is often open to all. */
+export async function warnIfReadable (directory: string, log: NodeLog): Promise<void> {
+  const { mode: bits } = await stat(directory)
+  if (process.platform === 'win32' || (bits & OTHERS_READ) === 0) return
+  const mode = (bits & 0o777).toString(8)
+  const message = `${directory} is readable by other users of this machine (mode ${mode}). Run: chmod 700 ${directory}`
+  log.write('warn', message, { event: 'readable-directory', directory, mode })
+}
+
+/** Not an error, since `recover` changes the id under a running deployment. */
+export function warnOfOtherCluster (replicator: Replicator<any>, expected: string, log: NodeLog): void {
+  let told = expected.toLowerCase()
+  const check = (): void => {
+    const { cluster } = replicator.stats()
+    if (expected === '' || cluster === '' || cluster === told || cluster === expected.toLowerCase()) return
+    told = cluster
+    const message = `This node is in the cluster ${cluster}, but --cluster or QUORUM_LEVEL_CLUSTER says ${expected}. ` +
+      'Correct that, or the node cannot join again after it has lost its directory'
+    log.write('warn', message, { event: 'other-cluster', cluster, expected })
+  }
+  replicator.on('view', check).on('ready', check)
+  check()
+}
+
+/** Node.js itself prints warnings and crashes as plain text. */
+export function logProcessEvents (log: NodeLog): void {
+  if (process.listenerCount('warning') > 0) {
+    process.removeAllListeners('warning').on('warning', ({ name, message }) => {
+      log.write('warn', `${name}: ${message}`, { event: 'process-warning' })
+    })
+  }
+  process.on('uncaughtException', (thrown: unknown) => {
+    const { message = String(thrown), stack, code } = Object(thrown) as Partial<NodeJS.ErrnoException>
+    log.flush()
+    log.write('error', message, { event: 'exit', code, stack }, null)
+    process.exit(1)
+  })
+}

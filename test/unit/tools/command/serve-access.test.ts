@@ -1,0 +1,152 @@
+/** The lists of secrets and the log of `quorum-level serve`. */
+import { appendFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import { Replicator } from '../../../../index.ts'
+import { connect } from '../../../../lib/add-ons/client/index.ts'
+import { serve } from '../../../../lib/add-ons/serve/index.ts'
+import { AccessList, clientSecrets, dataTokens } from '../../../../lib/tools/command/serve/access-list.ts'
+import { clientsOf } from '../../../../lib/tools/command/serve/clients.ts'
+import { NodeLog } from '../../../../lib/tools/command/serve/logger.ts'
+import { warnOfOtherCluster } from '../../../../lib/tools/command/serve/warnings.ts'
+import { startNode, TOKEN } from '../../../support/admin.ts'
+import { runCommand } from '../../../support/run-command.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+
+const timeout = 60_000
+const [old, fresh] = ['0b7e5d1c9a3f48e2b6d0c4a8f1e3975d', '5f2a8c0e4b6d1937a5c3e1f0d8b6a492']
+const windows = (lines: string[]): string => `\uFEFF${lines.join('\r\n')}\r\n`
+
+/** How shells and editors save lines. */
+const savers: Record<string, (...lines: string[]) => Buffer> = {
+  unix: (...lines) => Buffer.from(`${lines.join('\n')}\n`),
+  crlf: (...lines) => Buffer.from(`${lines.join('\r\n')}\r\n`),
+  padded: (...lines) => Buffer.from(lines.map(line => `  ${line} \n\n`).join('')),
+  bom: (...lines) => Buffer.from(windows(lines)),
+  utf16: (...lines) => Buffer.from(windows(lines), 'utf16le'),
+  bigEndian: (...lines) => Buffer.from(windows(lines), 'utf16le').swap16()
+}
+
+function logOf (now = () => 0): { log: NodeLog, lines: any[] } {
+  const lines: any[] = []
+  return { lines, log: new NodeLog({ isJson: true, note: text => lines.push(JSON.parse(text)) }, 'a', now) }
+}
+
+test('each step of a rotation admits the clients that read their file as it is, also after a restart', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'clients')
+  const db = new MemoryLevel()
+  const replicator = Replicator(db, { secret: 'the secret of the members' })
+  defer(t, () => db.close())
+  const server = serve(replicator, { clients: [{ secret: old }] })
+  const { address } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  await replicator.ready()
+  const open = (secret: Buffer) => connect({ peers: [`127.0.0.1:${address.port}`], secret, timeoutMs: 50_000 })
+  for (const [name, save] of Object.entries(savers)) {
+    for (const step of [[old], [old, fresh], [fresh]]) {
+      await writeFile(file, save(...step))
+      server.update(clientsOf(await new AccessList(clientSecrets, file, [], {}).read()))
+      const clients = [old, fresh].map(secret => open(save(secret)))
+      const outcomes = await Promise.all(clients.map(client => errorCode(client.get('a'))))
+      t.deepEqual(outcomes, [old, fresh].map(secret => step.includes(secret) ? 'resolved' : 'LEVEL_UNAUTHORIZED'), name)
+      t.equal(server.stats().secrets.filter(({ clients }) => clients > 0).length, server.stats().secrets.length, 'one count for each line')
+      await Promise.all(clients.map(client => client.close()))
+    }
+  }
+})
+
+test('a list with a malformed line is refused whole', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'list')
+  const lines = [
+    ' sublevel=invoices', 'sublevel=invoices read-only', 'read-only', '"sublevel=invoices"', 'Sublevel:invoices',
+    `${fresh},read-only`, `${fresh};sublevel=a`, `${fresh}sublevel=a`, `${fresh} sublevel=`, `${fresh} ${old}x`,
+    ...['{BILLING_SECRET}', '{BILLING_SECRET:-}', 'BILLING_CLIENT_SECRET', '(BILLING_SECRET)'].map(name => `$${name}`),
+    '{{.Values.billing}}', '%BILLING_SECRET%', '<your-secret-goes-here>'
+  ]
+  const files = [
+    ...lines.flatMap(line => Object.values(savers).map(save => save(old, line))),
+    Buffer.concat([savers.unix!(old), Buffer.from(`${fresh}\r\n`, 'utf16le')]),
+    Buffer.concat([savers.utf16!(old), savers.crlf!(fresh)])
+  ]
+  const accepted = []
+  for (const bytes of files) {
+    await writeFile(file, bytes)
+    for (const kind of [clientSecrets, dataTokens]) {
+      const said = await new AccessList(kind, file, [], {}).read().then(() => 'accepted', ({ message }) => message)
+      if (!/line [23] of|one encoding/.test(said) || said.includes(fresh)) accepted.push([bytes.toString(), said])
+    }
+  }
+  t.deepEqual(accepted, [])
+  const unusual = ['the-secret-for-read-only', '$2b$10$N9qo8uLOickgx2ZMRZo', '<k3J9x_Qp7Lm2Zr8Vt>', 'bG9uZyBlbm91Z2ggc2VjcmV0Cg==', 'a#secret#with#hashes']
+  const read = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: unusual.join('\n') }).read()
+  t.deepEqual(read.map(({ secret }) => String(secret)), unusual)
+})
+
+test('a secret that is appended to a line without its newline changes nothing', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'clients')
+  await writeFile(file, old)
+  const [list, { log, lines }, stop] = [new AccessList(clientSecrets, file, [], {}), logOf(), new AbortController()]
+  await list.read()
+  await appendFile(file, `${fresh}\n`)
+  const following = list.follow(() => { t.fail('it took effect') }, log, stop.signal)
+  await eventually(() => lines.length > 0)
+  stop.abort()
+  await following
+  t.match(lines[0].message, /appended to line 1/)
+})
+
+test('the admin commands read a token file as serve does', { timeout }, async (t) => {
+  const [file, { node }] = [join(await tempDirectory(t), 'token'), await startNode(t)]
+  for (const [name, save] of Object.entries(savers)) {
+    await writeFile(file, save(TOKEN))
+    t.equal((await runCommand(['members', node, '--token-file', file])).code, 0, name)
+  }
+})
+
+test('the log names members, explains notready, and counts repeats', { timeout }, async (t) => {
+  let now = 0
+  const { log, lines } = logOf(() => now)
+  const [a, b] = ['a'.repeat(32), 'b'.repeat(32)]
+  const stats = { id: a, name: 'db1', status: 'notready' as const, waitingFor: '', peers: [{ id: b, name: 'db2' }] }
+  log.stats = () => stats
+  const event = (level: 'debug' | 'info' | 'warn', name: string, details: object): void => { log[level](`quorum-level (db1): ${name} ${JSON.stringify(details)}`) }
+  const taken = (...fields: string[]): unknown[] => lines.splice(0).map(line => fields.map(field => line[field]))
+  event('info', 'view', { epoch: 2, coordinator: b, live: [a, b] })
+  t.deepEqual(taken('event', 'epoch', 'coordinator', 'live', 'ids'), [['view', 2, 'db2', ['db1', 'db2'], { [a]: 'db1', [b]: 'db2' }]])
+
+  event('info', 'notready', { epoch: 2, waitingFor: '' })
+  log.tick()
+  t.deepEqual(taken(), [])
+  stats.waitingFor = 'a majority'
+  log.tick()
+  for (let i = 0; i < 3; i++) event('warn', 'notready', { epoch: 2, waitingFor: 'a majority' })
+  event('info', 'ready', { epoch: 2 })
+  event('warn', 'notready', { epoch: 2, waitingFor: 'a majority' })
+  t.deepEqual(taken('event', 'waitingFor', 'repeats'), [
+    ['notready', 'a majority', undefined], ['notready', 'a majority', 3], ['ready', undefined, undefined], ['notready', 'a majority', undefined]
+  ])
+
+  for (; now < 180_000; now += 1000) {
+    log.failure(Object.assign(new Error('No route'), { code: 'LEVEL_CONNECTION_LOST' }))
+    log.tick()
+  }
+  log.flush()
+  t.deepEqual(taken('code', 'repeats'), [undefined, 60, 60, 59].map(repeats => ['LEVEL_CONNECTION_LOST', repeats]))
+  for (let i = 0; i < 2; i++) event('warn', 'admin del', { from: '127.0.0.1', keys: 1 })
+  t.deepEqual(taken('event', 'route', 'keys'), [['admin', 'del', 1], ['admin', 'del', 1]], 'each change has its line')
+})
+
+test('the log tells of another cluster than that of --cluster, once', { timeout }, async (t) => {
+  const [{ replicator }, { log, lines }] = [await startNode(t), logOf()]
+  const { cluster } = replicator.stats()
+  for (const expected of ['', cluster, '0'.repeat(32)]) warnOfOtherCluster(replicator, expected, log)
+  replicator.emit('ready')
+  log.flush()
+  t.deepEqual(lines.map(line => [line.level, line.cluster, line.expected]), [['warn', cluster, '0'.repeat(32)]])
+})
+
+test('with --json, the reason why serve cannot start is JSON', { timeout }, async (t) => {
+  const { code, stderr } = await runCommand(['serve', 'data', '--prot', '1', '--json'])
+  const { level, event, message } = JSON.parse(stderr)
+  t.deepEqual([code, level, event, /Unknown option/.test(message)], [2, 'error', 'exit', true])
+})
