@@ -13,7 +13,7 @@ import { FormatError, readKey } from '../wire/group.ts'
 import { fromHex, toHex } from '../wire/hex.ts'
 import type { Address } from '../wire/identity.ts'
 import { readHistory, readNonce, writeHistory, writeNonce } from '../wire/identity.ts'
-import { readAddresses, readLineage, readRow, writeAddresses, writeLineage, writeRow } from '../wire/message-parts.ts'
+import { addresses as addressesCodec, lineage as lineageCodec, readRow, writeRow } from '../wire/message-parts.ts'
 import { scratchSlab } from '../wire/slab.ts'
 import {
   readId,
@@ -265,11 +265,11 @@ export function decodeSighting (record: Uint8Array): Sighting {
 }
 
 export function encodeAddresses (addresses: readonly Address[]): Uint8Array {
-  return encodeState((writer) => { writeAddresses(writer, addresses) })
+  return encodeState((writer) => { addressesCodec.write(writer, addresses) })
 }
 
 export function decodeAddresses (record: Uint8Array): Address[] {
-  return decodeState(record, readAddresses)
+  return [...decodeState(record, addressesCodec.read)]
 }
 
 export function encodeVow (vow: Vow): Uint8Array {
@@ -332,11 +332,11 @@ export function decodeApplied (record: Uint8Array): AppliedState {
 
 /** With the stamp as it was when the last of the lines began. */
 export function encodeLineage (lineage: Lineage): Uint8Array {
-  return encodeState((writer) => { writeLineage(writer, lineage) }, 2)
+  return encodeState((writer) => { lineageCodec.write(writer, lineage) }, 2)
 }
 
 export function decodeLineage (record: Uint8Array): Lineage {
-  return decodeState(record, readLineage, 2)
+  return decodeState(record, lineageCodec.read, 2)
 }
 
 export function encodeRow (row: OriginRow): Uint8Array {

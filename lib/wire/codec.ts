@@ -11,6 +11,8 @@ export type ValueOf<Of> = Of extends Codec<infer Value> ? Value : never
 
 export const nothing: Codec<null> = { write () {}, read: () => null }
 export const flag: Codec<boolean> = { write: (writer, value) => { writer.flag(value) }, read: reader => reader.flag() }
+export const u8: Codec<number> = { write: (writer, n) => { writer.u8(n) }, read: reader => reader.u8() }
+export const u32: Codec<number> = { write: (writer, n) => { writer.u32(n) }, read: reader => reader.u32() }
 export const uint: Codec<number> = { write: (writer, n) => { writer.varint(n) }, read: reader => reader.varint() }
 /** Read as a view on the input. */
 export const bytes: Codec<Uint8Array> = { write: (writer, b) => { writer.bytes(b) }, read: reader => reader.bytes() }
@@ -48,14 +50,48 @@ export function optional<Value> (codec: Codec<Value>): Codec<Value | undefined> 
   }
 }
 
-/** A count, then the items, each of at least one byte. */
-export function list<Item> (codec: Codec<Item>, max = Infinity): Codec<readonly Item[]> {
+/** The same for a value that may be null. */
+export function nullable<Value> (codec: Codec<Value>): Codec<Value | null> {
+  const { write, read } = optional(codec)
+  return { write: (writer, value) => { write(writer, value ?? undefined) }, read: reader => read(reader) ?? null }
+}
+
+/** No bytes: whatever was written, `value` is read. */
+export function constant<Value> (value: Value): Codec<Value> {
+  return { write () {}, read: () => value }
+}
+
+export function pair<First, Second> (first: Codec<First>, second: Codec<Second>): Codec<readonly [First, Second]> {
+  return {
+    write (writer, value) {
+      first.write(writer, value[0])
+      second.write(writer, value[1])
+    },
+    read: reader => [first.read(reader), second.read(reader)]
+  }
+}
+
+/** Refuses to read a value that is not valid, with `reason`. */
+export function checked<Of extends Codec<any>> (
+  codec: Of, reason: string, isValid: (value: ValueOf<Of>) => boolean
+): Of {
+  return {
+    ...codec,
+    read (reader: ByteReader) {
+      const value = codec.read(reader)
+      return isValid(value) ? value : reader.fail(reason)
+    }
+  }
+}
+
+/** A count, then the items, each of at least one byte. `what` names them in a refusal. */
+export function list<Item> (codec: Codec<Item>, max = Infinity, what = 'items'): Codec<readonly Item[]> {
   return {
     write (writer, items) {
       writer.varint(items.length)
       for (const item of items) codec.write(writer, item)
     },
-    read: reader => readList(reader, 1, max, 'items', () => codec.read(reader))
+    read: reader => readList(reader, 1, max, what, () => codec.read(reader))
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Format } from './message-format.ts'
+import type { Formats } from './message-format.ts'
 
 /** From this version of a session on, data are sent in a window. */
 export const FLOW_VERSION = 3
@@ -11,7 +11,7 @@ export type FlowMessage =
   | { readonly type: 'mark' }
   | { readonly type: 'receipt' }
 
-export const flow: { readonly [T in FlowMessage['type']]: Format<Extract<FlowMessage, { readonly type: T }>> } = {
+export const flow: Formats<FlowMessage> = {
   piece: {
     code: 0x52,
     write (writer, { last, bytes }) {

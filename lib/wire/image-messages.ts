@@ -1,5 +1,4 @@
 import type { Message } from '../core/model/messages.ts'
-import type { Format } from './message-format.ts'
 
 /** A step in the transfer of an image. Only servers decode its body: see `spec/images.md`. The core never sees it. */
 export interface ImageMessage {
@@ -8,12 +7,6 @@ export interface ImageMessage {
 }
 
 export const IMAGE_VERSION = 4
-
-export const image: Format<ImageMessage> = {
-  code: 0xc0,
-  write (writer, { body }) { writer.bytes(body) },
-  read: reader => ({ type: 'image', body: reader.bytes() })
-}
 
 /**
  * Begins a session of a node that gives images. No log reaches this position, so releases without images ignore it,

@@ -1,35 +1,23 @@
-import { LINES_MAX, MEMBERS_MAX, REJECTED_NUMBERS } from '../core/model/constants.ts'
-import type { Group, LogName } from '../core/model/entry.ts'
-import { lastPosition } from '../core/model/entry.ts'
-import type {
-  Denial,
-  Founding,
-  Joining,
-  LeaseLeft,
-  LogOutline,
-  Message,
-  Removal,
-  SubmissionKind,
-  SubmittedWrite
-} from '../core/model/messages.ts'
-import { denials, submissionKinds } from '../core/model/messages.ts'
-import type { KeyRow } from '../core/model/idempotency.ts'
-import { COPIED_KEYS_MAX } from '../core/model/idempotency.ts'
-import type { Lineage } from '../core/model/lineage.ts'
-import type { Schema } from '../core/model/level.ts'
-import type { OriginRow, Rejected } from '../core/model/origins.ts'
-import type { ByteReader, ByteWriter } from './bytes.ts'
-import { compareBytes, readList } from './bytes.ts'
-import { decodeGroup, encodeGroup, KEY_BYTES_MAX, LINE_BYTES, readKey } from './group.ts'
-import { fromHex, toHex } from './hex.ts'
-import type { Address } from './identity.ts'
-import { checkOperations, OPERATIONS_MAX } from './operations.ts'
-import { readReads, writeReads } from './read-set.ts'
-import { NAME_BYTES_MAX, readId, readIds, readOptionalId, writeId, writeIds, writeOptionalId } from './view.ts'
-
 // What messages consist of. See `spec/wire.md`, "Messages".
-
-type Chunk = Omit<Extract<Message, { type: 'chunk' }>, 'type'>
+import type { Expulsion } from '../core/model/autopilot.ts'
+import { EXPULSIONS_MAX } from '../core/model/autopilot.ts'
+import { LINES_MAX, MEMBERS_MAX, REJECTED_NUMBERS } from '../core/model/constants.ts'
+import type { Group } from '../core/model/entry.ts'
+import { lastPosition } from '../core/model/entry.ts'
+import { COPIED_KEYS_MAX } from '../core/model/idempotency.ts'
+import type { Denial } from '../core/model/messages.ts'
+import { denials } from '../core/model/messages.ts'
+import type { OriginRow, Rejected } from '../core/model/origins.ts'
+import type { View } from '../core/model/view.ts'
+import type { ByteReader, ByteWriter } from './bytes.ts'
+import type { Codec } from './codec.ts'
+import { checked, flag, list, pair, struct, text, u32, uint } from './codec.ts'
+import { decodeGroup, encodeGroup, KEY_BYTES_MAX, LINE_BYTES } from './group.ts'
+import { fromHex, toHex } from './hex.ts'
+import {
+  NAME_BYTES_MAX, readId, readIds, readOptionalId, readSortedIds, readView, writeId, writeIds, writeOptionalId,
+  writeView
+} from './view.ts'
 
 const ADDRESSES_MAX = 64
 const HOST_BYTES_MAX = 255
@@ -39,174 +27,109 @@ const HOST_BYTES_MAX = 255
  */
 const RUNS_MAX = 4096
 const ROWS_MAX = 1024
-/** The codes of a submitted write that has a key, and of one that has a read set, or whose keys go with their owner. */
-const KEYED = 3
-const SPECIAL = 4
+/** More than the table of origins has rows. */
+const OWNERS_MAX = 1024
 const GROUPS_MAX = 10_000
-export const DIGEST_BYTES_MAX = 64
+const DIGEST_BYTES_MAX = 64
 
-export function writeName (writer: ByteWriter, name: LogName): void {
-  writer.varint(name.position)
-  writer.varint(name.epoch)
-}
+export const id: Codec<string> = { write: writeId, read: readId }
+export const ids: Codec<readonly string[]> = { write: writeIds, read: readIds }
+export const sortedIds: Codec<readonly string[]> = { write: writeIds, read: readSortedIds }
+export const view: Codec<View> = { write: writeView, read: readView }
+export const digest = text(DIGEST_BYTES_MAX)
 
-export function readName (reader: ByteReader): LogName {
-  const name = { position: reader.varint(), epoch: reader.varint() }
-  // The empty log has neither, an entry both.
-  if ((name.position === 0) !== (name.epoch === 0)) reader.fail('invalid name')
-  return name
-}
+const optionalId: Codec<string> = { write: writeOptionalId, read: readOptionalId }
+const name = text(NAME_BYTES_MAX)
 
-export function writeFounding (writer: ByteWriter, founding: Founding): void {
-  writer.text(founding.name)
-  writer.flag(founding.witness)
-  writer.varint(founding.founders)
-  writeIds(writer, founding.required)
-  writer.varint(founding.unresolved)
-  writer.text(founding.data)
-  writeIds(writer, founding.vowed)
-}
+export const founding = struct({
+  name, witness: flag, founders: uint, required: ids, unresolved: uint, data: digest, vowed: ids
+})
+export const joining = struct({ name, witness: flag, replaces: name })
+export const removals = list(struct({ id, force: flag }), MEMBERS_MAX, 'removals')
+export const leases = list(struct({ holder: optionalId, ms: uint }), 2 * MEMBERS_MAX, 'leases')
+export const owners = list(struct({ origin: uint, ms: uint }), OWNERS_MAX, 'owners')
 
-export function readFounding (reader: ByteReader): Founding {
-  return {
-    name: reader.text(NAME_BYTES_MAX),
-    witness: reader.flag(),
-    founders: reader.varint(),
-    required: readIds(reader),
-    unresolved: reader.varint(),
-    data: reader.text(DIGEST_BYTES_MAX),
-    vowed: readIds(reader)
+export const denial: Codec<Denial> = {
+  write (writer, why) { writer.u8(denials[why]) },
+  read (reader) {
+    const number = reader.u8()
+    return (Object.keys(denials) as Denial[]).find(why => denials[why] === number) ?? reader.fail('unknown denial')
   }
 }
 
-export function writeJoining (writer: ByteWriter, joining: Joining): void {
-  writer.text(joining.name)
-  writer.flag(joining.witness)
-  writer.text(joining.replaces)
-}
+const expulsion = struct({ id, epoch: uint })
 
-export function readJoining (reader: ByteReader): Joining {
-  return { name: reader.text(NAME_BYTES_MAX), witness: reader.flag(), replaces: reader.text(NAME_BYTES_MAX) }
-}
-
-export function readSchema (reader: ByteReader): Schema {
-  const schema = { newest: reader.varint(), oldest: reader.varint() }
-  if (schema.oldest === 0 || schema.oldest > schema.newest) reader.fail('invalid versions of data')
-  return schema
-}
-
-export function writeLineage (writer: ByteWriter, { stamp, lines }: Lineage): void {
-  writer.varint(stamp.time)
-  writer.varint(stamp.age)
-  writer.varint(lines.length)
-  for (const [first, name] of lines) {
-    writer.varint(first)
-    writer.raw(fromHex(name))
+/** Unlike other lists, this does not count towards the items of its frame. */
+export const expulsions: Codec<readonly Expulsion[]> = {
+  ...list(expulsion),
+  read (reader) {
+    const length = reader.varint()
+    if (length > EXPULSIONS_MAX) reader.fail('too many expulsions')
+    return Array.from({ length }, () => expulsion.read(reader))
   }
 }
 
-export function readLineage (reader: ByteReader): Lineage {
-  const stamp = { time: reader.varint(), age: reader.varint() }
-  const lines = readList(
-    reader,
-    1 + LINE_BYTES,
-    LINES_MAX,
-    'lines',
-    () => [reader.varint(), toHex(reader.raw(LINE_BYTES))] as const
-  )
-  if (lines.some(([first], i) => first <= (lines[i - 1]?.[0] ?? 0))) reader.fail('lines out of order')
-  return { stamp, lines }
+export const addresses = list(
+  checked(
+    struct({ host: text(HOST_BYTES_MAX), port: uint }),
+    'invalid address', ({ host, port }) => host !== '' && port >= 1 && port <= 65535
+  ),
+  ADDRESSES_MAX, 'addresses'
+)
+
+/** The empty log has neither a position nor an epoch, an entry has both. */
+export const logName = checked(
+  struct({ position: uint, epoch: uint }),
+  'invalid name', ({ position, epoch }) => (position === 0) === (epoch === 0)
+)
+
+export const outline = checked(
+  struct({ base: uint, runs: list(logName, RUNS_MAX, 'runs') }),
+  'runs out of order', ({ base, runs }) => rises(runs, run => run.position, base) && rises(runs, run => run.epoch)
+)
+
+const line: Codec<string> = {
+  write (writer, name) { writer.raw(fromHex(name)) },
+  read: reader => toHex(reader.raw(LINE_BYTES))
 }
 
-export function writeRemovals (writer: ByteWriter, removals: readonly Removal[]): void {
-  writer.varint(removals.length)
-  for (const { id, force } of removals) {
-    writeId(writer, id)
-    writer.flag(force)
-  }
+export const lineage = struct({
+  stamp: struct({ time: uint, age: uint }),
+  lines: byPosition(line, LINES_MAX, 'lines')
+})
+
+export const group: Codec<Group> = {
+  write (writer, group) { writer.bytes(encodeGroup(group)) },
+  read: reader => decodeGroup(reader.bytes(), reader)
 }
 
-export function readRemovals (reader: ByteReader): Removal[] {
-  return readList(reader, 17, MEMBERS_MAX, 'removals', () => ({ id: readId(reader), force: reader.flag() }))
-}
-
-export function readDenial (reader: ByteReader): Denial {
-  const number = reader.u8()
-  const why = (Object.keys(denials) as Denial[]).find(why => denials[why] === number)
-  return why ?? reader.fail('unknown denial')
-}
-
-/** The members, and those of them that the proposer means to exclude. */
-export function readProposed (reader: ByteReader): { members: string[], without: string[] } {
-  const members = readIds(reader)
-  const without = readIds(reader)
-  if (!without.every(id => members.includes(id))) reader.fail('without one that is no member')
-  return { members, without }
-}
-
-export function writeLeases (writer: ByteWriter, leases: readonly LeaseLeft[]): void {
-  writer.varint(leases.length)
-  for (const { holder, ms } of leases) {
-    writeOptionalId(writer, holder)
-    writer.varint(ms)
-  }
-}
-
-export function readLeases (reader: ByteReader): LeaseLeft[] {
-  return readList(reader, 2, 2 * MEMBERS_MAX, 'leases', () => ({ holder: readOptionalId(reader), ms: reader.varint() }))
-}
-
-export function writeOutline (writer: ByteWriter, { base, runs }: LogOutline): void {
-  writer.varint(base)
-  writer.varint(runs.length)
-  for (const run of runs) writeName(writer, run)
-}
-
-export function readOutline (reader: ByteReader): LogOutline {
-  const base = reader.varint()
-  const count = reader.count(2)
-  if (count > RUNS_MAX) reader.fail('too many runs')
-  const runs: LogName[] = []
-  for (let i = 0, previous = { position: base, epoch: 0 }; i < count; i++) {
-    const run = readName(reader)
-    if (run.position <= previous.position || run.epoch <= previous.epoch) reader.fail('runs out of order')
-    runs.push(run)
-    previous = run
-  }
-  return { base, runs }
-}
-
-export function readGroup (reader: ByteReader): Group {
-  return decodeGroup(reader.bytes(), reader)
-}
-
-export function writeGroups (writer: ByteWriter, groups: readonly Group[]): void {
-  writer.varint(groups.length)
-  for (const group of groups) writer.bytes(encodeGroup(group))
-}
-
-/** The smallest group that there can be has 11 bytes, and one for their number. */
-export function readGroups (reader: ByteReader): Group[] {
-  const count = reader.count(12)
-  if (count > GROUPS_MAX) reader.fail('too many groups')
-  const groups: Group[] = []
-  for (let i = 0; i < count; i++) {
-    const group = readGroup(reader)
+export const groups = checked(
+  list(group, GROUPS_MAX, 'groups'),
+  'groups that do not follow one another', groups => groups.every(({ first, epoch }, i) => {
     const previous = groups[i - 1]
-    if (previous !== undefined && (group.first !== lastPosition(previous) + 1 || group.epoch < previous.epoch)) {
-      reader.fail('groups that do not follow one another')
-    }
-    groups.push(group)
-  }
-  return groups
+    return previous === undefined || (first === lastPosition(previous) + 1 && epoch >= previous.epoch)
+  })
+)
+
+/** The id of an origin is the position of its first entry. */
+export const rows = checked(
+  byPosition({ write: writeRow, read: readRow }, ROWS_MAX, 'origins'),
+  'origins out of order', rows => rows.every(([id, row]) => row.last >= id)
+)
+
+const key = checked(text(KEY_BYTES_MAX), 'an empty key', key => key !== '')
+export const keys = byPosition(struct({ key, digest: u32 }), COPIED_KEYS_MAX, 'keys')
+
+/** Items, each after its position in the log, in ascending order. */
+function byPosition<Item> (
+  item: Codec<Item>, max: number, what: string
+): Codec<ReadonlyArray<readonly [number, Item]>> {
+  return checked(list(pair(uint, item), max, what), `${what} out of order`, all => rises(all, ([position]) => position))
 }
 
-export function writeRows (writer: ByteWriter, rows: ReadonlyArray<readonly [number, OriginRow]>): void {
-  writer.varint(rows.length)
-  for (const [id, row] of rows) {
-    writer.varint(id)
-    writeRow(writer, row)
-  }
+/** Whether each item has a higher number than the one before it, and the first a higher one than `floor`. */
+function rises<Item> (items: readonly Item[], numberOf: (item: Item) => number, floor = 0): boolean {
+  return items.every((item, i) => numberOf(item) > (i === 0 ? floor : numberOf(items[i - 1] as Item)))
 }
 
 /** Of the table of origins, without its id. */
@@ -231,21 +154,6 @@ export function readRow (reader: ByteReader): OriginRow {
   return rejected === null ? row : { ...row, rejected }
 }
 
-export function readRows (reader: ByteReader): Array<[number, OriginRow]> {
-  const count = reader.count(23)
-  if (count > ROWS_MAX) reader.fail('too many origins')
-  const rows: Array<[number, OriginRow]> = []
-  for (let i = 0, previous = 0; i < count; i++) {
-    const id = reader.varint()
-    const row = readRow(reader)
-    // An id is the position of the first entry of its origin.
-    if (id <= previous || row.last < id) reader.fail('origins out of order')
-    rows.push([id, row])
-    previous = id
-  }
-  return rows
-}
-
 /** Runs as the gaps between them, and their lengths. */
 function writeRejected (writer: ByteWriter, { runs, forgotten }: Rejected = { runs: [], forgotten: 0 }): void {
   writer.varint(forgotten)
@@ -268,125 +176,4 @@ function readRejected (reader: ByteReader, highest: number): Rejected | null {
   }
   if (last > highest) reader.fail('a run beyond the highest number')
   return count === 0 && forgotten === 0 ? null : { runs, forgotten }
-}
-
-export function writeKeys (writer: ByteWriter, keys: ReadonlyArray<readonly [number, KeyRow]>): void {
-  writer.varint(keys.length)
-  for (const [position, { key, digest }] of keys) {
-    writer.varint(position)
-    writer.text(key)
-    writer.u32(digest)
-  }
-}
-
-export function readKeys (reader: ByteReader): Array<[number, KeyRow]> {
-  const count = reader.count(7)
-  if (count > COPIED_KEYS_MAX) reader.fail('too many keys')
-  const keys: Array<[number, KeyRow]> = []
-  for (let i = 0, previous = 0; i < count; i++) {
-    const position = reader.varint()
-    if (position <= previous) reader.fail('keys out of order')
-    keys.push([position, { key: readKey(reader), digest: reader.u32() }])
-    previous = position
-  }
-  return keys
-}
-
-export function writeChunk (writer: ByteWriter, { after, through, applied, high, left, entries }: Chunk): void {
-  writer.bytes(after)
-  writer.optionalBytes(through)
-  writer.varint(applied)
-  writer.varint(high)
-  writer.varint(left)
-  writer.varint(entries.length)
-  for (const [key, value] of entries) {
-    writer.bytes(key)
-    writer.bytes(value)
-  }
-}
-
-export function readChunk (reader: ByteReader): Chunk {
-  const after = reader.bytes()
-  const through = reader.optionalBytes()
-  const applied = reader.varint()
-  const high = reader.varint()
-  const left = reader.varint()
-  if (through !== null && compareBytes(through, after) <= 0) reader.fail('an empty range of keys')
-
-  const count = reader.count(2)
-  // Small ones take more memory decoded than encoded, as operations do.
-  if (count > OPERATIONS_MAX) reader.fail('too many entries')
-  const entries: Array<[Uint8Array, Uint8Array]> = []
-  let previous = after
-  for (let i = 0; i < count; i++) {
-    const key = reader.bytes()
-    // Nothing comes before the empty key, so after it, at the beginning, means with it.
-    const isFirstOfAll = i === 0 && key.length === 0 && after.length === 0
-    if (!isFirstOfAll && compareBytes(key, previous) <= 0) reader.fail('keys out of order')
-    entries.push([key, reader.bytes()])
-    previous = key
-  }
-  if (through !== null && compareBytes(previous, through) > 0) reader.fail('keys beyond the range')
-  return { after, through, applied, high, left, entries }
-}
-
-export function writeWrites (writer: ByteWriter, writes: readonly SubmittedWrite[]): void {
-  writer.varint(writes.length)
-  for (const { kind, body, key = '', reads, sessionMs } of writes) {
-    const isSpecial = reads !== undefined || sessionMs !== undefined
-    writer.u8(isSpecial ? SPECIAL : key === '' ? submissionKinds[kind] : KEYED)
-    if (isSpecial) {
-      writer.flag(reads !== undefined)
-      if (reads !== undefined) writeReads(writer, reads)
-      writer.flag(sessionMs !== undefined)
-      if (sessionMs !== undefined) writer.varint(sessionMs)
-    }
-    if (isSpecial || key !== '') writer.text(key)
-    writer.bytes(body)
-  }
-}
-
-export function readWrites (reader: ByteReader): SubmittedWrite[] {
-  const count = reader.count(2)
-  const writes: SubmittedWrite[] = []
-  for (let i = 0; i < count; i++) {
-    const code = reader.u8()
-    const kind = code === KEYED || code === SPECIAL ? 'write' : kindOf(reader, code)
-    const reads = code === SPECIAL && reader.flag() ? { reads: readReads(reader) } : {}
-    const owns = code === SPECIAL && reader.flag() ? { sessionMs: reader.varint() } : {}
-    const key = code === KEYED ? readKey(reader) : code === SPECIAL ? reader.text(KEY_BYTES_MAX) : ''
-    const body = reader.bytes()
-    const count = checkOperations(body, reader)
-    if (kind === 'seeded' && count > 0) reader.fail('a mark with operations')
-    writes.push(code === SPECIAL ? { body, kind, key, ...reads, ...owns } : { body, kind, key })
-  }
-  return writes
-}
-
-function kindOf (reader: ByteReader, code: number): SubmissionKind {
-  for (const kind of Object.keys(submissionKinds) as SubmissionKind[]) {
-    if (submissionKinds[kind] === code) return kind
-  }
-  return reader.fail('unknown kind of submission')
-}
-
-export function writeAddresses (writer: ByteWriter, addresses: ReadonlyArray<Readonly<Address>>): void {
-  writer.varint(addresses.length)
-  for (const { host, port } of addresses) {
-    writer.text(host)
-    writer.varint(port)
-  }
-}
-
-export function readAddresses (reader: ByteReader): Address[] {
-  const count = reader.count(2)
-  if (count > ADDRESSES_MAX) reader.fail('too many addresses')
-  const addresses: Address[] = []
-  for (let i = 0; i < count; i++) {
-    const host = reader.text(HOST_BYTES_MAX)
-    const port = reader.varint()
-    if (host === '' || port < 1 || port > 65535) reader.fail('invalid address')
-    addresses.push({ host, port })
-  }
-  return addresses
 }

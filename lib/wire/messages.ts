@@ -1,20 +1,20 @@
-import type { Message } from '../core/model/messages.ts'
-import { agreement, skippingLead } from './agreement-messages.ts'
-import { autopilot } from './autopilot-messages.ts'
+import { noLineage } from '../core/model/lineage.ts'
+import type { Message, RelayedMessage } from '../core/model/messages.ts'
 import { ByteReader } from './bytes.ts'
 import type { ByteWriter } from './bytes.ts'
-import { catchingUp, stampedSnapshot } from './catch-up-messages.ts'
+import { bytes, checked, constant, flag, nullable, struct, uint } from './codec.ts'
 import type { FlowMessage } from './flow-messages.ts'
 import { flow } from './flow-messages.ts'
-import { following, stampedHeartbeat } from './following-messages.ts'
+import { hot } from './hot-messages.ts'
 import type { ImageMessage } from './image-messages.ts'
-import { image } from './image-messages.ts'
-import type { Format } from './message-format.ts'
-import { readAddresses, writeAddresses } from './message-parts.ts'
-import { observing } from './observer-messages.ts'
+import type { ExactFormat, Format, Formats } from './message-format.ts'
+import { anyOf, message } from './message-format.ts'
+import {
+  addresses, denial, digest, expulsions, founding, groups, id, ids, joining, keys, leases, lineage, logName, outline,
+  owners, removals, rows, sortedIds, view
+} from './message-parts.ts'
 import type { ScrubMessage } from './scrub-messages.ts'
 import { scrubbing } from './scrub-messages.ts'
-import { writing } from './writing-messages.ts'
 
 /** Addresses of the cluster that the sender knows. The shells exchange it; the core never sees it. */
 export interface AddressesMessage {
@@ -27,24 +27,107 @@ export type WireMessage = Message | AddressesMessage | FlowMessage | ScrubMessag
 /** In one frame. */
 export const MESSAGES_MAX = 10_000
 
-const addresses: Format<AddressesMessage> = {
-  code: 0x51,
-  write (writer, { addresses }) { writeAddresses(writer, addresses) },
-  read: reader => ({ type: 'addresses', addresses: readAddresses(reader) })
+const lead = { view, waitMs: uint }
+const heartbeat = { epoch: uint, sent: uint, applied: uint }
+const snapshot = { base: logName, seeded: flag, rows, keys }
+
+/** What a member passes on for an observer. */
+const relayed: Formats<RelayedMessage> = {
+  register: message('register', 0x21, { epoch: uint, start: uint }),
+  submit: hot.submit,
+  withdraw: message('withdraw', 0x23, { epoch: uint, origin: uint, number: uint }),
+  renew: message('renew', 0x24, { epoch: uint, origin: uint, sent: uint, ends: flag })
 }
 
-const formats: { readonly [T in WireMessage['type']]: Format<Extract<WireMessage, { readonly type: T }>> } = {
-  ...agreement,
-  ...autopilot,
-  ...following,
-  ...writing,
-  ...catchingUp,
-  ...observing,
+const formats: Formats<WireMessage> = {
+  // Nodes agree on who takes part.
+  status: message('status', 0x01, {
+    promised: uint,
+    view: nullable(view),
+    installed: uint,
+    connected: sortedIds,
+    minConsensus: uint,
+    caughtUp: flag,
+    fit: flag,
+    founding: nullable(founding),
+    joining: nullable(joining),
+    removing: removals,
+    recovering: sortedIds
+  }),
+  propose: checked(
+    message('propose', 0x02, { epoch: uint, known: uint, cluster: id, members: ids, without: ids, recover: flag }),
+    'without one that is no member', ({ members, without }) => without.every(id => members.includes(id))
+  ),
+  promise: message('promise', 0x03, {
+    epoch: uint,
+    accepted: nullable(view),
+    known: uint,
+    installed: uint,
+    intact: flag,
+    complete: flag,
+    caughtUp: flag,
+    minConsensus: uint,
+    end: logName,
+    base: uint,
+    committed: uint,
+    leases
+  }),
+  refuse: message('refuse', 0x04, { epoch: uint }),
+  accept: message('accept', 0x05, { view }),
+  accepted: message('accepted', 0x06, { epoch: uint }),
+  lead: message('lead', 0x07, lead),
+  view: message('view', 0x08, { view }),
+  deny: message('deny', 0x09, { id, why: denial }),
+  schema: checked(
+    message('schema', 0x0a, { newest: uint, oldest: uint }),
+    'invalid versions of data', ({ newest, oldest }) => oldest > 0 && oldest <= newest
+  ),
+  rise: message('rise', 0x0b, { level: uint }),
+  autopilot: message('autopilot', 0xa0, { members: uint, closing: flag, expulsions }),
+
+  // The members of a view hold one log, and leases.
+  follow: message('follow', 0x11, { epoch: uint, outline, intact: flag }),
+  align: message('align', 0x12, { epoch: uint, common: uint, commonEpoch: uint, openEnd: uint, end: uint }),
+  heartbeat: message('heartbeat', 0x31, heartbeat),
+  grant: message('grant', 0x32, { epoch: uint, sent: uint }),
+  pace: message('pace', 0x90, { isDemotable: flag, isLearner: flag, pauseMs: uint, hasSlowDisk: flag }),
+
+  // Writes get to the coordinator, and owners keep their keys.
+  ...relayed,
+  renewed: message('renewed', 0x25, { node: id, origin: uint, sent: uint }),
+  silent: message('silent', 0x26, { epoch: uint, number: uint, owners }),
+  noted: message('noted', 0x27, { epoch: uint, number: uint }),
+  relay: message('relay', 0x63, {
+    node: id, start: uint, message: anyOf<RelayedMessage>(relayed, 'not to be passed on')
+  }),
+  unrelayed: message('unrelayed', 0x64, { node: id }),
+
+  // A node catches up: it gets the end of the log, or a copy of the data, which is then verified.
+  fetch: message('fetch', 0x41, { outline }),
+  fetched: message('fetched', 0x42, { common: uint, commonEpoch: uint, committed: uint, truncated: flag, groups }),
+  copy: message('copy', 0x43, { after: nullable(bytes), applied: uint }),
+  snapshot: message('snapshot', 0x44, { ...snapshot, lineage: constant(noLineage) }),
+  verify: message('verify', 0x46, { applied: uint }),
+  verifying: message('verifying', 0x47, { position: uint }),
+  digest: message('digest', 0x48, { position: uint, digest }),
+
+  addresses: message('addresses', 0x51, { addresses }),
+  image: message('image', 0xc0, { body: bytes }),
+  ...hot,
   ...flow,
-  ...scrubbing,
-  image,
-  addresses
+  ...scrubbing
 }
+
+/** The longer form of a message, with its optional fields. */
+type Longer<Type> = ExactFormat<Required<Extract<Message, { readonly type: Type }>>>
+
+/** From version 3 on, LEAD names the predecessor where epochs were skipped. */
+const skippingLead: Longer<'lead'> = message('lead', 0x0c, { ...lead, predecessor: uint })
+/** From level 2 on, a heartbeat has the clocks of its sender at its end. */
+const stampedHeartbeat: Longer<'heartbeat'> =
+  message('heartbeat', 0x33, { ...heartbeat, clock: struct({ wall: uint, age: uint }) })
+/** From level 2 on, a snapshot has the lineage of the log at its end. */
+const stampedSnapshot: Longer<'snapshot'> = message('snapshot', 0x49, { ...snapshot, lineage })
 
 export const byCode: ReadonlyMap<number, Format<WireMessage>> = new Map(
   [...Object.values(formats), stampedHeartbeat, stampedSnapshot, skippingLead].map(format => [format.code, format])

@@ -1,7 +1,8 @@
 import type { KeyRange } from '../core/model/read-set.ts'
-import type { ByteReader, ByteWriter } from './bytes.ts'
-import { compareBytes, readList } from './bytes.ts'
-import type { Format } from './message-format.ts'
+import { compareBytes } from './bytes.ts'
+import { bytes, checked, flag, list, nullable, pair, struct, text, u32, uint } from './codec.ts'
+import type { Formats } from './message-format.ts'
+import { message } from './message-format.ts'
 
 export type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 
@@ -57,94 +58,19 @@ const LINE_CHARS = 16
 /** Far more than a range has. */
 const ENTRIES_MAX = 1_000_000
 
-export const scrubbing: { readonly [T in ScrubMessage['type']]: Format<Extract<ScrubMessage, { type: T }>> } = {
-  compare: {
-    code: 0xb0,
-    write (writer, { id, range, position, withEntries }) {
-      writer.varint(id)
-      for (const key of range) writer.bytes(key)
-      writer.varint(position)
-      writer.flag(withEntries)
-    },
-    read (reader) {
-      const id = reader.varint()
-      const range = [reader.bytes(), reader.bytes()] as const
-      if (compareBytes(...range) >= 0) reader.fail('an empty range of keys')
-      return { type: 'compare', id, range, position: reader.varint(), withEntries: reader.flag() }
-    }
-  },
+const range = checked(pair(bytes, bytes), 'an empty range of keys', range => compareBytes(...range) < 0)
+const entries = list(pair(bytes, bytes), ENTRIES_MAX, 'entries')
+const digest = struct({ end: bytes, position: uint, line: text(LINE_CHARS), checksum: u32, entries })
+const findings = struct({ keys: uint, bytes: uint, damagedKeys: uint, repairedKeys: uint, disputedKeys: uint })
 
-  compared: {
-    code: 0xb1,
-    write (writer, { id, digest }) {
-      writer.varint(id)
-      writer.flag(digest !== null)
-      if (digest !== null) writeDigest(writer, digest)
-    },
-    read: reader => ({ type: 'compared', id: reader.varint(), digest: reader.flag() ? readDigest(reader) : null })
-  },
-
-  check: {
-    code: 0xb2,
-    write (writer, { id, repairFrom }) {
-      writer.varint(id)
-      writer.optionalBytes(repairFrom)
-    },
-    read: reader => ({ type: 'check', id: reader.varint(), repairFrom: reader.optionalBytes() })
-  },
-
-  checked: {
-    code: 0xb3,
-    write (writer, { id, result }) {
-      writer.varint(id)
-      writer.flag(result !== null)
-      for (const count of result === null ? [] : [result.tables, result.repairedKeys]) writer.varint(count)
-    },
-    read: reader => ({
-      type: 'checked',
-      id: reader.varint(),
-      result: reader.flag() ? { tables: reader.varint(), repairedKeys: reader.varint() } : null
-    })
-  },
-
-  scrubbed: {
-    code: 0xb4,
-    write (writer, { tookMs, findings: { keys, bytes, damagedKeys, repairedKeys, disputedKeys } }) {
-      for (const count of [tookMs, keys, bytes, damagedKeys, repairedKeys, disputedKeys]) writer.varint(count)
-    },
-    read: reader => ({
-      type: 'scrubbed',
-      tookMs: reader.varint(),
-      findings: {
-        keys: reader.varint(),
-        bytes: reader.varint(),
-        damagedKeys: reader.varint(),
-        repairedKeys: reader.varint(),
-        disputedKeys: reader.varint()
-      }
-    })
-  }
+export const scrubbing: Formats<ScrubMessage> = {
+  compare: message('compare', 0xb0, { id: uint, range, position: uint, withEntries: flag }),
+  compared: message('compared', 0xb1, { id: uint, digest: nullable(digest) }),
+  check: message('check', 0xb2, { id: uint, repairFrom: nullable(bytes) }),
+  checked: message('checked', 0xb3, { id: uint, result: nullable(struct({ tables: uint, repairedKeys: uint })) }),
+  scrubbed: message('scrubbed', 0xb4, { tookMs: uint, findings })
 }
 
 export function isScrubMessage (message: { readonly type: string }): message is ScrubMessage {
   return message.type in scrubbing
-}
-
-function writeDigest (writer: ByteWriter, { end, position, line, checksum, entries }: RangeDigest): void {
-  writer.bytes(end)
-  writer.varint(position)
-  writer.text(line)
-  writer.u32(checksum)
-  writer.varint(entries.length)
-  for (const entry of entries) for (const bytes of entry) writer.bytes(bytes)
-}
-
-function readDigest (reader: ByteReader): RangeDigest {
-  return {
-    end: reader.bytes(),
-    position: reader.varint(),
-    line: reader.text(LINE_CHARS),
-    checksum: reader.u32(),
-    entries: readList(reader, 2, ENTRIES_MAX, 'entries', () => [reader.bytes(), reader.bytes()])
-  }
 }

@@ -111,15 +111,6 @@ export function readView (reader: ByteReader): View {
   }
 }
 
-export function writeOptionalView (writer: ByteWriter, view: View | null): void {
-  writer.flag(view !== null)
-  if (view !== null) writeView(writer, view)
-}
-
-export function readOptionalView (reader: ByteReader): View | null {
-  return reader.flag() ? readView(reader) : null
-}
-
 /** The live members, each by its place among the members: so that they are of them, and in their order. */
 function readLive (reader: ByteReader, epoch: number, members: readonly string[]): LiveMember[] {
   const count = reader.count(2)
