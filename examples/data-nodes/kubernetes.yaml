@@ -85,6 +85,9 @@ spec:
             # Without this key, there are no admin commands.
             - name: QUORUM_LEVEL_ADMIN_TOKEN
               valueFrom: { secretKeyRef: { name: db, key: admin, optional: true } }
+            # The tokens of the HTTP API, one on each line.
+            - name: QUORUM_LEVEL_DATA_TOKENS
+              valueFrom: { secretKeyRef: { name: db, key: tokens, optional: true } }
           ports:
             - { name: nodes, containerPort: 3000 }
             - { name: monitor, containerPort: 9000 }

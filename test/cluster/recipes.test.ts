@@ -1,0 +1,91 @@
+/** The command lines of the recipes in `examples/data-nodes`, with other paths and on loopback addresses. */
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { delimiter, join } from 'node:path'
+import { promisify } from 'node:util'
+import test from 'tape'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { connect } from '../../lib/add-ons/client/index.ts'
+import { compileCommand } from '../support/cluster/compile.ts'
+import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
+
+const page = manual('docs/production.md')
+const [unit = '', compose = '', restore = ''] = ['quorum-level.service', 'compose.yaml', 'restore.yaml']
+  .map(name => readFileSync(join('examples/data-nodes', name), 'utf8'))
+
+/** The items of a YAML list that has one on each line. */
+function listOf (yaml: string, key: string): string[] {
+  return new RegExp(`${key}:\\n((?: +- .*\\n)+)`).exec(yaml)![1]!.trim().split('\n').map(line => line.trim().slice(2))
+}
+
+/** As systemd does: a variable in braces is one word, and one without is split. */
+function execStart (variables: Record<string, string>): string[] {
+  const [, ...words] = /^ExecStart=(.*)$/m.exec(unit.replaceAll('\\\n', ''))![1]!.split(/\s+/)
+  return words.flatMap(word => word.startsWith('$')
+    ? word.includes('{') ? [variables[word.slice(2, -1)] ?? ''] : variables[word.slice(1)]?.split(' ') ?? []
+    : [word])
+}
+
+test('a cluster of the Compose file is restored by the pod, and started by the unit', { timeout: 300_000 }, async (t) => {
+  const cwd = await tempDirectory(t)
+  const [port, monitorPort] = await freePorts(2)
+  const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
+  const peers = hosts.map(host => `${host}:${port}`)
+  await mkdir(join(cwd, 'bin'))
+  await writeFile(join(cwd, 'bin/quorum-level'), `#!/bin/sh\nexec '${process.execPath}' '${compileCommand()}' "$@"\n`, { mode: 0o755 })
+  const options = { cwd, env: { PATH: `${join(cwd, 'bin')}${delimiter}${process.env.PATH}` } }
+  const run = (command: string, ...words: string[]) => promisify(execFile)(command, words, options)
+  const local = (word: string, volume: string): string => word
+    .replace(/^\/data|^\/var\/lib\/quorum-level/, volume)
+    .replace(/(^|=)(\/secrets|\/etc\/quorum-level)/, '$1secrets')
+    .replace(/db(\d):3000/g, (peer, i) => peers[i - 1]!)
+    .replace('s3://BUCKET/PREFIX', 'backup')
+
+  /** Resolves with a function that stops the nodes, and gives their exit codes and the events of their logs. */
+  async function startCluster (words: string[], volumes: string) {
+    const nodes = hosts.map((host, i) => {
+      const place = [`--name=db${i + 1}`, `--bind=${host}`, `--port=${port}`, `--monitor=${monitorPort}`]
+      const child = spawn('quorum-level', [...words.map(word => local(word, `${volumes}${i + 1}`)), ...place], options)
+      const node = { child, stdout: '', stderr: '', exited: once(child, 'close') }
+      for (const name of ['stdout', 'stderr'] as const) child[name].on('data', data => { node[name] += data })
+      defer(t, async () => { child.kill('SIGKILL'); await node.exited })
+      return node
+    })
+    await eventually(() => nodes.every(({ child, stdout, stderr }) => {
+      if (child.exitCode !== null) throw new Error(stderr)
+      return stdout !== ''
+    }), 120_000)
+    return async () => {
+      for (const { child } of nodes) child.kill()
+      const codes = (await Promise.all(nodes.map(({ exited }) => exited))).map(([code]) => code)
+      return { codes, events: nodes.flatMap(({ stderr }) => stderr.trim().split('\n').map(line => JSON.parse(line).event)) }
+    }
+  }
+  function client () {
+    const db = connect({ peers, secret: readFileSync(join(cwd, 'secrets/clients')), timeoutMs: 60_000 })
+    defer(t, () => db.close())
+    return db
+  }
+
+  await run('sh', '-ec', page.block('secrets'))
+  const check = /test: \[CMD, node, -e, "(.*)"\]/.exec(compose)![1]!.replace('9000', String(monitorPort))
+  const isHealthy = (): Promise<boolean> => run(process.execPath, '-e', check).then(() => true, () => false)
+  t.notOk(await isHealthy())
+  let stop = await startCluster([...listOf(compose, 'command'), '--archive=backup'], 'compose')
+  t.ok(await eventually(isHealthy))
+  await client().put('greeting', 'hello')
+  const restoring = [/command: \[sh, -c, '(.*)', sh\]/.exec(restore)![1]!, 'sh', ...listOf(restore, 'args').map(word => local(word, 'unit1'))]
+  const archiveOf = async (host: string) => (await (await fetch(`http://${host}:${monitorPort}/node.json`)).json() as any).archive
+  await eventually(async () => (await Promise.all(hosts.map(archiveOf))).some(({ running, behindEntries }) => running && behindEntries === 0))
+  await stop()
+
+  await run('sh', '-c', ...restoring)
+  const refusal = await run('quorum-level', ...execStart({}).map(word => local(word, 'unit1'))).catch(error => error)
+  t.match(JSON.parse(refusal.stderr).message, /peers is empty/, 'without PEERS, the unit founds no cluster of one')
+  stop = await startCluster(execStart({ PEERS: 'db1:3000,db2:3000,db3:3000' }), 'unit')
+  t.equal(await client().get('greeting'), 'hello')
+  const { codes, events } = await stop()
+  t.deepEqual([codes, events.includes('readable-directory')], [[0, 0, 0], false])
+})
