@@ -35,6 +35,8 @@ export const codes = {
   indexNotReady: 'LEVEL_INDEX_NOT_READY',
   /** A program declares a table's key or an index otherwise than it is stored. */
   tableMismatch: 'LEVEL_TABLE_MISMATCH',
+  /** The payload of a job does not fit the schema of its queue, or is no JSON. */
+  invalidJob: 'LEVEL_INVALID_JOB',
   /** A transaction was used after its function had returned. */
   transactionEnded: 'LEVEL_TRANSACTION_ENDED',
   /** This node holds the lock already, or waits for it. */

@@ -19,12 +19,16 @@ export class TableError extends ReplicatorError {
   }
 }
 
-export function invalidRow (issues: readonly Issue[]): TableError {
-  const described = issues.slice(0, 5).map(({ message, path = [] }) => {
+/** The first few, for a message. */
+export function describeIssues (issues: readonly Issue[]): string {
+  return issues.slice(0, 5).map(({ message, path = [] }) => {
     const field = path.map(step => String(typeof step === 'object' ? step.key : step)).join('.')
     return field === '' ? message : `${field}: ${message}`
-  })
-  return new TableError(codes.invalidRow, `The row is invalid: ${described.join('; ')}`, { issues })
+  }).join('; ')
+}
+
+export function invalidRow (issues: readonly Issue[]): TableError {
+  return new TableError(codes.invalidRow, `The row is invalid: ${describeIssues(issues)}`, { issues })
 }
 
 export function invalidField (field: string, message: string): TableError {

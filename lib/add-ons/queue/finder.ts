@@ -1,0 +1,192 @@
+import { Conditions, sleep, withSignal } from '../../base/wait.ts'
+import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
+import type { Storage } from './storage.ts'
+import { digitsOf, parseObject, TEXT, timeOf, within } from './storage.ts'
+import { WALL_CHECK_MS } from './supervisor.ts'
+
+/** With more due jobs than this, and than twice its concurrency, a worker leaves the feed. */
+const BACKLOG_MIN = 256
+const RESERVED_MAX = 1000
+/** A reservation should last between this and four times as long. */
+const RESERVATION_MS = 400
+/** The cursor returns to the head this often, for jobs that were reserved and not taken, or were committed late. */
+const CURSOR_MS = 10_000
+const [YIELD_MS_MIN, YIELD_MS_MAX] = [10, 400]
+/** How long a job is left alone whose claim the database has refused. */
+const REFUSED_MS = 60_000
+
+/**
+ * Tells one worker which due keys to claim, so that workers rarely want the same. Its answers are only hints: a claim
+ * checks them. See `spec/queues.md`, "Finding jobs".
+ *
+ * While few jobs are due, it follows the head of the queue in a feed, and a worker that has lost a race leaves new jobs
+ * to the others for a moment. Under a backlog, workers reserve stretches of keys by advancing a shared cursor.
+ */
+export class Finder {
+  readonly #storage: Storage
+  readonly #concurrency: number
+  readonly #backlog: number
+  readonly #onKeys: () => void
+  readonly #wanted: Conditions
+  /** Sorted: the head of the queue, or a reservation. */
+  #keys: string[] = []
+  /** When the feed showed each key, by the monotonic clock. Reserved keys have no entry. */
+  readonly #seenAt = new Map<string, number>()
+  /** How long this worker leaves a job to others. */
+  #yieldMs = 0
+  #isWanted = false
+
+  constructor (storage: Storage, concurrency: number, onKeys: () => void) {
+    this.#storage = storage
+    this.#concurrency = concurrency
+    this.#backlog = Math.max(BACKLOG_MIN, 2 * concurrency)
+    this.#onKeys = onKeys
+    this.#wanted = new Conditions(storage.env)
+  }
+
+  /** Up to `count` keys to claim now. If there are none, `waitMs` tells when to ask again, unless `onKeys` is first. */
+  next (count: number): { keys: string[], waitMs: number | undefined } {
+    const { env } = this.#storage
+    const [wall, now, ready] = [env.wall(), env.now(), [] as string[]]
+    const spreads = this.#yieldMs > 0 && this.#seenAt.size > 0
+    let waitMs = Infinity
+    for (const key of this.#keys) {
+      const seenAt = this.#seenAt.get(key)
+      const dueInMs = seenAt === undefined ? 0 : timeOf(key) - wall
+      const leftMs = seenAt === undefined ? 0 : Math.max(dueInMs, seenAt - now) + this.#yieldMs
+      if (leftMs > 0) waitMs = Math.min(waitMs, leftMs, WALL_CHECK_MS)
+      else if (ready.push(key) === count && !spreads) break
+      if (dueInMs > 0) break
+    }
+    this.#isWanted = this.#keys.length === 0
+    this.#wanted.check()
+    return { keys: this.#stretchOf(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
+  }
+
+  /** These keys are gone. `wasRace`: another worker wanted some of them too. */
+  onClaimed (keys: readonly string[], wasRace: boolean, tookMs: number): void {
+    for (const key of keys) this.#remove(key)
+    const longer = Math.min(YIELD_MS_MAX, Math.max(YIELD_MS_MIN, 2 * tookMs, this.#yieldMs))
+    this.#yieldMs = wasRace ? longer * (1 + this.#storage.random()) : 0
+  }
+
+  onRefused (key: string): void {
+    if (this.#seenAt.has(key)) this.#seenAt.set(key, this.#storage.env.now() + REFUSED_MS)
+    else this.#remove(key)
+  }
+
+  /** Rejects when `signal` aborts, or at an error of the database. */
+  async run (signal: AbortSignal): Promise<void> {
+    for (;;) {
+      let bound: string | undefined
+      do bound = await this.#follow(bound, signal)
+      while (!this.#hasBacklog())
+      this.#replace(this.#stretchOf(this.#keys.slice(0, this.#backlog), this.#concurrency))
+      await this.#reserveAll(signal)
+    }
+  }
+
+  /** Mirrors the keys before `bound`, until there is a backlog or another bound is needed. Resolves with that one. */
+  async #follow (bound: string | undefined, stop: AbortSignal): Promise<string | undefined> {
+    const { owner, env, due } = this.#storage
+    const range = { ...within(due), ...bound !== undefined && { lt: due + bound } }
+    const mirror = async (signal: AbortSignal): Promise<string | undefined> => {
+      const feed: AsyncIterable<Changed<string, unknown> | Piece<string, unknown>> =
+        owner.changes({ ...range, keyEncoding: 'utf8', valueEncoding: 'view', signal })
+      for await (const { entries = [], changes = [] } of feed) {
+        const now = env.now()
+        for (const [key] of entries) this.#insert(key.slice(due.length), now)
+        for (const { type, key } of changes) {
+          if (type === 'put') this.#insert(key.slice(due.length), now)
+          else this.#remove(key.slice(due.length))
+        }
+        if (this.#hasBacklog()) return undefined
+        if (this.#keys.length > 4 * this.#backlog) return this.#keys[2 * this.#backlog]
+        this.#onKeys()
+      }
+      return undefined
+    }
+    const reach = async (time: number, signal: AbortSignal): Promise<undefined> => {
+      while (env.wall() < time) await sleep(env, Math.min(WALL_CHECK_MS, Math.ceil(time - env.wall())), signal)
+    }
+    this.#replace([])
+    return await withSignal([stop], signal =>
+      bound === undefined ? mirror(signal) : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
+  }
+
+  /** Resolves when the cursor has reached the jobs that are not due. */
+  async #reserveAll (signal: AbortSignal): Promise<void> {
+    const { env } = this.#storage
+    for (let [size, isFull] = [this.#concurrency, true]; ;) {
+      const since = env.now()
+      this.#isWanted = false
+      this.#onKeys()
+      await this.#wanted.until(() => this.#isWanted, { signal })
+      if (!isFull) return
+      const lastedMs = env.now() - since
+      if (lastedMs < RESERVATION_MS) size *= 2
+      else if (lastedMs > 4 * RESERVATION_MS) size = Math.ceil(size / 2)
+      size = Math.min(RESERVED_MAX, Math.max(size, this.#concurrency))
+      this.#replace(await this.#reserve(size, signal))
+      isFull = this.#keys.length === size
+    }
+  }
+
+  async #reserve (limit: number, signal: AbortSignal): Promise<string[]> {
+    const storage = this.#storage
+    const { due, env, handle: { db } } = storage
+    const key = `${storage.index}cursor`
+    return await storage.transaction(async tx => {
+      const [[text = ''], now] = [await storage.get(tx, [key]), Math.floor(env.wall())]
+      const stored = parseObject(text)
+      const { after, since } = Math.abs(now - stored?.since) < CURSOR_MS ? stored ?? {} : { after: '', since: now }
+      // Outside of the transaction, so that new jobs and claims do not conflict with it.
+      const found = await db.keys<string>({ gt: `${due}${after}`, lt: due + digitsOf(now + 1), limit, ...TEXT }).all()
+      const keys = found.map(key => key.slice(due.length))
+      const value = JSON.stringify({ after: keys.at(-1), since })
+      if (keys.length > 0) await storage.write(tx, [{ type: 'put', key, value }])
+      return keys
+    }, { signal })
+  }
+
+  #hasBacklog (): boolean {
+    const key = this.#keys[this.#backlog]
+    return key !== undefined && timeOf(key) <= this.#storage.env.wall()
+  }
+
+  /** The first keys; after a lost race, a random stretch. */
+  #stretchOf (keys: string[], count: number): string[] {
+    if (keys.length <= count) return keys
+    const from = this.#yieldMs === 0 ? 0 : count * Math.floor(this.#storage.random() * keys.length / count)
+    return keys.slice(from, from + count)
+  }
+
+  #replace (keys: string[]): void {
+    this.#keys = keys
+    this.#seenAt.clear()
+  }
+
+  #insert (key: string, now: number): void {
+    const index = this.#indexOf(key)
+    if (this.#keys[index] === key) return
+    this.#keys.splice(index, 0, key)
+    this.#seenAt.set(key, now)
+  }
+
+  #remove (key: string): void {
+    const index = this.#indexOf(key)
+    if (this.#keys[index] === key) this.#keys.splice(index, 1)
+    this.#seenAt.delete(key)
+  }
+
+  /** Where the key is, or belongs. */
+  #indexOf (key: string): number {
+    let [low, high] = [0, this.#keys.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((this.#keys[middle] as string) < key) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+}

@@ -1,0 +1,21 @@
+import type { Stored } from '../table/types.ts'
+import { Queue } from './queue.ts'
+import type { QueueOptions, QueueOwner } from './types.ts'
+
+export { PermanentError } from './errors.ts'
+export type { Queue } from './queue.ts'
+export type * from './types.ts'
+export type { Worker } from './worker.ts'
+
+/**
+ * A job queue in the sublevel `name`, on a replicator or a client. See `docs/queues.md`.
+ * @example
+ * const mails = queue(db, 'mails', { attempts: 5 })
+ * await mails.add({ to: 'ann@example.org' }, { tx })
+ * mails.work(async (job, signal) => { await send(job.payload, { signal }) }, { concurrency: 16 })
+ */
+export function queue<Input = any, Output = Input> (
+  owner: QueueOwner, name: string, options: QueueOptions<Input, Output> = {}
+): Queue<Stored<Output>, Input> {
+  return new Queue(owner, name, options)
+}
