@@ -74,9 +74,9 @@ const server = createServer(app.use(routes(shop, secrets, Number(LOGINS_PER_MINU
 server.listen({ ...bind, port: Number(HTTP_PORT) })
 const internal = MONITOR_PORT === HTTP_PORT ? null : createServer(show).listen({ ...bind, port: Number(MONITOR_PORT) })
 
-// A shutdown aborts their signals, and waits for them.
+// A shutdown ends both, and waits for them.
 void replicator.task(signal => reportRegularly(shop, NAME, Number(REPORT_EVERY_MS), signal))
-void replicator.task(signal => shop.welcome(signal))
+shop.welcome()
 
 async function shutDown (): Promise<void> {
   server.close()

@@ -1,6 +1,6 @@
 import type { AnyLevel, Replicator } from 'quorum-level'
-import { Queue } from './queue.ts'
-import type { QueueOptions } from './queue.ts'
+import { queue } from 'quorum-level/queue'
+import type { Queue, Worker } from 'quorum-level/queue'
 import { isNameTaken, migrate, usersOf } from './users.ts'
 import type { Users } from './users.ts'
 
@@ -24,14 +24,14 @@ export class Shop {
   readonly #welcomes: Queue<{ user: string, name: string }>
   #migration: Promise<void> | undefined
 
-  constructor (replicator: Replicator, jobs: QueueOptions = {}) {
+  constructor (replicator: Replicator) {
     const { db } = replicator
     this.replicator = replicator
     this.users = usersOf(replicator)
     this.inbox = db.sublevel<string, string>('inbox', json)
     this.counters = db.sublevel<string, number>('counters', json)
     this.reports = db.sublevel<string, Report>('reports', json)
-    this.#welcomes = new Queue(replicator, 'welcomes', jobs)
+    this.#welcomes = queue(replicator, 'welcomes')
   }
 
   /** False: somebody else has this name. The caller makes the id, so whoever asks again is no second user. */
@@ -48,7 +48,7 @@ export class Shop {
         throw error
       }
       tx.put('users', (await tx.get('users', { db: counters }) ?? 0) + 1, { db: counters })
-      this.#welcomes.add(tx, { user: id, name })
+      await this.#welcomes.add({ user: id, name }, { tx })
       return true
     })
   }
@@ -60,12 +60,12 @@ export class Shop {
     return keys[0]
   }
 
-  /** A worker: welcomes new users until `signal` aborts. */
-  async welcome (signal: AbortSignal): Promise<void> {
-    await this.#welcomes.work(async ({ id, payload: { user, name } }) => {
+  /** Welcomes new users, until the database closes. */
+  welcome (): Worker {
+    return this.#welcomes.work(async ({ id, payload: { user, name } }) => {
       // Send the e-mail here: at least once. What is returned is written exactly once.
       return tx => tx.put(`${user}/${id}`, `Welcome, ${name}`, { db: this.inbox })
-    }, signal)
+    }, { concurrency: 8 })
   }
 
   /** How many names begin with each letter. It reads all users. */

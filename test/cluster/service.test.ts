@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import type { Job } from '../../examples/service/queue.ts'
 import { restore } from '../../lib/add-ons/archive/index.ts'
 import type { Status } from '../../lib/add-ons/monitor/index.ts'
+import type { Job } from '../../lib/add-ons/queue/index.ts'
 import { runCommand } from '../support/run-command.ts'
 import { Follower, Service } from '../support/service.ts'
 
@@ -105,7 +105,8 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   t.deepEqual(kept, expected, 'and so does the backup')
   // The jobs of a killed worker may still wait for its lease to end.
   const welcomed = (await restored.sublevel('inbox').keys().all()).map(key => key.split('/')[0])
-  const jobs = await restored.sublevel<string, Job<{ user: string }>>(['welcomes', 'due'], { valueEncoding: 'json' }).values().all()
+  const jobsIn = (state: string) => restored.sublevel<string, Job<{ user: string }>>(['welcomes', state], { valueEncoding: 'json' }).values().all()
+  const jobs = [...await jobsIn('due'), ...await jobsIn('running')]
   t.deepEqual([...welcomed, ...jobs.map(({ payload }) => payload.user)].sort(), [...users.keys()].sort(), 'each user has one welcome, or its job')
 })
 

@@ -10,6 +10,7 @@ import { routes } from '../../../examples/service/routes.ts'
 import { Shop } from '../../../examples/service/shop.ts'
 import { Replicator } from '../../../index.ts'
 import { KeyvStore } from '../../../lib/add-ons/adapters/keyv.ts'
+import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 10_000
 const folder = 'examples/service'
@@ -59,6 +60,16 @@ test('a request that can never succeed is refused for good: clients repeat other
   t.equal(await shop.counters.get('visits'), 1)
   await replicator.close()
   t.equal(await statusOf('PUT', '/visits/2'), 503, 'another node may take it')
+})
+
+test('a new user is welcomed, and so is one whose job the example of 0.5.0 has stored', { timeout }, async (t) => {
+  const { replicator, shop } = await serve(t)
+  const job = '{"id":"old","payload":{"user":"16","name":"Bob"},"attempts":1}'
+  await replicator.db.sublevel(['welcomes', 'due']).put('0001700000000000/3b241101-e2bb-4255-8caf-4136c566a962', job)
+  shop.welcome()
+  await shop.signUp('17', 'Ann')
+  await eventually(async () => (await shop.inbox.keys().all()).length === 2)
+  t.deepEqual(await shop.inbox.values().all(), ['Welcome, Bob', 'Welcome, Ann'])
 })
 
 test('logins are limited, and a logout ends the session', { timeout }, async (t) => {
