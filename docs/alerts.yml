@@ -226,6 +226,22 @@ groups:
         annotations:
           summary: "Another site lacks writes of the exchange {{ $labels.exchange }} that are older than a quarter of an hour"
 
+      - alert: QuorumLevelCertificateExpires
+        expr: quorum_level_tls_certificate_expires_soon == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires soon, or has expired"
+          description: Replace its files. Without a valid one, connections go on, but no new one can be made.
+
+      - alert: QuorumLevelCertificateNotRenewed
+        expr: quorum_level_tls_renewal_failing == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its new TLS certificate, and keeps the old one"
+          description: Its page says why. Correct the files before the node restarts.
+
       - alert: QuorumLevelClocksWrong
         expr: quorum_level_time_ahead_seconds > 60
         for: 5m

@@ -70,6 +70,8 @@ export const codes = {
   upgrade: 'LEVEL_UPGRADE_NEEDED',
   /** The peer did not prove that it has the secret of this node, or only one of the two has a secret. */
   unauthorized: 'LEVEL_UNAUTHORIZED',
+  /** One side refuses the other's TLS certificate, or only one side uses TLS. */
+  tls: 'LEVEL_TLS',
   /** The peer broke the protocol. */
   protocol: 'LEVEL_PROTOCOL_ERROR',
   /** The connection to a peer was lost. */

@@ -12,15 +12,18 @@ export function assertTcp (): never {
 // Not now: a peer that this node only hears of is no reason to throw.
 export const tcpTransport: typeof tcp.tcpTransport = () => assertTcp
 
-export const createTcpServer: typeof tcp.createTcpServer & typeof tcp.listenOn & typeof tcp.closeServer = () => {
-  throw new ReplicatorError(
-    codes.notSupported,
-    'There is no TCP in a browser: listen() cannot be used here, ' +
-      'a stream of another kind can be piped through createServer()'
-  )
-}
+export const readTls: typeof tcp.readTls = ({ tls }) => tls ? assertTcp() : null
+export { assertTcp as tlsTransport }
 
-export { createTcpServer as listenOn, createTcpServer as closeServer }
+export class TcpSockets {
+  start (): void {}
+  close (): void {}
+  transport (): unknown { return assertTcp }
+
+  async listen (): Promise<never> {
+    throw new ReplicatorError(codes.notSupported, 'There is no TCP in a browser: use createServer(), not listen()')
+  }
+}
 
 // Only the transport knows what a host is.
 export const readHost: typeof tcp.readHost = host => host

@@ -3,6 +3,8 @@ import type { Duplex } from 'node:stream'
 import type { AutopilotConfig } from '../core/model/autopilot.ts'
 import type { Schema } from '../core/model/level.ts'
 import type { Address } from '../wire/identity.ts'
+import type { TlsOption } from './tls/options.ts'
+import type { TlsSource } from './tls/source.ts'
 
 /** A name behind which peers are: each address of a host, at one port; or each target of a service. */
 export type PeerName =
@@ -60,6 +62,12 @@ export interface ReplicatorOptions {
   failAfter?: number | undefined
   /** Replaces plain TCP on the dialling side. */
   transport?: Transport | undefined
+  /**
+   * Encrypts the connections that this node dials, and those that `listen()` accepts: see docs/tls.md. It takes the
+   * options of `node:tls`, files that may be renewed, or a function that gives either. Default: plain text.
+   * @example { certFile: '/etc/db/tls.crt', keyFile: '/etc/db/tls.key', caFile: '/etc/db/ca.crt' }
+   */
+  tls?: TlsOption | undefined
   /**
    * At least 16 random bytes (a string counts in UTF-8) that all nodes of the cluster share. A node refuses peers that
    * do not prove that they have them. With an array, the node dials with the first and accepts all: see
@@ -210,7 +218,7 @@ export interface ReplicatorOptions {
 /** The options that have another name or type in `Settings`. */
 type Converted =
   'host' | 'port' | 'peers' | 'minConsensus' | 'consistency' | 'transport' | 'secret' | 'sublevel' | 'schema' |
-  'logger' | 'autopilot'
+  'logger' | 'autopilot' | 'tls'
 
 type WithDefaults<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> }
 
@@ -228,6 +236,7 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   /** Null: not given, and strong. */
   readonly consistency: 'strong' | 'eventual' | null
   readonly transport: Transport | null
+  readonly tls: TlsSource | null
   /** Empty: any peer may connect. */
   readonly secrets: readonly Uint8Array[]
   /** The prefix of the keys that an observer holds; null: all. */

@@ -2,6 +2,7 @@ import type { Option } from '../base/options.ts'
 import { callback, checked, flag, integer, oneOf, optional, optionsOf, unchecked } from '../base/options.ts'
 import type { Schema } from '../core/model/level.ts'
 import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../core/model/level.ts'
+import { readTls } from '../net/tcp.ts'
 import { fixedLimits, optionLimits } from './limits.ts'
 import type { Warn } from './option-values.ts'
 import { warnOfWhitespace } from './option-values.ts'
@@ -37,6 +38,7 @@ const readEach = optionsOf<ReplicatorOptions>()({
   minConsensus: optional(integer({ min: 0, max: fixedLimits.members.value - 1 }), null),
   consistency: optional(oneOf('strong', 'eventual')),
   transport: optional(callback, null),
+  tls: unchecked,
   secret: optional(readSecrets, []),
   durability: optional(oneOf('disk', 'memory'), 'disk'),
   reads: optional(oneOf('consistent', 'local'), 'consistent'),
@@ -102,6 +104,7 @@ export function readOptions (options: ReplicatorOptions = {}, warn: Warn = () =>
     minConsensus: role === 'observer' ? 0 : minConsensus,
     consistency: read.consistency ?? (minConsensus === 0 && peers.length + discovery.length > 0 ? 'eventual' : null),
     secrets: secret,
+    tls: readTls(options),
     writeBytesMax,
     valueBytesMax: read.valueBytesMax ?? writeBytesMax,
     part,

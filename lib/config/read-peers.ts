@@ -124,6 +124,6 @@ function warnOfOthers (peer: object, known: readonly string[], what: string, war
   if (others.length === 0) return
   warn(
     `${others.join(', ')} has no effect: of a peer, only ${known.join(' and ')} count. ` +
-      "How it is connected, such as over TLS, is up to the option 'transport'"
+      "See the options 'tls' and 'transport'"
   )
 }

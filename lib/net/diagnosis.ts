@@ -1,4 +1,7 @@
 // In a browser, `lib/browser/diagnosis.ts` takes the place of this file: there are no sockets to fail like this.
+import type { Duplex } from 'node:stream'
+import { codes, ReplicatorError } from '../base/errors.ts'
+import { explainAlert } from './tls/alerts.ts'
 
 const causes: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'no program listens on that port',
@@ -24,7 +27,7 @@ export function explainFailure ({ code, message, name, syscall }: NodeJS.ErrnoEx
 }
 
 function explainTls (reason: string): string {
-  if (reason === 'wrong version number') return 'the other side does not speak TLS'
+  if (/^(wrong version number|packet length too long)$/.test(reason)) return 'the other side does not speak TLS'
   const alert = / alert (.+)$/.exec(reason)?.[1]
   return alert === undefined ? reason : `the other side says "${alert}"`
 }
@@ -43,8 +46,23 @@ export function isHttpCheck (first: Uint8Array): boolean {
   return /^(GET|HEAD|OPTIONS) /.test(text) && !/\nupgrade:/i.test(text)
 }
 
+/** The error for first bytes that are no frame; null if they may come from a node. A TLS client gets an answer. */
+export function refuseStranger (first: unknown, stream: Duplex, cause: unknown): ReplicatorError | null {
+  if (!(first instanceof Uint8Array)) return null
+  const alert = explainAlert(first)
+  if (alert !== null) return new ReplicatorError(codes.tls, alert)
+  const what = recognise(first)
+  if (what === null) return null
+  // Any text tells it that this is no TLS server. A closed connection alone would not.
+  if (what === 'a TLS client' && stream.writable) stream.write(new TextEncoder().encode('No TLS here\n'))
+  const advice = what.startsWith('a TLS')
+    ? "not a node in plain text. Give both sides the option 'tls', or neither"
+    : 'not a node. Are port and transport right?'
+  return new ReplicatorError(codes.protocol, `the other side is ${what}, ${advice}`, { cause })
+}
+
 /** Which program begins like that; null for what may be a node. */
-export function recognise (first: Uint8Array): string | null {
+function recognise (first: Uint8Array): string | null {
   // Of any version from SSL 3.0 on: an alert, with which a server answers what is not TLS, or a handshake.
   if (first[1] === 3 && first[0] === 0x15) return 'a TLS server'
   if (first[1] === 3 && first[0] === 0x16) return 'a TLS client'

@@ -8,7 +8,7 @@ import { FrameDecoder, frameHeaderBytes, writeFrameHeader } from '../wire/frame.
 import { decodeRpcFrame, encodeRpcHeader, isReply, methods, rpcHeaderBytesMax, rpcPayload } from '../wire/rpc-frame.ts'
 import type { Method, RpcFrame } from '../wire/rpc-frame.ts'
 import { scratchSlab } from '../wire/slab.ts'
-import { explainFailure, isHttpCheck, recognise } from './diagnosis.ts'
+import { explainFailure, isHttpCheck, refuseStranger } from './diagnosis.ts'
 import { tagBytes } from './seal.ts'
 import type { Seals } from './seal.ts'
 import { isSocket } from './transport.ts'
@@ -211,17 +211,9 @@ export class RpcLink {
         this.#onFrame(decodeRpcFrame(this.#seals === null ? bytes : this.#seals.receiving.open(bytes)))
       }
     } catch (err) {
-      const stranger = this.received === 1 && chunk instanceof Uint8Array ? recognise(chunk) : null
+      const stranger = this.received === 1 ? refuseStranger(chunk, this.#stream, err) : null
       this.#isHttpCheck = stranger !== null && isHttpCheck(chunk as Uint8Array)
-      this.#fail(
-        stranger === null
-          ? err
-          : new ReplicatorError(
-            codes.protocol,
-              `the other side is ${stranger}, not a node. Are port and transport right?`,
-              { cause: err }
-          )
-      )
+      this.#fail(stranger ?? err)
     }
   }
 

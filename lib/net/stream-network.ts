@@ -1,4 +1,4 @@
-import type { ListenOptions, Server } from 'node:net'
+import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
@@ -16,8 +16,8 @@ import type { RpcLink } from './rpc-link.ts'
 import { Secret } from './secret.ts'
 import { serverStream } from './server-stream.ts'
 import { SessionTable } from './session-table.ts'
-import { closeServer, createTcpServer, listenOn, tcpTransport } from './tcp.ts'
-import { setNoDelay } from './transport.ts'
+import { TcpSockets } from './tcp.ts'
+import type { Listener, TcpSettings } from './tcp-sockets.ts'
 import type { Transport } from './transport.ts'
 
 export interface StreamNetworkOptions extends Partial<NetLimits> {
@@ -26,14 +26,11 @@ export interface StreamNetworkOptions extends Partial<NetLimits> {
   transport?: Transport
   /** Dials with the first, and accepts all. Default: none, and any node may connect. */
   secrets?: readonly Uint8Array[]
+  /** For TLS on TCP. Default: plain text. */
+  settings?: TcpSettings
 }
 
-export interface Listener {
-  /** Where it listens: the port is the real one. */
-  address: Address
-  /** Accepts no more. Connections that are there stay. */
-  close (): Promise<void>
-}
+export type { Listener }
 
 /** A network over any streams of bytes: TCP, TLS, HTTP, WebSocket. */
 export class StreamNetwork implements Network {
@@ -48,7 +45,7 @@ export class StreamNetwork implements Network {
   readonly #addresses = new Map<string, { address: Address, dialler: Dialler | null }>()
   readonly #handshakes = new Set<Inbound>()
   readonly #links = new Set<RpcLink>()
-  readonly #servers = new Set<Server>()
+  readonly #tcp: TcpSockets
   #context: NetContext | null = null
   #closing: Promise<void> | null = null
 
@@ -57,6 +54,9 @@ export class StreamNetwork implements Network {
     this.#transport = options.transport ?? null
     this.#limits = netLimits(options)
     this.#secrets = (options.secrets ?? []).map(secret => new Secret(secret))
+    this.#tcp = new TcpSockets(
+      options, this.#limits, socket => this.#accept(socket), error => this.#context?.report(error, null)
+    )
   }
 
   get secrets (): SecretUse[] {
@@ -78,6 +78,7 @@ export class StreamNetwork implements Network {
       report: (error, address) => { if (this.#closing === null) handler.onError(error, address) },
       refused: (peer, code, address) => { if (this.#closing === null) handler.onRefused(peer, code, address) }
     }
+    this.#tcp.start()
     for (const key of this.#addresses.keys()) this.#startDialler(key)
   }
 
@@ -115,24 +116,9 @@ export class StreamNetwork implements Network {
    */
   async listen (options: number | ListenOptions): Promise<Listener> {
     if (this.#closing !== null) throw closedError()
-    const server = createTcpServer((socket) => {
-      setNoDelay(socket)
-      this.#accept(socket)
-    })
-    this.#servers.add(server)
-    const address = await listenOn(server, options).catch((error: unknown) => {
-      this.#servers.delete(server)
+    return await this.#tcp.listen(options).catch((error: unknown) => {
       throw this.#closing === null ? error : closedError()
     })
-
-    server.on('error', (err) => { this.#context?.report(err, null) })
-    return {
-      address,
-      close: async () => {
-        this.#servers.delete(server)
-        server.close()
-      }
-    }
   }
 
   close (): Promise<void> {
@@ -151,16 +137,14 @@ export class StreamNetwork implements Network {
     for (const session of this.#sessions.all()) session.end(error)
     // Only the links of clients are still open.
     for (const link of this.#links) link.destroy(error)
-    const servers = [...this.#servers].map(closeServer)
-    await Promise.all([...this.#links].map((link) => link.closed))
-    await Promise.all(servers)
+    await Promise.all([this.#tcp.close(), ...[...this.#links].map((link) => link.closed)])
   }
 
   #startDialler (key: string): void {
     const context = this.#context
     const dialled = this.#addresses.get(key)
     if (context === null || this.#closing !== null || dialled === undefined) return
-    const dialler = new Dialler(context, dialled.address, this.#transport ?? tcpTransport(), link => {
+    const dialler = new Dialler(context, dialled.address, this.#transport ?? this.#tcp.transport(), link => {
       this.#track(link)
     })
     dialled.dialler = dialler

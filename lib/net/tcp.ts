@@ -1,99 +1,10 @@
-import dns from 'node:dns'
-import { connect, createServer, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
-import type { ListenOptions, LookupFunction, NetConnectOpts, Server, Socket } from 'node:net'
-import type { Address } from '../wire/identity.ts'
-import { readHost } from './host.ts'
-import type { Transport } from './transport.ts'
-
-export { isSameHost } from './host.ts'
+// All that shared code needs of TCP, TLS and DNS. In a browser, `lib/browser/tcp.ts` takes the place of this file.
+export { readTls } from '../config/tls/source.ts'
+export { isSameHost, readHost } from './host.ts'
 export { systemResolver } from './resolver.ts'
-export { readHost }
-
-// In a browser, `lib/browser/tcp.ts` takes the place of this file.
-
-/** What one address of a name gets at first. Newer versions of Node.js would give it twice as much. */
-const ATTEMPT_MS_MIN = 250
-/** The longest time that one address of a name gets. Two such addresses fit into the time for a dial. */
-const ATTEMPT_MS_MAX = 2000
-/** How long an address counts that came too late for a dial: longer than the pause before the next one. */
-const LATE_MS = 10_000
+export { TcpSockets } from './tcp-sockets.ts'
+export { tcpTransport } from './tcp-transport.ts'
+export { tlsTransport } from './tls/dial.ts'
 
 /** Throws where no peer can be dialled without a transport. */
 export function assertTcp (): void {}
-
-/**
- * Dials one peer over TCP. Node.js tries the addresses of a name one after the other, and gives each but the last so
- * much time. A short one is not enough for a peer that is far away, and a long one would let the last of many addresses
- * wait for ever. So each dial that fails doubles the time for the next one, up to a limit, and then it begins again.
- */
-export function tcpTransport (open: (options: NetConnectOpts) => Socket = connect): Transport {
-  const firstMs = Math.min(ATTEMPT_MS_MIN, getDefaultAutoSelectFamilyAttemptTimeout())
-  let attemptMs = firstMs
-  let socket: Socket | null = null
-  const lookup = patientLookup(() => socket?.destroyed === true)
-  return (port, host) => {
-    const currentMs = attemptMs
-    socket = open({ port, host, lookup, autoSelectFamilyAttemptTimeout: currentMs })
-    socket.once('connectionAttemptTimeout', () => {
-      attemptMs = currentMs * 2 > ATTEMPT_MS_MAX ? firstMs : currentMs * 2
-    })
-    socket.once('connect', () => { attemptMs = currentMs })
-    return socket
-  }
-}
-
-/**
- * For one name, and one dial after the other. The system looks up few names at a time, and a look-up cannot be
- * cancelled. Where no DNS server answers, each dial gives up before its look-up does: so the next one waits for the
- * same answer. Otherwise they would add up, other look-ups of the process would wait behind them, and so would its end.
- *
- * If only the first of several servers is dead, each look-up takes a little longer than a dial may: so an answer for
- * which `isGivenUp` says that it comes too late is for the next dial.
- */
-function patientLookup (isGivenUp: () => boolean): LookupFunction {
-  type Callback = Parameters<LookupFunction>[2]
-  let onAnswer: Callback | null = null
-  let late: { readonly answer: Parameters<Callback>, readonly at: number } | null = null
-  return (host, options, callback) => {
-    const known = late
-    late = null
-    if (known !== null && performance.now() - known.at < LATE_MS) {
-      process.nextTick(callback, ...known.answer)
-      return
-    }
-    const isWaiting = onAnswer !== null
-    onAnswer = callback
-    if (isWaiting) return
-    dns.lookup(host, options, (...answer) => {
-      const tell = onAnswer
-      onAnswer = null
-      if (isGivenUp()) late = { answer, at: performance.now() }
-      else tell?.(...answer)
-    })
-  }
-}
-
-export function createTcpServer (onSocket: (socket: Socket) => void): Server {
-  return createServer(onSocket)
-}
-
-/** Resolves with the address, which has the real port. Rejects as the server fails, or if it is closed before. */
-export async function listenOn (server: Server, options: number | ListenOptions): Promise<Address> {
-  const where = typeof options === 'number' ? { port: options } : options
-  const host = typeof where.host === 'string' && where.host !== '' ? readHost(where.host, 'host') : where.host
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.once('close', () => { reject(new Error('The server was closed before it listened')) })
-    server.listen(host === where.host ? where : { ...where, host }, resolve)
-  })
-
-  const address = server.address()
-  // A path, if it listens on a socket in the file system.
-  if (address === null || typeof address === 'string') return { host: address ?? '', port: 0 }
-  return { host: address.address, port: address.port }
-}
-
-/** Resolves when its connections are closed, too. */
-export function closeServer (server: Server): Promise<void> {
-  return new Promise((resolve) => { server.close(() => { resolve() }) })
-}

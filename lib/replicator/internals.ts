@@ -47,6 +47,7 @@ export const realInternals: Internals = {
       failureTimeoutMs: settings.failureTimeoutMs,
       heartbeatMs: Math.max(1, Math.floor(settings.failureTimeoutMs / 5)),
       secrets: settings.secrets,
+      settings,
       ...(settings.transport === null ? {} : { transport: settings.transport })
     })
   }

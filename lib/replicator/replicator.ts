@@ -118,8 +118,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   createServer (): Duplex { return this.#runner.run.network.createServer() }
 
   /**
-   * Accepts plain TCP connections, until the replicator closes. Takes `port, host, backlog` or options, like
-   * `net.Server#listen()`; without a host, it listens on all interfaces. Listens again when the database reopens.
+   * Accepts TCP connections, with the option `tls` if given, until the replicator closes. Takes `port, host, backlog`
+   * or options, like `net.Server#listen()`; without a host, it listens on all interfaces. Listens again when the
+   * database reopens.
    *
    * @example
    * const { address } = await replicator.listen(3000, '127.0.0.1')

@@ -113,6 +113,7 @@ export class Runner {
       log: text => { this.notices.log(text) }
     })
     const warn = (message: string): void => { this.notices.log(message, 'warn') }
+    settings.tls?.warnTo(warn)
     this.#images = internals.images?.(db, settings, () => this.interception, warn)
     this.readGuard = internals.readGuard?.(db, { warn, onReadError })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null

@@ -9,6 +9,7 @@ import type { WritePause } from '../node/readiness.ts'
 import type { SlowMember } from '../node/slow-members.ts'
 import { slowMembersOf } from '../node/slow-members.ts'
 import type { Settings } from '../config/options.ts'
+import type { TlsStats } from '../config/tls/options.ts'
 import type { ScrubStats } from '../node/scrub/report.ts'
 import type { DiskPace } from '../node/tracer.ts'
 import type { Latency } from '../base/latency.ts'
@@ -164,6 +165,8 @@ export interface ReplicatorStats {
   peers: PeerStats[]
   /** One for each entry of the option `secret`, in that order. */
   secrets: SecretUse[]
+  /** Absent without the option `tls`. */
+  tls?: TlsStats
   /** Those of `quorum-level/exchange` that run on this node. */
   exchanges: ExchangeStats[]
   /** Null without the option `autopilot`. */
@@ -285,6 +288,7 @@ export function statsOf (
     unknownWrites: unknown,
     peers: [...connected, ...missing],
     secrets,
+    ...settings.tls && { tls: settings.tls.stats },
     exchanges,
     autopilot,
     scrub: node.scrubber.stats,

@@ -104,6 +104,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/lock/two-members',
   'unit/net/exit',
   'unit/net/strangers',
+  'unit/net/tls',
   'unit/replicator/close',
   'unit/add-ons/serve/serve',
   'unit/add-ons/serve/memory',

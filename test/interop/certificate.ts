@@ -12,20 +12,34 @@ export function certificate (): Certificate {
   return sign({ subject: 'localhost', issuer: 'localhost', isAuthority: false, keys, signer: keys.privateKey })
 }
 
-/** An authority of its own, and what makes certificates that it has signed. All authorities have the same name. */
-export function authority (): { cert: string, issue: (subject: string) => Certificate } {
-  const issuer = 'quorum-level test'
+export interface Extras {
+  /** Alternative names: host names, IPv4 addresses and `::1`. */
+  names?: readonly string[]
+  /** When it begins and ends, in days from now. Default: from yesterday, for a year. */
+  days?: readonly [from: number, to: number]
+  /** It allows serverAuth, and not clientAuth. */
+  isServerOnly?: boolean
+}
+
+export interface Authority {
+  cert: string
+  issue (subject: string, extras?: Extras): Certificate
+  intermediate (name: string, extras?: Extras): Authority
+}
+
+/** An authority of its own, and what makes certificates that it has signed. All roots have the same name. */
+export function authority (name = 'quorum-level test', extras: Extras = {}, parent?: Pick<Request, 'issuer' | 'signer'>): Authority {
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const self = { issuer: name, signer: keys.privateKey }
   return {
-    cert: sign({ subject: issuer, issuer, isAuthority: true, keys, signer: keys.privateKey }).cert,
-    issue (subject) {
-      const own = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-      return sign({ subject, issuer, isAuthority: false, keys: own, signer: keys.privateKey })
-    }
+    cert: sign({ subject: name, isAuthority: true, keys, ...parent ?? self, ...extras }).cert,
+    issue: (subject, extras) =>
+      sign({ subject, isAuthority: false, keys: generateKeyPairSync('ec', { namedCurve: 'P-256' }), ...self, ...extras }),
+    intermediate: (name, extras) => authority(name, extras, self)
   }
 }
 
-interface Request {
+interface Request extends Extras {
   subject: string
   issuer: string
   isAuthority: boolean
@@ -33,17 +47,19 @@ interface Request {
   signer: KeyObject
 }
 
-function sign ({ subject, issuer, isAuthority, keys, signer }: Request): Certificate {
+function sign ({ subject, issuer, isAuthority, keys, signer, names = [], days = [-1, 365], isServerOnly }: Request): Certificate {
   const algorithm = seq(oid(0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, 0x02))
-  const validity = seq(time(-1), time(1))
+  const validity = seq(...days.map(time))
   // Basic constraints, critical: whether it may sign others.
   const yes = der(0x01, Buffer.of(0xff))
   const constraints = seq(oid(0x55, 0x1d, 0x13), yes, der(0x04, isAuthority ? seq(yes) : seq()))
+  const alternatives = names.length === 0 ? [] : [seq(oid(0x55, 0x1d, 0x11), der(0x04, seq(...names.map(alternativeName))))]
+  const purposes = isServerOnly === true ? [seq(oid(0x55, 0x1d, 0x25), der(0x04, seq(oid(0x2b, 6, 1, 5, 5, 7, 3, 1))))] : []
   const body = seq(
     der(0xa0, der(0x02, Buffer.of(2))),
     der(0x02, Buffer.of(1 + randomInt(0x7f))),
     algorithm, nameOf(issuer), validity, nameOf(subject), keys.publicKey.export({ type: 'spki', format: 'der' }),
-    der(0xa3, seq(constraints))
+    der(0xa3, seq(constraints, ...alternatives, ...purposes))
   )
   const signature = createSign('SHA256').update(body).sign(signer)
   const whole = seq(body, algorithm, der(0x03, Buffer.of(0), signature))
@@ -53,6 +69,11 @@ function sign ({ subject, issuer, isAuthority, keys, signer }: Request): Certifi
     key: keys.privateKey.export({ type: 'pkcs8', format: 'pem' }) as string,
     cert: `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`
   }
+}
+
+function alternativeName (name: string): Buffer {
+  if (name === '::1') return der(0x87, Buffer.alloc(15), Buffer.of(1))
+  return /^[\d.]+$/.test(name) ? der(0x87, Buffer.from(name.split('.').map(Number))) : der(0x82, Buffer.from(name))
 }
 
 function nameOf (text: string): Buffer {

@@ -143,6 +143,8 @@ const cases: Case[] = [
   { alert: 'QuorumLevelExchangeFails', series: both('exchange_failing', ',exchange="e"', '1x60'), minutes: 16 },
   { alert: 'QuorumLevelExchangeFails', series: both('exchange_links', ',exchange="e",state="disconnected"', '1x60'), minutes: 16 },
   { alert: 'QuorumLevelExchangeBehind', series: both('exchange_lag_seconds', ',exchange="e"', '1000x60'), minutes: 16 },
+  { alert: 'QuorumLevelCertificateExpires', series: both('tls_certificate_expires_soon', '', '1x60'), minutes: 16 },
+  { alert: 'QuorumLevelCertificateNotRenewed', series: both('tls_renewal_failing', '', '1x60'), minutes: 16 },
   { alert: 'QuorumLevelClocksWrong', series: { 'quorum_level_time_ahead_seconds{instance="a"}': '3600x60' }, minutes: 6 }
 ]
 

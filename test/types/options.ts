@@ -20,6 +20,7 @@ export const all: Required<ReplicatorOptions> = {
   scrubBytesPerSecond: undefined,
   level: undefined,
   schema: { newest: 2, oldest: 1 },
+  tls: { caFile: 'ca.crt' },
   logger: console,
   minConsensus: undefined,
   autopilot: { members: 3, deadAfterMs: undefined },

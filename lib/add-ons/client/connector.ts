@@ -4,7 +4,7 @@ import { abortable, Conditions, sleep, withSignal } from '../../base/wait.ts'
 import type { PeerName } from '../../config/options.ts'
 import type { Resolver } from '../../net/resolver.ts'
 import { Secret } from '../../net/secret.ts'
-import { tcpTransport } from '../../net/tcp.ts'
+import { tcpTransport, tlsTransport } from '../../net/tcp.ts'
 import type { Transport } from '../../net/transport.ts'
 import { CLIENT_ID_BYTES } from '../../wire/client-messages.ts'
 import type { Address } from '../../wire/identity.ts'
@@ -18,7 +18,7 @@ import type { ClientInternals, ClientSettings } from './settings.ts'
 
 /** Refusals that waiting does not cure. */
 const lasting = new Set<unknown>([
-  codes.unauthorized, codes.upgrade, codes.notSupported, codes.version, codes.protocol, codes.queueFull
+  codes.unauthorized, codes.upgrade, codes.notSupported, codes.version, codes.protocol, codes.queueFull, codes.tls
 ])
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
@@ -228,8 +228,12 @@ export class Connector {
     loop: DialLoop, address: Address, patienceMs: number, signal: AbortSignal
   ): Promise<ReplicatorError | null> {
     const name = nameOf(address)
-    const transport = this.settings.transport ?? loop.transports.get(name) ?? tcpTransport()
-    loop.transports.set(name, transport)
+    const { env, settings: hosts, settings: { tls: source } } = this
+    const plain = this.settings.transport ?? loop.transports.get(name) ?? tcpTransport()
+    loop.transports.set(name, plain)
+    const transport = source === null
+      ? plain
+      : tlsTransport(plain, { env, source, hosts, isClient: true, timeoutMs: patienceMs, signal })
     this.#events.onDial(address)
     try {
       const connection = await dial({ ...this.#dialling, signal }, address, transport, patienceMs)

@@ -5,13 +5,14 @@ import { fixedLimits } from '../../config/limits.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readSecret } from '../../config/read-options.ts'
 import { readPeers } from '../../config/read-peers.ts'
-import { systemResolver } from '../../net/tcp.ts'
+import { readTls, systemResolver } from '../../net/tcp.ts'
 import { LEASE_MS_MAX, LEASE_MS_MIN } from '../../wire/client-messages.ts'
 import { Client } from './client.ts'
 import { clientEnvironment } from './environment.ts'
 import { readLogger, warnTo } from './events.ts'
 import { sortOptions } from './other-options.ts'
 import type { ClientInternals } from './settings.ts'
+import { withUrl } from './url.ts'
 
 export type { Client }
 
@@ -28,6 +29,12 @@ export interface ConnectOptions<K = string, V = string>
    * @defaultValue TCP
    */
   transport?: ReplicatorOptions['transport']
+  /**
+   * Encrypts the connections, as for a replicator: `true`, or options like `{ caFile }`. See `docs/tls.md`.
+   *
+   * @defaultValue plain text
+   */
+  tls?: ReplicatorOptions['tls']
   /**
    * How long a call may take, in milliseconds, with all moves to other nodes.
    *
@@ -61,6 +68,7 @@ const declarations = {
   peers: unchecked,
   secret: unchecked,
   transport: optional(callback, null),
+  tls: unchecked,
   timeoutMs: optional(number({ min: 1 }), 10_000),
   failureTimeoutMs: optional(number({ min: 10 }), 1000),
   readOnly: unchecked,
@@ -71,6 +79,16 @@ const declarations = {
 }
 const readOptions = optionsOf<ConnectOptions<any, any>>()(declarations)
 
+/**
+ * Returns a client for a URL, which has the peers, the secret and TLS. Throws a TypeError if it is empty or undefined.
+ *
+ * @example
+ * // quorum-levels://:SECRET@db1:3000,db2:3000,db3:3000?ca=/etc/db/ca.crt
+ * const db = connect(process.env.QUORUM_LEVEL_URL, { valueEncoding: 'json' })
+ */
+export function connect<K = string, V = string> (
+  url: string | URL | undefined, options?: Partial<Omit<ConnectOptions<K, V>, 'peers'>>
+): Client<K, V>
 /**
  * Returns an abstract-level database whose data are on a cluster. It connects at its first call, and keeps the
  * process alive only while a call waits.
@@ -84,10 +102,15 @@ export function connect<K = string, V = string> (options: ConnectOptions<K, V>):
 export function connect<K = string, V = string> (
   options: ConnectOptions<K, V>, internals?: Partial<ClientInternals>
 ): Client<K, V>
-export function connect (
-  options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}
-): Client<any, any> {
-  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+export function connect (target: ConnectOptions<any, any> | string | URL | undefined, more?: object): Client<any, any> {
+  if (target === undefined || typeof target === 'string' || target instanceof URL) {
+    return createClient(withUrl(target, more) as ConnectOptions<any, any>)
+  }
+  if (typeof target === 'object' && target !== null) return createClient(target, more)
+  throw new TypeError("The argument 'options' must be an object, or a URL")
+}
+
+function createClient (options: ConnectOptions<any, any>, internals: Partial<ClientInternals> = {}): Client<any, any> {
   const { declared, forHooks, warnings } = sortOptions(options, Object.keys(declarations))
   const { transport, timeoutMs, failureTimeoutMs, leaseMs, keyEncoding, valueEncoding } =
     readOptions(declared as typeof options)
@@ -98,9 +121,15 @@ export function connect (
     : readPeers(options.peers, null, transport === null, warn)
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const secret = readSecret(options.secret)
-  const settings = { peers, discovery, secret, transport, timeoutMs, failureTimeoutMs, leaseMs }
   const { env = clientEnvironment, resolver = systemResolver } = internals
+  // A program for 0.5.0 may pass both, with a transport that does TLS.
+  if (options.tls && transport !== null) warn("The option 'tls' of connect() has no effect beside a 'transport'")
+  const tls = transport === null ? readTls({ tls: options.tls }, env) : null
+  tls?.warnTo(warn)
+  const settings = { peers, discovery, secret, transport, tls, timeoutMs, failureTimeoutMs, leaseMs }
   for (const warning of warnings) warn(warning)
-  const forLevel = { ...forHooks, ...'logger' in options && { logger: options.logger }, keyEncoding, valueEncoding }
+  // Hooks have got these since before they were options of a client.
+  const shared = Object.entries(options).filter(([name]) => name === 'logger' || name === 'tls')
+  const forLevel = { ...forHooks, ...Object.fromEntries(shared), keyEncoding, valueEncoding }
   return new Client({ ...settings, logger, readOnly: Boolean(options.readOnly) }, forLevel, { env, resolver })
 }

@@ -1,8 +1,7 @@
 /** Decides what happens to the options of `connect()` that it does not declare. */
 import { hintFor } from '../../base/options.ts'
 
-const forEncryption =
-  "the connection would not be encrypted. For TLS, give a 'transport' that calls tls.connect()"
+const forEncryption = "the connection would not be encrypted. Use the option 'tls', like { ca }"
 const forConfinement =
   "the client would reach all keys. Use db.sublevel(), or a secret that serve() confines with its option 'sublevel'"
 

@@ -1,4 +1,5 @@
 import type { Logger, PeerName } from '../../config/options.ts'
+import type { TlsSource } from '../../config/tls/source.ts'
 import type { Resolver } from '../../net/resolver.ts'
 import type { Transport } from '../../net/transport.ts'
 import type { Address } from '../../wire/identity.ts'
@@ -11,6 +12,7 @@ export interface ClientSettings {
   readonly secret: Uint8Array
   /** Null: TCP. */
   readonly transport: Transport | null
+  readonly tls: TlsSource | null
   readonly timeoutMs: number
   readonly failureTimeoutMs: number
   readonly readOnly: boolean

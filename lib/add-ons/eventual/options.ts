@@ -39,12 +39,15 @@ export function splitOptions (options: EventualOptions = {}): { node: Replicator
   }
   if (settings.transport === null && settings.peers.length + settings.discovery.length > 0) assertTcp()
 
-  const { peers, transport, secret, host, port, failAfter, ...own } = common
+  // The node and its exchange share one `TlsSource`.
+  const tls = (settings.tls ?? undefined) as ReplicatorOptions['tls']
+  const { peers, transport, secret, host, port, failAfter, ...own } = { ...common, tls }
   // A name may have lone surrogates, and a label may not.
   const site = new TextDecoder().decode(new TextEncoder().encode(settings.name)) || undefined
   return {
     node: { ...own, minConsensus: 0, consistency: 'eventual' },
-    exchange: { site, merge, peers, transport, secret, host, port, failAfter, failureTimeoutMs: own.failureTimeoutMs }
+    exchange:
+      { site, merge, peers, transport, secret, host, port, failAfter, failureTimeoutMs: own.failureTimeoutMs, tls }
   }
 }
 

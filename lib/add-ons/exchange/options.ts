@@ -48,7 +48,8 @@ export interface Encoder<K, V> {
   value (value: V): Uint8Array
 }
 
-export const streamOptions = ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs'] as const
+export const streamOptions =
+  ['peers', 'transport', 'secret', 'host', 'port', 'failAfter', 'failureTimeoutMs', 'tls'] as const
 
 export const DURATION_MS_MAX = 2 ** 42
 
@@ -82,7 +83,7 @@ export function readScope<K, V> (
   const { name, site, direction, merge, keepMs, leaseMs } = readOptions(options)
   const { settings, db } = kernel
   if (options.folder === undefined && options.key !== undefined) {
-    throw new TypeError("The option 'key' encrypts the files of a 'folder'. To encrypt streams, use a TLS 'transport'")
+    throw new TypeError("The option 'key' encrypts the files of a 'folder'. To encrypt streams, use 'tls'")
   }
   if (settings.role !== 'member') {
     const message = `An exchange runs on the members of a site that hold data, not with the role '${settings.role}'`

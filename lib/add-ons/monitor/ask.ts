@@ -3,7 +3,13 @@ import * as http from 'node:http'
 import * as https from 'node:https'
 import { unescape } from 'node:querystring'
 import { text } from 'node:stream/consumers'
+import type { ConnectionOptions } from 'node:tls'
+import type { TcpSettings } from '../../net/tcp-sockets.ts'
+import { namesOf, verificationOf } from '../../net/tls/dial.ts'
 import { duration } from './format.ts'
+
+/** The certificates for `https:` addresses, and the hosts that the user has named. */
+export type RequestTls = TcpSettings
 
 /** Nothing has answered at an address, or only a proxy that reaches nothing behind it. */
 export class NoAnswerError extends Error {}
@@ -16,10 +22,11 @@ const silenceCodes = new Set([
  * Asks a monitor for one of its files, and rejects with why that did not work, in a few words. The URL may have a user
  * and a password.
  */
-export async function askFor (url: URL, file: string, patienceMs: number): Promise<unknown> {
+export async function askFor (url: URL, file: string, patienceMs: number, tls?: RequestTls): Promise<unknown> {
   const folder = withoutLogin(url)
   if (!folder.pathname.endsWith('/')) folder.pathname += '/'
-  const response = await request(new URL(file, folder), loginOf(url), patienceMs)
+  const secure = await tlsOptionsOf(url, tls)
+  const response = await request(new URL(file, folder), { headers: loginOf(url), ...secure }, patienceMs)
   const { statusCode = 0, statusMessage = '', headers } = response
   const answer = await text(response).catch(() => { throw new Error('its answer broke off') })
   if (statusCode === 404) throw new Error('there is no monitor')
@@ -39,11 +46,17 @@ export async function askFor (url: URL, file: string, patienceMs: number): Promi
   }
 }
 
+/** The options of a request to `url` that verify the server, and present a client certificate. */
+export async function tlsOptionsOf (url: URL, settings: RequestTls | undefined): Promise<ConnectionOptions> {
+  if (url.protocol !== 'https:' || settings?.tls == null) return {}
+  return verificationOf(await settings.tls.current(), namesOf(url.hostname.replace(/^\[|\]$/g, ''), settings))
+}
+
 /** `fetch()` would give up after five minutes without an answer, whatever its signal says. */
-async function request (url: URL, headers: http.OutgoingHttpHeaders, patienceMs: number): Promise<IncomingMessage> {
+async function request (url: URL, options: https.RequestOptions, patienceMs: number): Promise<IncomingMessage> {
   const { get } = url.protocol === 'https:' ? https : http
   return await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { headers, agent: false, signal: AbortSignal.timeout(patienceMs) }, resolve)
+    get(url, { ...options, agent: false, signal: AbortSignal.timeout(patienceMs) }, resolve)
       // An answer may take an hour: long enough for a host to die, and for a firewall to forget the connection.
       .on('socket', socket => { socket.setKeepAlive(true, 10_000) })
       .on('error', reject)

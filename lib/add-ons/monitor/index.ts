@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
 import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
+import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { mergedWritesOf } from '../serve/stats.ts'
 import type { DataToken, DataTokens } from './admin/data-tokens.ts'
 import { adminOf } from './admin/index.ts'
@@ -15,8 +16,10 @@ import { report } from './report.ts'
 import type { Archive, Watched } from './self.ts'
 import { describeSelf, statsOf } from './self.ts'
 
+export { monitorServer } from './server.ts'
 export type { Absence } from './absence.ts'
 export type { DataToken } from './admin/data-tokens.ts'
+export type { OwnTls } from './certificates.ts'
 export type { ExchangeReport } from './exchange-report.ts'
 export type { OwnExchange, OwnLink, OwnSite } from './exchanges.ts'
 export type { FailureTolerance } from './failure-tolerance.ts'
@@ -109,7 +112,7 @@ export function monitor (
   replicator.on('ready', () => { history.watch() })
   replicator.on('closed', () => { history.stop() })
 
-  const others = new OtherMonitors(urls)
+  const others = new OtherMonitors(urls, kernelOf(replicator)?.settings)
   const status = async (): Promise<Status> => {
     const asked = others.ask(statsOf(replicator), found?.others?.() ?? [])
     const [own, answers] = await Promise.all([describeSelf(replicator, history, archive), asked])

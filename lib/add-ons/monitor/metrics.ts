@@ -1,5 +1,7 @@
 /** The metrics of a node: their names, and how each is read. */
-import type { ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse } from '../../../index.ts'
+import type {
+  ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse, TlsStats
+} from '../../../index.ts'
 import type { ClientStats } from '../serve/stats.ts'
 import { clientStatsOf } from '../serve/stats.ts'
 import type { Disk } from './disk.ts'
@@ -204,6 +206,22 @@ gauge(
   'secret_last_used_timestamp_seconds',
   'When the last of them was open; 0 if there was none since the start.',
   secrets(use => (use.lastUsed ?? 0) / 1000)
+)
+
+/** Missing without the option `tls`. */
+const ofTls = (read: (tls: TlsStats) => Values) => ({ tls }: ReplicatorStats): Values => tls ? read(tls) : []
+gauge(
+  'tls_certificate_expiry_timestamp_seconds',
+  "When this node's TLS certificate, or one of its issuers, expires.",
+  ofTls(({ expiresAt }) => expiresAt === null ? [] : expiresAt / 1000)
+)
+gauge('tls_certificate_expires_soon', 'Whether that is within expiryWarningMs.', ofTls(tls => Number(tls.expiresSoon)))
+gauge('tls_renewal_failing', 'Whether a new certificate is refused.', ofTls(tls => Number(tls.renewalError !== null)))
+gauge('tls_plain_connections', 'Accepted connections in plain text.', ofTls(tls => tls.plainConnections))
+gauge(
+  'tls_plain_last_used_timestamp_seconds',
+  'When the last of them was open; 0 if there was none since the start.',
+  ofTls(({ plainLastUsed }) => (plainLastUsed ?? 0) / 1000)
 )
 
 counter('rejected_writes_total', 'Writes called here that were rejected.', ({ rejectedWrites }) =>

@@ -1,6 +1,7 @@
 /** The other monitors: which addresses are asked, and what it means if one does not answer. */
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { RequestTls } from './ask.ts'
 import { askFor, describeWrong, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
@@ -49,11 +50,14 @@ export function withHost (pattern: URL, host: string): URL | null {
 
 export class OtherMonitors {
   readonly #listed: readonly URL[]
+  readonly #tls: RequestTls | undefined
   /** By URL; only of those that are still asked. */
   #occupants = new Map<string, Occupant>()
 
-  constructor (listed: readonly URL[]) {
+  /** `tls`: the replicator's settings, with which `https:` addresses are verified. */
+  constructor (listed: readonly URL[], tls?: RequestTls) {
     this.#listed = listed
+    this.#tls = tls
   }
 
   /** Asks the listed addresses, and those in `found`. */
@@ -61,7 +65,8 @@ export class OtherMonitors {
     const hosts = peers.flatMap(({ id, address }) => members.includes(id) ? address?.host ?? [] : [])
     const urls = [...this.#listed, ...found]
       .flatMap(url => url.hostname === EACH_HOST ? hosts.flatMap(host => withHost(url, host) ?? []) : url)
-    const answers = await Promise.all([...new Map(urls.map(url => [url.href, url])).values()].map(askOne))
+    const distinct = [...new Map(urls.map(url => [url.href, url])).values()]
+    const answers = await Promise.all(distinct.map(url => askOne(url, this.#tls)))
     const occupants = new Map<string, Occupant>()
     for (const answer of answers) {
       const before = this.#occupants.get(answer.url)
@@ -81,10 +86,10 @@ function occupantOf ({ id, role }: Self, peers: readonly PeerStats[], before?: O
   return role === 'observer' ? { id, name: '', address: null, observer: true } : undefined
 }
 
-async function askOne (address: URL): Promise<Answer> {
+async function askOne (address: URL, tls: RequestTls | undefined): Promise<Answer> {
   const url = withoutLogin(address).href
   try {
-    const json = await askFor(address, 'node.json', PATIENCE_MS)
+    const json = await askFor(address, 'node.json', PATIENCE_MS, tls)
     const self = readSelf(json)
     if (self === null) return { url, error: 'what answers there is no monitor' }
     return { url, self, mergedWrites: readMergedWrites(json) }

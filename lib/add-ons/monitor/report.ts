@@ -1,6 +1,7 @@
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
 import type { Absence } from './absence.ts'
 import { absenceOf, missingMembers } from './absence.ts'
+import { remarksOnTls } from './certificates.ts'
 import { remarksOnDamage } from './damage.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import { remarksOnExchanges, reportExchanges } from './exchange-report.ts'
@@ -139,6 +140,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...stats.slowMembers.map(slow => remarkOnSlowMember(nameOf(slow.id), slow)),
     ...nodes.flatMap(remarksOn),
+    ...nodes.flatMap(({ name, self }) => remarksOnTls(name, self?.tls)),
     ...remarksOnDamage(stats.scrub.damage, selves.flatMap(({ id, status }) => status === 'failed' ? id : []), at),
     ...remarksOnScrubs(nodes),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),

@@ -1,5 +1,7 @@
 import type { PeerStats, ReplicaDigest, ReplicatorStats, TraceEvent } from '../../../index.ts'
 import { clientStatsOf } from '../serve/stats.ts'
+import type { OwnTls } from './certificates.ts'
+import { describeTls } from './certificates.ts'
 import { diskOf } from './disk.ts'
 import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
@@ -95,6 +97,8 @@ export interface Self {
   scrub?: OwnScrub
   /** How many clients are connected. Missing unless it serves clients. */
   clients?: number
+  /** Missing without the option `tls`. */
+  tls?: OwnTls
 }
 
 const nobody: Self = {
@@ -153,7 +157,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
       : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
     scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1),
-    ...clients === undefined ? {} : { clients }
+    ...clients === undefined ? {} : { clients },
+    ...describeTls(stats.tls)
   }
 }
 
@@ -162,6 +167,7 @@ export function readSelf (json: unknown): Self | null {
   const self = like(nobody, json)
   // One that could not open its database has no id.
   if (self.status === '') return null
-  const { exchanges, clients } = json as Partial<Self>
-  return { ...self, exchanges: readExchanges(exchanges), ...typeof clients === 'number' ? { clients } : {} }
+  const { exchanges, clients, tls } = json as Partial<Self>
+  const optional = { ...typeof clients === 'number' ? { clients } : {}, ...describeTls(tls) }
+  return { ...self, exchanges: readExchanges(exchanges), ...optional }
 }

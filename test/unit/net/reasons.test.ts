@@ -67,13 +67,14 @@ test('a node says what answers in the place of a node', { timeout }, async (t) =
   const answering = (bytes: string | Buffer): Server => createServer(socket => { socket.write(bytes) })
   const others = [
     [http.createServer(), 'an HTTP server'],
-    [answering(Buffer.from([0x15, 3, 1, 0, 2, 2, 70])), 'a TLS server'],
     [answering('SSH-2.0-OpenSSH_9.2\r\n'), 'an SSH server'],
     [answering('220 mail.example ESMTP\r\n'), 'another kind of program']
   ] as const
   for (const [server, what] of others) {
     t.equal(await reason(t, await listen(t, server)), `the other side is ${what}, not a node. Are port and transport right?`)
   }
+  const alert = answering(Buffer.from([0x15, 3, 1, 0, 2, 2, 70]))
+  t.match(await reason(t, await listen(t, alert)), /^the other side is a TLS server, not a node in plain text.*'tls'/)
   t.match(await reason(t, await listen(t, answering(Buffer.alloc(8)))), /^the other side sent what the protocol does not allow/)
 })
 

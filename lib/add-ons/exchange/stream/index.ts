@@ -29,7 +29,7 @@ import { Turns } from './turns.ts'
 export type { StreamEvents }
 
 export type StreamOptions =
-  Pick<ReplicatorOptions, 'peers' | 'transport' | 'secret' | 'host' | 'port' | 'failAfter' | 'failureTimeoutMs'>
+  Pick<ReplicatorOptions, 'peers' | 'transport' | 'secret' | 'host' | 'port' | 'failAfter' | 'failureTimeoutMs' | 'tls'>
 
 /** How often `highestCounter()` looks whether all other sides have sent their vectors. */
 const POLL_MS = 5
@@ -52,10 +52,11 @@ export class StreamCourier implements Courier {
   /** Throws a TypeError on a wrong option. */
   constructor (host: CourierHost, options: StreamOptions, internals: Internals, events: StreamEvents = {}) {
     const { replica, replica: { env }, direction } = host
-    const { peers, transport, secret, port, failAfter, failureTimeoutMs } = options
+    const { peers, transport, secret, port, failAfter, failureTimeoutMs, tls } = options
     const warn = (warning: string): void => { events.onWarning?.(warning) }
     const settings =
-      readOptions({ peers, transport, secret, host: options.host, port, failAfter, failureTimeoutMs }, warn)
+      readOptions({ peers, transport, secret, host: options.host, port, failAfter, failureTimeoutMs, tls }, warn)
+    settings.tls?.warnTo(warn)
     this.#readAddress = peer => readAddress(peer, '', settings.transport === null, warn)
     this.#env = env
     this.#network = internals.network(settings, env)

@@ -12,7 +12,7 @@ test('an option that would protect the caller is refused, unless it is switched 
   const warn = mock.method(console, 'warn', () => {})
   defer(t, () => { warn.mock.restore() })
   const remedies = {
-    transport: ['tls', 'TLS', 'ssl', 'ca', 'rejectUnauthorized'],
+    tls: ['TLS', 'ssl', 'ca', 'rejectUnauthorized'],
     sublevel: ['sublevel', 'keyPrefix', 'namespace'],
     readOnly: ['readonly', 'read_only'],
     secret: ['cluster']

@@ -1,0 +1,74 @@
+/** An HTTP server with the TLS of a replicator. */
+import type { IncomingMessage, RequestListener } from 'node:http'
+import { Server } from 'node:http'
+import type { Socket } from 'node:net'
+import { realEnvironment } from '../../base/env.ts'
+import { ErrorReporter } from '../../base/error-reporter.ts'
+import type { TlsSource } from '../../config/tls/source.ts'
+import { netLimits } from '../../net/net-limits.ts'
+import { refusalError, TlsAcceptor } from '../../net/tls/acceptor.ts'
+import type { Refusal } from '../../net/tls/alerts.ts'
+import { alerts } from '../../net/tls/alerts.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import type { Watched } from './self.ts'
+
+/**
+ * A server for a monitor, with the replicator's option `tls`: the same certificate, renewals, client certificates and
+ * mode. `/livez` and `/readyz` answer everybody, also in plain text. Without that option, it is a plain HTTP server.
+ *
+ * @example
+ * monitorServer(replicator, monitor(replicator)).listen(9000)
+ */
+export function monitorServer (replicator: Watched, listener: RequestListener): Server {
+  if (typeof listener !== 'function') throw new TypeError("The second argument 'listener' must be a function")
+  const kernel = requireKernel(replicator)
+  const { tls } = kernel.settings
+  if (tls === null) return new Server(listener)
+  const errors = new ErrorReporter(realEnvironment, ({ message }) => { kernel.log(`The monitor: ${message}`) })
+  return new TlsHttpServer(tls, listener, error => { errors.report(error) })
+}
+
+class TlsHttpServer extends Server {
+  readonly #acceptor: TlsAcceptor
+  readonly #refusals = new WeakMap<Socket, Refusal>()
+
+  constructor (source: TlsSource, listener: RequestListener, onError: (error: Error) => void) {
+    super((request, response) => {
+      const refusal = this.#refusals.get(request.socket)
+      if (refusal === undefined || isProbe(request)) return listener(request, response)
+      onError(refusalError(request.socket, refusal))
+      const [status, text] = refusal.alert === alerts.tlsRequired
+        ? [400, 'This monitor requires TLS: use https://']
+        : [403, `This monitor refuses the client: ${refusal.message}`]
+      response.writeHead(status, text, { 'content-type': 'text/plain; charset=utf-8', connection: 'close' })
+      response.end(`${text}\n`)
+    })
+    this.#acceptor = new TlsAcceptor(source, {
+      env: realEnvironment,
+      limits: netLimits({}),
+      onError,
+      onArrival: ({ socket, refusal }) => {
+        if (refusal !== null) this.#refusals.set(socket, refusal)
+        return super.emit('connection', socket)
+      }
+    })
+    this.on('listening', () => { source.serve().catch((error: Error) => { this.emit('error', error) }) })
+  }
+
+  /** HTTP gets a connection only after its TLS handshake. */
+  override emit (event: string, ...args: any[]): boolean {
+    if (event !== 'connection') return super.emit(event, ...args)
+    this.#acceptor.accept(args[0])
+    return true
+  }
+
+  override close (callback?: (error?: Error) => void): this {
+    this.#acceptor.close()
+    return super.close(callback)
+  }
+}
+
+/** Kubernetes and load balancers present no certificate. */
+function isProbe ({ method, url = '' }: IncomingMessage): boolean {
+  return (method === 'GET' || method === 'HEAD') && /^\/(livez|readyz)(\?|$)/.test(url)
+}

@@ -1,0 +1,69 @@
+import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
+
+/** The options of `tls.createSecureContext()` that are passed on. */
+export const contextOptionNames = [
+  'ca', 'cert', 'key', 'pfx', 'passphrase', 'crl', 'ciphers', 'ecdhCurve', 'sigalgs', 'dhparam', 'minVersion',
+  'maxVersion', 'honorCipherOrder', 'secureOptions', 'secureProtocol', 'allowPartialTrustChain'
+] as const
+
+/** The steps from plain text to TLS, in their order. */
+export const tlsModes = ['allow', 'prefer', 'require'] as const
+export type TlsMode = typeof tlsModes[number]
+
+/**
+ * The options of `node:tls`, for both sides of a connection. See `docs/tls.md`.
+ *
+ * @example { certFile: '/etc/db/tls.crt', keyFile: '/etc/db/tls.key', caFile: '/etc/db/ca.crt' }
+ */
+export interface TlsOptions
+  extends Pick<SecureContextOptions, Extract<typeof contextOptionNames[number], keyof SecureContextOptions>> {
+  /** A PEM file in place of `cert`. When it changes, new connections use the new content. */
+  certFile?: string | undefined
+  /** The same for `key`. */
+  keyFile?: string | undefined
+  /** The same for `ca`. */
+  caFile?: string | undefined
+  /**
+   * Whoever connects to this node must present a certificate that `ca` has issued.
+   * @defaultValue false
+   */
+  requestCert?: boolean | undefined
+  /** The name that the certificate of each dialled node must have. Default: the host that is dialled. */
+  servername?: string | undefined
+  /** Replaces the check of that name, as in `tls.connect()`. */
+  checkServerIdentity?: ConnectionOptions['checkServerIdentity']
+  /**
+   * False accepts any certificate, on both sides, so an attacker on the path can read the data.
+   * @defaultValue true
+   */
+  rejectUnauthorized?: boolean | undefined
+  /**
+   * For moving a running cluster to TLS. `'allow'`: this node dials in plain text, and accepts both. `'prefer'`: it
+   * dials with TLS, and accepts both. `'require'`: it refuses plain text. A client always uses TLS.
+   * @defaultValue 'require'
+   */
+  mode?: TlsMode | undefined
+  /**
+   * How many milliseconds before the certificate expires the warnings begin.
+   * @defaultValue 14 days
+   */
+  expiryWarningMs?: number | undefined
+}
+
+/** `true` trusts the authorities that Node.js trusts. A function is called again and again, for renewals. */
+export type TlsOption = boolean | TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | null
+
+/** The state of the option `tls`. */
+export interface TlsStats {
+  mode: TlsMode
+  /** When the certificate, or one of its issuers, expires, in milliseconds since 1970; null without a certificate. */
+  expiresAt: number | null
+  /** That is within `expiryWarningMs`, or has passed. */
+  expiresSoon: boolean
+  /** Why the files, or the result of the function, are not in use; null if they are. */
+  renewalError: string | null
+  /** How many accepted connections of nodes and clients are in plain text. */
+  plainConnections: number
+  /** When the last of them was open; null if there was none. */
+  plainLastUsed: number | null
+}

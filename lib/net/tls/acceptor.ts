@@ -1,0 +1,161 @@
+import type { Socket } from 'node:net'
+import type { Server, TLSSocket } from 'node:tls'
+import type { Environment, Timer } from '../../base/env.ts'
+import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
+import type { ErrorCode } from '../../base/errors.ts'
+import type { TlsConfig } from '../../config/tls/config.ts'
+import { nodeTls } from '../../config/tls/config.ts'
+import type { TlsSource } from '../../config/tls/source.ts'
+import { explainFailure } from '../diagnosis.ts'
+import type { NetLimits } from '../net-limits.ts'
+import type { Refusal } from './alerts.ts'
+import { alerts, encodeAlert, refusalOf } from './alerts.ts'
+
+/** The first byte of a TLS handshake. No frame of the protocol and no HTTP request begins with it. */
+const HANDSHAKE_RECORD = 0x16
+
+/** A connection whose TLS handshake is complete, or that is in plain text. */
+export interface Arrival {
+  readonly socket: Socket
+  /** Its first bytes, which are still to be read; null with TLS. */
+  readonly plainText: Uint8Array | null
+  /** Why the option `tls` does not admit it; null if it does. */
+  readonly refusal: Refusal | null
+}
+
+export interface AcceptorHost {
+  readonly env: Environment
+  readonly limits: Pick<NetLimits, 'handshakeTimeoutMs' | 'handshakesMax'>
+  /** Returns whether it takes the socket. If not, the other side is told the refusal. */
+  onArrival (arrival: Arrival): boolean
+  onError (error: ReplicatorError): void
+}
+
+interface Pending {
+  readonly timer: Timer
+  readonly from: string
+  /** The TLS handshake is under way. */
+  isShaking: boolean
+}
+
+/**
+ * Tells TLS from plain text by the first byte of a connection, and does the handshake. Each connection has its own
+ * deadline, and at the limit the oldest makes room, so stalled ones hold up nobody.
+ */
+export class TlsAcceptor {
+  readonly #source: TlsSource
+  readonly #host: AcceptorHost
+  /** By TCP socket, oldest first. */
+  readonly #pending = new Map<Socket, Pending>()
+  /** A new server for each configuration, so that no session that an old authority has admitted is resumed. */
+  readonly #servers = new WeakMap<TlsConfig, Server>()
+
+  constructor (source: TlsSource, host: AcceptorHost) {
+    this.#source = source
+    this.#host = host
+  }
+
+  accept (socket: Socket): void {
+    const { env, limits: { handshakeTimeoutMs, handshakesMax } } = this.#host
+    const [oldest] = this.#pending.keys()
+    if (oldest !== undefined && this.#pending.size >= handshakesMax) this.#drop(oldest)
+    const timer = env.setTimer(() => {
+      this.#fail(socket, codes.timeout, `the TLS handshake has not ended within ${secondsOf(handshakeTimeoutMs)}`)
+    }, handshakeTimeoutMs)
+    this.#pending.set(socket, { timer, from: fromOf(socket), isShaking: false })
+    const onGone = (): void => { if (this.#pending.get(socket)?.isShaking === false) this.#drop(socket) }
+    socket.on('error', onGone).on('close', onGone).on('end', onGone).once('data', (first: Buffer) => {
+      socket.pause().unshift(first)
+      this.#source.current()
+        .then(config => { if (this.#pending.has(socket)) this.#begin(socket, first, config) })
+        .catch((error: Error) => {
+          this.#drop(socket)
+          this.#host.onError(new ReplicatorError(codes.tls, `Cannot accept a connection: ${error.message}`))
+        })
+    })
+  }
+
+  /** Ends the connections that have not been handed over. */
+  close (): void {
+    for (const socket of this.#pending.keys()) this.#drop(socket)
+  }
+
+  #begin (socket: Socket, first: Buffer, config: TlsConfig): void {
+    if (first[0] !== HANDSHAKE_RECORD) {
+      const refusal = { alert: alerts.tlsRequired, message: 'it uses plain text, and this node requires TLS' }
+      return this.#handOver(socket, { socket, plainText: first, refusal: config.mode === 'require' ? refusal : null })
+    }
+    const server = this.#servers.get(config) ?? this.#serverFor(config)
+    Object.assign(this.#pending.get(socket) as Pending, { isShaking: true })
+    server.emit('connection', socket)
+  }
+
+  #serverFor (config: TlsConfig): Server {
+    const { contextOptions, requestCert } = config
+    // The certificate is judged here, where the other side can be told the result.
+    const server = nodeTls().createServer({ ...contextOptions, requestCert, rejectUnauthorized: false }, socket => {
+      socket.on('error', () => {})
+      const refusal = requestCert && config.rejectUnauthorized ? judge(socket) : null
+      this.#handOver(tcpSocketOf(socket), { socket, plainText: null, refusal })
+    })
+    server.on('tlsClientError', (cause: NodeJS.ErrnoException, socket) => {
+      const isHangUp = cause.code === 'ECONNRESET'
+      const why = isHangUp
+        ? "it hung up in the TLS handshake. Does it trust this node's certificate?"
+        : `the TLS handshake failed, ${explainFailure(cause)}`
+      this.#fail(tcpSocketOf(socket), isHangUp ? codes.connectionLost : codes.tls, why)
+    })
+    this.#servers.set(config, server)
+    return server
+  }
+
+  #handOver (tcp: Socket, arrival: Arrival): void {
+    const [pending, { socket, refusal }] = [this.#pending.get(tcp), arrival]
+    if (pending === undefined) return this.#drop(socket)
+    pending.isShaking = false
+    if (this.#host.onArrival(arrival)) {
+      pending.timer.cancel()
+      this.#pending.delete(tcp)
+    } else if (refusal === null) socket.end()
+    // It stays pending until it is closed: the other side may take its time to read this.
+    else socket.end(encodeAlert(refusal.alert))
+    socket.resume()
+  }
+
+  /** Only a failed handshake is reported: a connection that has sent nothing is a health check. */
+  #fail (socket: Socket, code: ErrorCode, why: string): void {
+    const pending = this.#pending.get(socket)
+    this.#drop(socket)
+    if (pending?.isShaking !== true) return
+    this.#host.onError(new ReplicatorError(code, `Cannot accept a connection${pending.from}: ${why}`))
+  }
+
+  #drop (socket: Socket): void {
+    this.#pending.get(socket)?.timer.cancel()
+    this.#pending.delete(socket)
+    socket.destroy()
+  }
+}
+
+/** For the report of a refused connection. */
+export function refusalError (socket: Socket, { message }: Refusal): ReplicatorError {
+  return new ReplicatorError(codes.tls, `Cannot accept a connection${fromOf(socket)}: ${message}`)
+}
+
+/** Without the port, so that repetitions have the same text. */
+function fromOf ({ remoteAddress }: Socket): string {
+  return remoteAddress === undefined ? '' : ` from ${remoteAddress.replace(/^::ffff:(?=\d+\.)/i, '')}`
+}
+
+function judge (socket: TLSSocket): Refusal | null {
+  if (socket.getPeerX509Certificate() === undefined) {
+    const message = 'it has no TLS client certificate, and this node requires one'
+    return { alert: alerts.certificateRequired, message }
+  }
+  return socket.authorized ? null : refusalOf(String(socket.authorizationError))
+}
+
+/** Node.js has no public way from a TLS socket to the one that it wraps. */
+function tcpSocketOf (socket: TLSSocket): Socket {
+  return (socket as TLSSocket & { _parent: Socket })._parent
+}
