@@ -106,6 +106,14 @@ export class CoreNode {
   }
 }
 
+/** One direction of a session. */
+interface Line {
+  readonly direction: string
+  readonly from: CoreNode
+  readonly to: CoreNode
+  readonly messages: Message[]
+}
+
 /** One thing that can happen next. */
 export class Step {
   readonly run: () => void
@@ -157,7 +165,7 @@ export class CoreCluster {
   readonly #options: ClusterOptions
   readonly #founders: readonly CoreNode[]
   /** Messages under way, by direction "a>b"; a direction exists while there is a session. */
-  readonly #lines = new Map<string, Message[]>()
+  readonly #lines = new Map<string, Line>()
   /** The epoch of each position that was applied anywhere, and the position of each value. */
   readonly #epochs = new Map<number, number>()
   readonly #positions = new Map<string, number>()
@@ -352,8 +360,10 @@ export class CoreCluster {
     const level = Math.min(this.levelOf(a), this.levelOf(b))
     // One of the two is too old for the other.
     if (level < Math.max(one.core.floor, two.core.floor)) return
-    this.#lines.set(`${a}>${b}`, [])
-    this.#lines.set(`${b}>${a}`, [])
+    for (const [from, to] of [[one, two], [two, one]] as const) {
+      const direction = `${from.name}>${to.name}`
+      this.#lines.set(direction, { direction, from, to, messages: [] })
+    }
     this.#say(`${a} and ${b} connect`)
     this.#meet(one, two)
     this.#meet(two, one)
@@ -439,31 +449,51 @@ export class CoreCluster {
 
   // What can happen next.
 
-  steps (): Step[] {
-    return [...this.#steps()]
-  }
-
-  * #steps (): Generator<Step, undefined> {
+  /** In a fixed order. The search may end when it has found `enough`. */
+  steps (enough = Infinity): Step[] {
+    const steps: Step[] = []
     for (const node of this.nodes) {
       if (node.core === null || node.paused) continue
-      if (node.needsFlush) yield new Step(() => `${node.name} flushes`, () => { this.#flush(node) })
-      if (node.persists.length > 0 && !node.stalled) {
-        yield new Step(() => `${node.name} persists ${describePersist(node.persists[0] as PersistEffect)}`, () => { this.#persist(node) })
-      }
-      if (node.applies.length > 0) yield new Step(() => `${node.name} applies`, () => { this.#apply(node) })
-      const [work] = node.work
-      if (work !== undefined) yield new Step(() => `${node.name} ${work.type}s`, () => { this.#work(node) })
+      if (node.needsFlush) steps.push(this.#flushStep(node))
+      if (node.persists.length > 0 && !node.stalled) steps.push(this.#persistStep(node))
+      if (node.applies.length > 0) steps.push(this.#applyStep(node))
+      if (node.work.length > 0) steps.push(this.#workStep(node))
+      if (steps.length >= enough) return steps
     }
-    for (const [direction, messages] of this.#lines) {
-      const [message] = messages
-      if (message === undefined || this.frozen.has(direction) || this.filled.has(direction) || this.node(direction.slice(2)).paused) continue
-      yield new Step(() => `${direction} ${describe(message)}`, () => { this.#deliver(direction) })
+    for (const line of this.#lines.values()) {
+      if (line.messages.length === 0 || this.frozen.has(line.direction) || this.filled.has(line.direction) || line.to.paused) continue
+      if (steps.push(this.#deliverStep(line)) >= enough) return steps
     }
+    return steps
+  }
+
+  // These are methods, because closures in the loops above would cost each turn an allocation.
+
+  #flushStep (node: CoreNode): Step {
+    return new Step(() => `${node.name} flushes`, () => { this.#flush(node) })
+  }
+
+  #persistStep (node: CoreNode): Step {
+    return new Step(() => `${node.name} persists ${describePersist(node.persists[0] as PersistEffect)}`, () => { this.#persist(node) })
+  }
+
+  #applyStep (node: CoreNode): Step {
+    return new Step(() => `${node.name} applies`, () => { this.#apply(node) })
+  }
+
+  #workStep (node: CoreNode): Step {
+    const type = node.work[0]?.type
+    return new Step(() => `${node.name} ${type}s`, () => { this.#work(node) })
+  }
+
+  #deliverStep (line: Line): Step {
+    const message = line.messages[0] as Message
+    return new Step(() => `${line.direction} ${describe(message)}`, () => { this.#deliver(line.direction) })
   }
 
   /** The first that is possible. The others are not looked for: that takes most of the time of many tests. */
   get #first (): Step | undefined {
-    return this.#steps().next().value
+    return this.steps(1)[0]
   }
 
   /** Runs steps, by default always the first that is possible, until none is left or `until` says so. */
@@ -567,10 +597,10 @@ export class CoreCluster {
   // How it happens.
 
   #deliver (direction: string): void {
-    const [from, to] = direction.split('>') as [string, string]
-    const message = this.#lines.get(direction)?.shift() as Message
+    const { from, to, messages } = this.#lines.get(direction) as Line
+    const message = messages.shift() as Message
     this.#say(`${direction} ${describe(message)}`)
-    this.#input(this.node(to), { type: 'message', from: this.node(from).id, message })
+    this.#input(to, { type: 'message', from: from.id, message })
   }
 
   #persist (node: CoreNode): void {
@@ -685,7 +715,7 @@ export class CoreCluster {
         case 'send': {
           const to = this.#nameOf(effect.to)
           if (levelOf(effect.message) > Math.min(this.levelOf(node.name), this.levelOf(to))) this.disconnect(node.name, to)
-          else this.#lines.get(`${node.name}>${to}`)?.push(effect.message)
+          else this.#lines.get(`${node.name}>${to}`)?.messages.push(effect.message)
           break
         }
         case 'disconnect':
