@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { BrowserContext, Page } from 'playwright-core'
 import type { Lifetime } from '../support/cluster/cluster.ts'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 
 /** As a user starts it. That compiles each process anew. */
 export const npmRunBoard = ['npm', 'run', '--silent', 'board', '--']
@@ -25,7 +25,7 @@ export class Board {
   #wake = () => {}
 
   private constructor (folder: string, options: readonly string[], command?: readonly string[]) {
-    program ??= join(bundle({ main: 'examples/browser/main.ts', server: 'examples/browser/server.ts' }), 'main.js')
+    program ??= join(programs({ main: 'examples/browser/main.ts', server: 'examples/browser/server.ts' }), 'main.js')
     const [file = '', ...args] = [...command ?? [process.execPath, program], '--data', folder, ...options]
     this.#child = spawn(file, args, { stdio: 'pipe' })
     // It may have ended: then there is nothing to be said to it.

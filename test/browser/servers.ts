@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Address, ReplicatorOptions } from '../../index.ts'
 import type { Lifetime } from '../support/cluster/cluster.ts'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 import type { Reply } from './page/member.ts'
 import { remote } from './remote.ts'
 import type { Remote } from './remote.ts'
-import { shortRunFlags } from '../support/node-flags.ts'
+import { collectorFlags } from '../support/node-flags.ts'
 
 let script: string | null = null
 
@@ -35,8 +35,8 @@ export async function startServers (lifetime: Lifetime, names: readonly string[]
 }
 
 async function startServer (lifetime: Lifetime, location: string, options: ReplicatorOptions): Promise<Server> {
-  script ??= join(bundle({ server: 'test/browser/server.ts' }), 'server.js')
-  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: [...shortRunFlags], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
+  script ??= join(programs({ server: 'test/browser/server.ts' }), 'server.js')
+  const child = fork(script, [JSON.stringify({ location, options })], { execArgv: [...collectorFlags], stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
   let stderr = ''
   child.stderr?.setEncoding('utf8').on('data', (text) => { stderr += text })
   const exit = once(child, 'close')

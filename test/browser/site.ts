@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
+import { builtPackage } from '../support/built-package.ts'
 import type { Lifetime } from '../support/cluster/cluster.ts'
 import { blockOf } from '../support/eventual-manual.ts'
 
@@ -21,9 +22,6 @@ const offlineScript = `
   ${blockOf('page').replace('3000', "Number(query.get('port'))")}
   globalThis.harness = r
 `
-
-/** The same JavaScript, in a fraction of the time. */
-const unchecked = ['--noCheck', '--declaration', 'false', '--singleThreaded']
 
 type Bundler = 'esbuild' | 'vite'
 
@@ -44,8 +42,7 @@ async function bundle (bundler: Bundler): Promise<string> {
   await writeFile(join(folder, 'offline.js'), offlineScript)
   await mkdir(target, { recursive: true })
   await cp('package.json', join(target, 'package.json'))
-  await run(process.execPath, ['node_modules/@typescript/native/bin/tsc', '-p', 'tsconfig.build.json', ...unchecked, '--outDir', join(target, 'dist')])
-  await run(process.execPath, ['scripts/bundle-dependencies.js', join(target, 'dist')])
+  await cp(builtPackage(), join(target, 'dist'), { recursive: true })
   // No part of the package around it.
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
   await writeFile(join(folder, 'tsconfig.json'), '{}')

@@ -10,10 +10,10 @@ import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { s3 } from '../../lib/add-ons/exchange/index.ts'
 import { Random } from '../../lib/tools/sim/index.ts'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 import type { Answer, Calls, Operation, SiteConfig } from '../support/cluster/site-process.ts'
 import { credentials, serveBucket } from '../unit/add-ons/archive/s3-server.ts'
-import { shortRunFlags } from '../support/node-flags.ts'
+import { collectorFlags } from '../support/node-flags.ts'
 
 const seconds = Number(process.env.EXCHANGE_SECONDS ?? 10)
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
@@ -36,7 +36,7 @@ class SiteNode {
   }
 
   async start (): Promise<void> {
-    const child = this.#child = fork(this.#script, [JSON.stringify(this.config)], { execArgv: [...shortRunFlags] })
+    const child = this.#child = fork(this.#script, [JSON.stringify(this.config)], { execArgv: [...collectorFlags] })
     child.on('message', (answer: Answer) => {
       if (answer.id === undefined) this.errors.push(answer.error as string)
       else this.#calls.get(answer.id)?.(answer)
@@ -123,7 +123,7 @@ test(`three sites converge through a directory, a bucket and streams (TEST_SEED=
     await Promise.all(nodes.map(node => node.kill()))
     await rm(directory, { recursive: true })
   })
-  const script = join(bundle({ site: 'test/support/cluster/site-process.ts' }), 'site.js')
+  const script = join(programs({ site: 'test/support/cluster/site-process.ts' }), 'site.js')
   const [folder, bucket] = [join(directory, 'folder'), { bucket: 'backups', endpoint: await serveBucket(t), credentials }]
   const addresses = (await freePorts(5)).map(port => ({ host, port }))
   const [members, [atLima, atOslo]] = [addresses.slice(0, 3), addresses.slice(3)] as [typeof addresses, [typeof addresses[0], typeof addresses[0]]]

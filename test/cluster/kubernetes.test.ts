@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import type { ReplicatorStats } from '../../index.ts'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 import { startControlPlane } from '../support/kubernetes/control-plane.ts'
 import type { Pod } from '../support/kubernetes/kubelet.ts'
 import { Kubelet } from '../support/kubernetes/kubelet.ts'
@@ -35,7 +35,7 @@ async function statsOf ({ ip }: Pod): Promise<ReplicatorStats> {
 }
 
 test('the life of a cluster in Kubernetes', { timeout }, async (t) => {
-  const compiled = bundle({
+  const compiled = programs({
     'quorum-level': 'bin/quorum-level.ts',
     shop: 'examples/service/main.ts',
     writer: 'test/support/kubernetes/writer.ts',

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { deskOf, TOKEN, valuesOf } from '../support/admin.ts'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 import type { Report, Settings } from '../support/cluster/on-call-node.ts'
 import type { Ended } from '../support/run-command.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -30,7 +30,7 @@ test('a night on call', { timeout }, async (t) => {
   }
   t.teardown(async () => { await Promise.all(names.map(name => stop(name, 'SIGKILL'))) })
   const { folder, run, pipe } = await deskOf(t)
-  const programs = bundle({ node: 'test/support/cluster/on-call-node.ts', command: 'bin/quorum-level.ts' })
+  const compiled = programs({ node: 'test/support/cluster/on-call-node.ts', command: 'bin/quorum-level.ts' })
   const ports = await freePorts(6)
   const backup = join(folder, 'backup')
   const [a, b, c] = ports.slice(3).map(port => `127.0.0.1:${port}`) as [string, string, string]
@@ -48,7 +48,7 @@ test('a night on call', { timeout }, async (t) => {
       adminToken: TOKEN,
       options: { name, ...peers[i] as { host: string, port: number }, peers, minConsensus: 1, secret }
     }
-    const child = fork(join(programs, 'node.js'), [JSON.stringify(settings)], { execArgv: [], silent: true })
+    const child = fork(join(compiled, 'node.js'), [JSON.stringify(settings)], { execArgv: [], silent: true })
     child.on('message', (report: Report) => 'written' in report ? written.push(report.written) : failed.push(report.failed))
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', text => { logged += text })
     children.set(name, child)
@@ -68,7 +68,7 @@ test('a night on call', { timeout }, async (t) => {
   /** The real executable, with the token in its environment. */
   const shell = async (line: string): Promise<string> => {
     const env = { ...process.env, QUORUM_LEVEL_ADMIN_TOKEN: TOKEN }
-    return (await promisify(execFile)(process.execPath, [join(programs, 'command.js'), ...line.split(' ')], { env })).stdout
+    return (await promisify(execFile)(process.execPath, [join(compiled, 'command.js'), ...line.split(' ')], { env })).stdout
   }
   const membersAt = async (node: string): Promise<string[]> =>
     valuesOf(await run(`members ${node} --json`))[0].nodes.map(({ name }: { name: string }) => name)

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { join } from 'node:path'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 
 /** As a user starts it. That compiles each process anew, which takes as long as many a test. */
 export const npmStart = ['npm', 'start', '--silent', '--']
@@ -32,7 +32,7 @@ export class Prompt {
   #wake = () => {}
 
   constructor (folder: string, options: readonly string[], command?: readonly string[]) {
-    program ??= join(bundle({ main: 'examples/cluster/main.ts', node: 'examples/cluster/node.ts' }), 'main.js')
+    program ??= join(programs({ main: 'examples/cluster/main.ts', node: 'examples/cluster/node.ts' }), 'main.js')
     const [file = '', ...args] = [...command ?? [process.execPath, program], '--data', folder, ...options]
     this.#child = spawn(file, args, { stdio: 'pipe' })
     this.#closed = once(this.#child, 'close')

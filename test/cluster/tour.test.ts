@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
-import { bundle } from '../support/cluster/compile.ts'
+import { programs } from '../support/cluster/programs.ts'
 import { tempDirectory } from '../support/toolkit.ts'
 import { npmStart, runPrompt } from './run-prompt.ts'
 
@@ -72,8 +72,8 @@ test('a step that fails ends the tour with exit code 1', { timeout }, async (t) 
 })
 
 test('quorum-level demo plays the tour only when it is asked to', { timeout }, async (t) => {
-  const programs = bundle({ command: 'bin/quorum-level.ts', node: 'examples/cluster/node.ts' })
-  const demo = [process.execPath, join(programs, 'command.js'), 'demo']
+  const compiled = programs({ command: 'bin/quorum-level.ts', node: 'examples/cluster/node.ts' })
+  const demo = [process.execPath, join(compiled, 'command.js'), 'demo']
   const folder = await tempDirectory(t)
 
   const silent = await runPrompt(folder, ['--nodes', '1'], [], demo)

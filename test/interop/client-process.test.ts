@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import net from 'node:net'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -13,8 +13,9 @@ import { serve } from '../../lib/add-ons/serve/index.ts'
 import { webSocketStream } from '../../lib/net/transports/websocket.ts'
 import { clients, secrets } from '../support/served.ts'
 import { defer } from '../support/toolkit.ts'
+import { bundle } from '../support/cluster/compile.ts'
 
-const script = fileURLToPath(new URL('../support/client-process.ts', import.meta.url))
+const script = join(bundle({ program: 'test/support/client-process.ts' }), 'program.js')
 
 test('a script with a client ends without close()', { timeout: 300_000 }, async (t) => {
   const db = new MemoryLevel()
@@ -38,7 +39,7 @@ test('a script with a client ends without close()', { timeout: 300_000 }, async 
   }
   for (const [scenario, expected] of Object.entries(scenarios)) {
     const args = [script, scenario, String(((scenario === 'ws' ? server : tcp).address() as AddressInfo).port), secrets.all]
-    const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', ...args], { timeout: 50_000 })
+    const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 })
     t.equal(stdout.trim(), expected, scenario)
   }
 })

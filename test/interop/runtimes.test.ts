@@ -1,10 +1,11 @@
 /** The first program of docs/install.md, with the compiled package, on the other runtimes that the page names. */
 import { execFile, execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { builtPackage } from '../support/built-package.ts'
 
 const timeout = 600_000
 
@@ -16,9 +17,7 @@ function makeProject (): string {
   mkdirSync('.tmp', { recursive: true })
   const project = mkdtempSync(resolve('.tmp', 'runtimes-'))
   const installed = join(project, 'node_modules', 'quorum-level')
-  // The JavaScript of `npm run build`. Its `dist` may be missing, outdated, or being rebuilt beside this test.
-  const options = ['--project', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--singleThreaded']
-  execFileSync(process.execPath, ['node_modules/@typescript/native/bin/tsc', ...options, '--outDir', join(installed, 'dist')])
+  cpSync(builtPackage(), join(installed, 'dist'), { recursive: true })
   copyFileSync('package.json', join(installed, 'package.json'))
   writeFileSync(join(project, 'package.json'), JSON.stringify({ dependencies: { 'memory-level': '*', 'quorum-level': '*' } }))
   return project

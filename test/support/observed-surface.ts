@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { bundle } from './cluster/compile.ts'
+import { programs } from './cluster/programs.ts'
 import { commandFile, entryPoints, importEntry } from './entry-points.ts'
 import type { Package } from './packages.ts'
 import type { SceneNode } from './scene.ts'
@@ -38,7 +38,7 @@ export async function serve (listener: RequestListener): Promise<{ url: string, 
 async function observeCommands (root: string): Promise<Observed> {
   const main = commandFile(root)
   if (main === null) return {}
-  const script = join(bundle({ command: main }), 'command.js')
+  const script = join(programs({ command: main }), 'command.js')
   const help = async (...words: string[]): Promise<string> => (await promisify(execFile)(process.execPath, [script, ...words])).stdout
   const commands = (await help('--help')).match(/(?<=^ {2})[a-z-]+/gm) ?? []
   const observed: Observed = { commands }

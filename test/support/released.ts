@@ -1,11 +1,13 @@
 /** The code of the releases. Whatever imports this file needs the git history. */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
 import { bundle } from './cluster/compile.ts'
+import { writeProgram } from './cluster/programs.ts'
+import { cachedFolder } from './folders.ts'
 import type { Release } from './releases.ts'
 
 /** The source of a release, from the history of this repository, with the dependencies of today. Gives the folder. */
@@ -36,7 +38,10 @@ export async function importReleased<Exports> (release: Release, files: readonly
 
 /** The module that exports the released `Replicator`, as plain JavaScript. */
 export function releasedEntry (release: Release): string {
-  return pathToFileURL(compileReleased(release, ['index.ts'])[0] as string).href
+  const folder = cachedFolder(`released-${release.name}-${process.version}`, (draft) => {
+    writeProgram(join(releasedSource(release), 'index.ts'), draft, 'index')
+  })
+  return pathToFileURL(join(folder, 'index.js')).href
 }
 
 /** The first of these files that the release has: modules have moved between releases. */
@@ -50,22 +55,6 @@ export function releasedFile (release: Release, ...candidates: string[]): string
 export async function releasedProgram (release: Release): Promise<typeof DatabaseReplicator> {
   const file = releasedFile(release, 'lib/replicator/replicator.ts', 'lib/replicator.ts')
   return (await importReleased<{ DatabaseReplicator: typeof DatabaseReplicator }>(release, [file])).DatabaseReplicator
-}
-
-/** A folder in `.tmp` that all test processes share. The first one that needs it calls `make`, which creates `draft`. */
-function cachedFolder (name: string, make: (draft: string) => void): string {
-  const folder = resolve('.tmp', name)
-  if (existsSync(folder)) return folder
-  const draft = `${folder}-${process.pid}`
-  make(draft)
-  try {
-    renameSync(draft, folder)
-  } catch (error) {
-    // Another process was faster.
-    if (!existsSync(folder)) throw error
-    rmSync(draft, { recursive: true })
-  }
-  return folder
 }
 
 function archive ({ commit }: Release): Buffer {

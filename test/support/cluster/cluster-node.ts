@@ -2,12 +2,13 @@ import { fork, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { ReplicatorStats } from '../../../index.ts'
-import { compile } from './compile.ts'
 import { releaseFile } from './messages.ts'
 import type { Failure, NodeConfig, NodeMethod, NodeMethods, Reply, SyncPhase } from './messages.ts'
-import { shortRunFlags } from '../node-flags.ts'
+import { programs } from './programs.ts'
+import { collectorFlags } from '../node-flags.ts'
 
 /** The events after which statistics may be others. */
 const CHANGES = ['ready', 'notready', 'view', 'sync', 'failed']
@@ -76,8 +77,9 @@ export class ClusterNode extends EventEmitter {
   async start (options: { haltAt?: SyncPhase, entry?: string } = {}): Promise<void> {
     if (this.#child !== null) throw new Error(`${this.name} is running`)
     const config = { ...this.config, ...options }
-    const child = fork(compile().script, [JSON.stringify(config)], {
-      execArgv: [...shortRunFlags],
+    const script = join(programs({ node: 'test/support/cluster/node-process.ts' }), 'node.js')
+    const child = fork(script, [JSON.stringify(config)], {
+      execArgv: [...collectorFlags],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc']
     })

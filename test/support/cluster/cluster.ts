@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import type { ReplicatorOptions } from '../../../index.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
-import { compile } from './compile.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 /** A test, or whatever else says when it is over. */
@@ -23,7 +22,7 @@ export interface ClusterOptions {
 }
 
 /** The module under test. A build can be tested instead of the source. */
-const entryOf = (): string => process.env.TEST_ENTRY ?? compile().entry
+const entry = process.env.TEST_ENTRY ?? null
 
 const HOST = '127.0.0.1'
 
@@ -68,7 +67,7 @@ export class Cluster {
       port: port as number,
       // A name may come twice, one after the other; a directory does not.
       location: join(this.directory, `${name}-${port}`),
-      entry: entryOf(),
+      entry,
       detours: [],
       replicator: { host: HOST, port, peers, ...replicator }
     })
@@ -169,7 +168,7 @@ export async function createCluster (t: Lifetime, options: ClusterOptions = {}):
     host,
     port,
     location: join(directory, name),
-    entry: entryOf(),
+    entry,
     // Nodes tell each other the addresses of third ones: each must go its own way there, wherever it has the address from.
     detours: addresses.flatMap((peer) => {
       const proxy = proxies.get(`${name}>${peer.name}`)

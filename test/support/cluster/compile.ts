@@ -1,44 +1,28 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
+import { root, temporaryFolder } from '../folders.ts'
+import { programs } from './programs.ts'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
-let compiled: { readonly script: string, readonly entry: string } | null = null
+const options = { absWorkingDir: root, bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const
 
-/** The program of a node, and the package, as plain JavaScript: processes start many times, and this way in a sixth of the time. */
-export function compile (): { readonly script: string, readonly entry: string } {
-  if (compiled !== null) return compiled
-  const folder = bundle({ node: 'test/support/cluster/node-process.ts', index: 'index.ts' })
-  compiled = { script: join(folder, 'node.js'), entry: pathToFileURL(join(folder, 'index.js')).href }
-  return compiled
-}
-
-let command: string | null = null
-
-/** The same for the executable `quorum-level`. */
+/** The executable `quorum-level`, as plain JavaScript. */
 export function compileCommand (): string {
-  return (command ??= join(bundle({ command: 'bin/quorum-level.ts' }), 'command.js'))
+  return join(programs({ command: 'bin/quorum-level.ts' }), 'command.js')
 }
 
 /**
- * Compiles programs of this repository, by their names. Gives their folder, which is there as long as this process.
- * There are no source maps: loading them would double the time of each start.
+ * Compiles modules of this repository, by their names. Gives their folder, which is there as long as this process.
+ * There are no source maps: loading them would double the time of each start. See also `programs()`.
  */
 export function bundle (entryPoints: Record<string, string>): string {
-  const temporary = join(root, '.tmp')
-  mkdirSync(temporary, { recursive: true })
-  const folder = mkdtempSync(join(temporary, 'nodes-'))
-  process.once('exit', () => { rmSync(folder, { recursive: true, force: true }) })
-  buildSync({
-    absWorkingDir: root,
-    entryPoints,
-    outdir: folder,
-    bundle: true,
-    splitting: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm'
-  })
+  const folder = temporaryFolder('nodes-')
+  buildSync({ ...options, entryPoints, outdir: folder, splitting: true })
   return folder
+}
+
+/** Compiles a program that imports files of this repository by their paths from its root. Gives the file. */
+export function compileText (contents: string): string {
+  const outfile = join(temporaryFolder('text-'), 'program.js')
+  buildSync({ ...options, stdin: { contents, resolveDir: root }, outfile })
+  return outfile
 }

@@ -17,8 +17,8 @@ export interface NodeConfig {
   replicator: Record<string, unknown>
   /** Whoever is to be dialled at this port is dialled at that one instead. */
   detours: ReadonlyArray<{ port: number, through: number }>
-  /** The module that exports `Replicator`: the source, or a build of it. */
-  entry: string
+  /** The module that exports `Replicator`, such as a release. Null: the source. */
+  entry: string | null
   /** The first time that it catches up in this way, the process stands still, until it is released: in the middle, however fast it is. */
   haltAt?: SyncPhase
 }

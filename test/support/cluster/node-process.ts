@@ -19,7 +19,9 @@ const EVENTS = ['ready', 'notready', 'connect', 'disconnect', 'reconnect', 'fail
 
 const parent = process.ppid
 const config = JSON.parse(process.argv[2] as string) as NodeConfig
-const { Replicator } = await import(config.entry) as typeof import('../../../index.ts')
+const { Replicator } = config.entry === null
+  ? await import('../../../index.ts')
+  : await import(config.entry) as typeof import('../../../index.ts')
 type Options = NonNullable<Parameters<typeof Replicator>[1]>
 
 const db = new ClassicLevel<string, string>(config.location, { keyEncoding: 'utf8', valueEncoding: 'utf8' })

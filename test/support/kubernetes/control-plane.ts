@@ -46,7 +46,7 @@ export async function startControlPlane (t: Test): Promise<ControlPlane> {
     'current-context': 'test'
   }))
   // Nothing else is inherited, so no proxy, cloud account or other cluster is within reach.
-  const env = { PATH: `${bin}${delimiter}${process.env.PATH}`, HOME: home, KUBECONFIG: kubeconfig }
+  const env = { PATH: `${bin}${delimiter}${process.env.PATH}`, HOME: home, KUBECONFIG: kubeconfig, GOGC: '400' }
 
   const programs = new Map<string, Program>()
   function start (name: string, flags: Record<string, string | number | boolean>): void {

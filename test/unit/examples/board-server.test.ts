@@ -9,14 +9,16 @@ import { join } from 'node:path'
 import test from 'tape'
 import type { Test } from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
+import { bundle } from '../../support/cluster/compile.ts'
 
 const timeout = 60_000
 const host = '127.0.0.1'
+const server = join(bundle({ server: 'examples/browser/server.ts' }), 'server.js')
 
 function start (t: Test, port: number, other: number): ChildProcess {
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-board-'))
   const options = { name: 'a', host, port, peers: [{ host, port: other }], location: join(folder, 'a'), site: folder, origins: [], failureTimeoutMs: 1000 }
-  const child = fork('examples/browser/server.ts', [JSON.stringify(options)], { execArgv: ['--import', 'tsx'], stdio: 'ignore' })
+  const child = fork(server, [JSON.stringify(options)], { execArgv: [], stdio: 'ignore' })
   t.teardown(() => {
     child.kill('SIGKILL')
     rmSync(folder, { recursive: true, force: true })

@@ -2,15 +2,15 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import test from 'tape'
+import { compileText } from '../../support/cluster/compile.ts'
 
 /** Runs a program that must end by itself. */
 async function run (body: string): Promise<[number | null, string]> {
-  const modules = ['../../../lib/net/stream-network.ts', './node.ts'].map((path) => new URL(path, import.meta.url).href)
   const program = `
     import { once } from 'node:events'
     import { connect } from 'node:net'
-    const { StreamNetwork } = await import('${modules[0]}')
-    const { Node, exchange, closeAll } = await import('${modules[1]}')
+    import { StreamNetwork } from './lib/net/stream-network.ts'
+    import { Node, exchange, closeAll } from './test/unit/net/node.ts'
     ${body}
     // Sockets and servers tell that they are closed a few turns before their handles are.
     let left
@@ -20,7 +20,7 @@ async function run (body: string): Promise<[number | null, string]> {
       await new Promise((resolve) => { setImmediate(resolve) })
     }
     console.log('left:' + left.join())`
-  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program], {
+  const child = spawn(process.execPath, [compileText(program)], {
     cwd: fileURLToPath(new URL('../../..', import.meta.url)),
     stdio: ['ignore', 'pipe', 'inherit']
   })

@@ -21,6 +21,7 @@ import type { ReplicatorOptions, Transport } from '../../../../lib/config/option
 import { messagePortStream, messagePortTransport } from '../../../../lib/net/transports/message-port.ts'
 import { webSocketStream, webSocketTransport } from '../../../../lib/net/transports/websocket.ts'
 import { authority } from '../../../interop/certificate.ts'
+import { compileText } from '../../../support/cluster/compile.ts'
 
 const timeout = 60_000
 const secret = 'sixteen bytes or more'
@@ -211,7 +212,7 @@ test('stream sites: after close(), the process ends by itself', { timeout }, asy
     await first.close()
     await second.close()
     console.log(await b.get('key'))`
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', program]
+  const args = [compileText(program)]
   t.equal((await promisify(execFile)(process.execPath, args, { timeout: timeout / 2 })).stdout, 'value\n')
 })
 

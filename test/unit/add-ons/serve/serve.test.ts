@@ -19,6 +19,7 @@ import { encodeOperations } from '../../../../lib/wire/operations.ts'
 import type { Method } from '../../../../lib/wire/rpc-frame.ts'
 import { clients, secrets, servedCluster } from '../../../support/served.ts'
 import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
+import { compileText } from '../../../support/cluster/compile.ts'
 
 const timeout = 120_000
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -142,6 +143,6 @@ test('a script uses TCP, and exits without close()', { timeout }, async (t) => {
     const db = connect({ peers: ['127.0.0.1:${address.port}'], secret: '${secrets.all}', timeoutMs: 600000, failureTimeoutMs: 60000 })
     await db.put('here', 'yes', { ephemeral: true })
     console.log(await db.get('here'), await db.increment('n'), await db.transaction(tx => tx.get('n')), await db.keys().all())`
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', script], { timeout })
+  const { stdout } = await promisify(execFile)(process.execPath, [compileText(script)], { timeout })
   t.equal(stdout, "yes 1 1 [ 'here', 'n' ]\n")
 })

@@ -8,6 +8,7 @@ import { Replicator } from '../../../../index.ts'
 import type { DatabaseReplicator } from '../../../../index.ts'
 import type { Changed, Piece } from '../../../../lib/replicator/feeds/changes.ts'
 import { allReady, createMember, createTrio, rejection, Switchboard, verdict } from '../trio.ts'
+import { compileText } from '../../../support/cluster/compile.ts'
 
 const timeout = 60_000
 
@@ -435,7 +436,7 @@ test('a feed that its signal has ended does not keep the process alive', { timeo
     await feed.next()
     controller.abort()
     console.log('aborted')`
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', program]
+  const args = [compileText(program)]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   t.equal(stdout.trim(), 'aborted')
 })

@@ -152,7 +152,7 @@ test('archive: a secret file with a newline', { timeout }, async (t) => {
   const firstLine = async (stream: 'stdout' | 'stderr', ...options: string[]): Promise<string> => {
     const words = ['archive', join(directory, 'backup'), `127.0.0.1:${address.port}`, '--data', join(directory, 'archived'), ...options]
     const env = { ...process.env, QUORUM_LEVEL_SECRET: secret.trim() }
-    const child = spawn(process.execPath, ['--import', 'tsx', 'bin/quorum-level.ts', ...words], { env })
+    const child = spawn(process.execPath, [compileCommand(), ...words], { env })
     const exit = once(child, 'exit')
     const [line] = await Promise.race([once(createInterface(child[stream]), 'line'), exit])
     child.kill('SIGKILL')
