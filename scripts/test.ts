@@ -8,6 +8,7 @@
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
  */
 import { availableParallelism } from 'node:os'
+import { closeCompiler } from './test/compile-job.ts'
 import type { Job } from './test/jobs.ts'
 import { planJobs, runPool } from './test/jobs.ts'
 import type { FileTime } from './test/read-tap.ts'
@@ -38,7 +39,7 @@ function format (seconds: number): string {
 
 try {
   const selection = select(process.argv.slice(2))
-  await runPool(planJobs(selection), availableParallelism(), run)
+  await runPool(planJobs(selection), availableParallelism(), run).finally(closeCompiler)
 
   console.log('\nThe slowest files:')
   for (const { file, seconds } of times.sort((a, b) => b.seconds - a.seconds).slice(0, slowestShown)) {

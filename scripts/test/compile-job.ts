@@ -2,10 +2,12 @@
  * Compiles the files of a job into a few JavaScript modules. Through tsx, loading the library takes each process two
  * seconds of CPU, and simulations run a fifth slower.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { randomBytes } from 'node:crypto'
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { build } from 'esbuild'
+import type { BuildContext, Plugin } from 'esbuild'
+import { context } from 'esbuild'
 import { isNamedBy } from './tiers.ts'
 
 export interface Program {
@@ -15,22 +17,41 @@ export interface Program {
 }
 
 const RUNNER = 'scripts/test/run-files.ts'
+/** The most files of a job. */
+export const FILES_MAX = 20
 /** These import TypeScript by a computed name, or fork it. Any other that does fails with "Unknown file extension". */
-const withLoader = ['browser/tabs', 'cluster/readme', 'interop', 'released', 'unit/add-ons/eventual/replicator', 'unit/net/strangers']
+const withLoader = [
+  'browser/tabs', 'cluster/readme', 'interop/child-process', 'interop/message-port', 'interop/readme',
+  'released/options', 'released/surface', 'unit/add-ons/eventual/replicator', 'unit/net/strangers'
+]
 
 export function needsLoader (file: string): boolean {
   return withLoader.some(name => isNamedBy(file, name))
 }
 
-export async function compileJob (files: readonly string[]): Promise<Program> {
-  const loaded = ['--import', 'tsx', RUNNER, ...files]
-  if (files.some(needsLoader)) return { args: loaded, remove () {} }
-  mkdirSync('.tmp', { recursive: true })
-  const outdir = mkdtempSync(join('.tmp', 'job-'))
-  const remove = (): void => { rmSync(outdir, { recursive: true, force: true }) }
-  const [built] = await Promise.allSettled([build({
-    entryPoints: [RUNNER, ...files].map((file, i) => ({ in: file, out: String(i) })),
-    outdir,
+/** One for all jobs, so that it parses each source file only once. Its entry points are indexes into `entries`. */
+let compiler: Promise<BuildContext> | undefined
+let entries: readonly string[] = []
+let lastTurn: Promise<unknown> = Promise.resolve()
+const draft = join('.tmp', `job-draft-${process.pid}`)
+
+export function compileJob (files: readonly string[]): Promise<Program> {
+  const program = lastTurn.then(() => compile(files))
+  lastTurn = Promise.allSettled([program])
+  return program
+}
+
+/** Call it after the last job: the compiler keeps this process alive. */
+export async function closeCompiler (): Promise<void> {
+  await (await compiler)?.dispose()
+}
+
+async function compile (files: readonly string[]): Promise<Program> {
+  const loaded = { args: ['--import', 'tsx', RUNNER, ...files], remove () {} }
+  if (files.some(needsLoader)) return loaded
+  compiler ??= context({
+    entryPoints: Array.from({ length: 1 + FILES_MAX }, (_, i) => ({ in: `entry:${i}`, out: String(i) })),
+    outdir: draft,
     bundle: true,
     splitting: true,
     ignoreAnnotations: true,
@@ -41,20 +62,44 @@ export async function compileJob (files: readonly string[]): Promise<Program> {
     sourcemap: 'external',
     sourcesContent: false,
     logLevel: 'silent',
-    plugins: [{
-      name: 'as if in place',
-      setup (bundle) {
-        bundle.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-          const source = readFileSync(path, 'utf8')
-          const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }
-          const contents = source.replaceAll(/\bimport\.meta\.(url|filename|dirname)\b/g, (_, name: keyof typeof meta) => JSON.stringify(meta[name]))
-          return { contents, loader: 'ts' }
-        })
-      }
-    }]
-  })])
+    plugins: [entriesOfJob, asIfInPlace]
+  })
+  entries = [RUNNER, ...files]
+  const [built] = await Promise.allSettled([(await compiler).rebuild()])
   // Through tsx, a file that does not compile fails alone, and says why.
-  if (built.status === 'rejected') return { args: loaded, remove }
-  const modules = files.map((file, i) => `${file}=${join(outdir, `${i + 1}.js`)}`)
-  return { args: [join(outdir, '0.js'), ...modules], remove }
+  if (built.status === 'rejected') return loaded
+
+  const folder = join('.tmp', `job-${randomBytes(4).toString('hex')}`)
+  renameSync(draft, folder)
+  const modules = files.map((file, i) => `${file}=${join(folder, `${i + 1}.js`)}`)
+  return { args: [join(folder, '0.js'), ...modules], remove () { rmSync(folder, { recursive: true, force: true }) } }
+}
+
+const entriesOfJob: Plugin = {
+  name: 'entries of the job',
+  setup (bundle) {
+    bundle.onResolve({ filter: /^entry:/ }, ({ path }) => {
+      const file = entries[Number(path.slice('entry:'.length))]
+      return file === undefined ? { path, namespace: 'unused' } : { path: resolve(file) }
+    })
+    bundle.onLoad({ filter: /^/, namespace: 'unused' }, () => ({ contents: '' }))
+  }
+}
+
+const META = /\bimport\.meta\.(url|filename|dirname)\b/g
+
+const asIfInPlace: Plugin = {
+  name: 'as if in place',
+  setup (bundle) {
+    // Only these few pass through this process.
+    const names = ['bin', 'examples', 'lib', 'scripts', 'test']
+      .flatMap(top => readdirSync(top, { recursive: true, encoding: 'utf8' }).map(file => join(top, file)))
+      .filter(file => file.endsWith('.ts') && readFileSync(file, 'utf8').search(META) >= 0)
+      .map(file => file.replaceAll(/\W/g, '\\$&'))
+    bundle.onLoad({ filter: new RegExp(`(${names.join('|')})$`) }, ({ path }) => {
+      const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }
+      const contents = readFileSync(path, 'utf8').replaceAll(META, (_, name: keyof typeof meta) => JSON.stringify(meta[name]))
+      return { contents, loader: 'ts' }
+    })
+  }
 }

@@ -1,5 +1,5 @@
 /** Divides the test files into jobs, one process each, and decides which job starts when. */
-import { needsLoader } from './compile-job.ts'
+import { FILES_MAX, needsLoader } from './compile-job.ts'
 import { isComputeOnly, secondsOf } from './costs.ts'
 import type { Selection, Tier } from './select.ts'
 import { isScaled, nameOf } from './tiers.ts'
@@ -24,7 +24,8 @@ export function planJobs ({ files, tier }: Selection): Job[] {
     const seconds = tier === 'quick' && isScaled(file) ? Math.max(1, secondsOf(file) / 10) : secondsOf(file)
     const last = jobs.at(-1)
     const [first] = last?.files ?? []
-    if (last !== undefined && first !== undefined && groupOf(first) === groupOf(file) && needsLoader(first) === needsLoader(file) && last.seconds + seconds <= jobSeconds) {
+    const isAlike = first !== undefined && groupOf(first) === groupOf(file) && needsLoader(first) === needsLoader(file)
+    if (last !== undefined && isAlike && last.seconds + seconds <= jobSeconds && last.files.length < FILES_MAX) {
       last.name = `${nameOf(first)} and ${last.files.length} more`
       last.files.push(file)
       last.seconds += seconds
