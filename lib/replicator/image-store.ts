@@ -1,7 +1,6 @@
 import { resolve } from 'node:path'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
-import { isShortage } from '../base/shortage.ts'
 import type { Interception } from '../database/intercept.ts'
 import { privateApi } from '../database/private-api.ts'
 import type { RawStore } from '../database/raw-store.ts'
@@ -10,7 +9,13 @@ import type { ByteRange } from '../store/keys.ts'
 import { removeLeftoverTables } from '../store/leveldb/image-files.ts'
 import type { Destroyer } from '../store/leveldb/lock.ts'
 import type { LevelDbClass } from '../store/leveldb/staged-image.ts'
-import { StoreGuard } from './life/store-guard.ts'
+import type { StoreReopener } from './life/store-reopener.ts'
+
+/** The runner, as images need it. Neither exists yet when the `LevelDbImageStore` is made. */
+export interface ImageStoreHost {
+  interception (): Interception
+  reopener (): StoreReopener | null | undefined
+}
 
 /** Whoever overrides one of these may store other bytes than it is given, or expect to see every write. */
 const STORAGE_METHODS = [
@@ -23,19 +28,18 @@ export class LevelDbImageStore implements ImageStore {
   readonly location: string
   readonly Store: LevelDbClass
   readonly isPlain: boolean
-  readonly #db: AnyLevel
   readonly #given: string
-  readonly #interception: () => Interception
+  readonly #host: ImageStoreHost
 
   /** Null for any other database. Call it before anything wraps the methods of `db`. */
-  static of (db: AnyLevel, interception: () => Interception): LevelDbImageStore | null {
+  static of (db: AnyLevel, host: ImageStoreHost): LevelDbImageStore | null {
     if (!(db instanceof AbstractLevel) || privateApi(db).parent != null) return null
     const { location } = db as { readonly location?: unknown }
     const hasFiles = typeof location === 'string' && db.supports.additionalMethods['compactRange'] === true
-    return hasFiles ? new LevelDbImageStore(db, location, interception) : null
+    return hasFiles ? new LevelDbImageStore(db, location, host) : null
   }
 
-  private constructor (db: AnyLevel, location: string, interception: () => Interception) {
+  private constructor (db: AnyLevel, location: string, host: ImageStoreHost) {
     let base: object = db
     while (![AbstractLevel.prototype, null].includes(Object.getPrototypeOf(base))) base = Object.getPrototypeOf(base)
     this.location = resolve(location)
@@ -43,19 +47,17 @@ export class LevelDbImageStore implements ImageStore {
     // The installation holds the lock through a symbolic link, which Windows lets few programs make.
     this.isPlain = process.platform !== 'win32' && Object.hasOwn(base, 'getProperty') &&
       STORAGE_METHODS.every(name => Reflect.get(db, name) === Reflect.get(base, name))
-    this.#db = db
     this.#given = location
-    this.#interception = interception
+    this.#host = host
   }
 
-  get store (): RawStore { return this.#interception().store }
+  get store (): RawStore { return this.#host.interception().store }
 
   get isOpen (): boolean { return this.store.usable }
 
   get canReopen (): boolean {
     // A relative location means another directory once the program has changed its own.
-    return this.#interception().isOpenedHere && !this.store.isShared && this.#db.status === 'open' &&
-      StoreGuard.of(this.#db)?.hasResources === false && resolve(this.#given) === this.location
+    return this.#host.reopener()?.canReopenUnnoticed === true && resolve(this.#given) === this.location
   }
 
   /** Before the storage opens. A failure is left to the node's start, which tries again and reports it. */
@@ -79,17 +81,6 @@ export class LevelDbImageStore implements ImageStore {
 
   async reopen (change: () => Promise<void>): Promise<void> {
     if (!this.canReopen) throw new Error('the program is using the database')
-    const interception = this.#interception()
-    await (StoreGuard.of(this.#db) as StoreGuard).whileReopening(async () => {
-      await interception.detach(async () => {})
-      try {
-        await change()
-      } catch (error) {
-        // LevelDB skips a write-ahead log that it cannot open. The node's restart waits for spare descriptors.
-        if (!isShortage(error)) await interception.attach()
-        throw error
-      }
-      await interception.attach()
-    })
+    await (this.#host.reopener() as StoreReopener).reopenUnnoticed(change)
   }
 }

@@ -114,7 +114,8 @@ export class Runner {
     })
     const warn = (message: string): void => { this.notices.log(message, 'warn') }
     settings.tls?.warnTo(warn)
-    this.#images = internals.images?.(db, settings, () => this.interception, warn)
+    const interception = (): Interception => this.interception
+    this.#images = internals.images?.(db, settings, { interception, reopener: () => this.#restarter?.reopener }, warn)
     this.readGuard = internals.readGuard?.(db, { warn, onReadError })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
     this.#settings = this.autopilot?.settings ?? settings
@@ -125,7 +126,7 @@ export class Runner {
       autopilot: this.autopilot,
       trust: this.trust,
       directory: () => this.directory,
-      interception: () => this.interception,
+      interception,
       warn
     }) ?? this.autopilot
     this.gate = new NodeGate({
@@ -251,7 +252,8 @@ export class Runner {
 
   /** Restores the methods of the database that are wrapped below the interception. */
   uninstallGuards (): void {
-    this.#restarter?.uninstall()
+    this.#restarter?.reopener?.uninstall()
+    this.autopilot?.uninstall()
     this.readGuard?.uninstall()
   }
 

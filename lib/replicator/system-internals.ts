@@ -2,7 +2,6 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment } from '../base/env.ts'
 import type { Settings } from '../config/options.ts'
-import type { Interception } from '../database/intercept.ts'
 import type { ExtensionHost, LinkExtensions } from '../net/links/extensions.ts'
 import { KnownObservers } from '../net/links/known-observers.ts'
 import type { Network } from '../net/network.ts'
@@ -12,6 +11,7 @@ import type { Directory } from '../store/files.ts'
 import { NodeDirectory } from '../store/node-directory.ts'
 import { Eraser } from './erasure/eraser.ts'
 import type { ErasureHost } from './erasure/host.ts'
+import type { ImageStoreHost } from './image-store.ts'
 import { LevelDbImageStore } from './image-store.ts'
 import type { Restarter } from './life/restarter.ts'
 import type { RestarterHost } from './life/shortage-restarter.ts'
@@ -38,7 +38,7 @@ export interface SystemInternals {
   ) => Directory | null
   /** Called before anything wraps `db`. Default: snapshots go by entries. */
   readonly images?: (
-    db: AnyLevel, settings: Settings, interception: () => Interception, warn: (message: string) => void
+    db: AnyLevel, settings: Settings, host: ImageStoreHost, warn: (message: string) => void
   ) => ImageSupport | undefined
   /** Called after `images`, before anything wraps `db`. Default: the store's reads are taken as they are. */
   readonly readGuard?: (db: AnyLevel, host: ReadGuardHost) => ReadGuard | null
@@ -68,8 +68,8 @@ function linkExtensions (
 
 export const systemInternals: SystemInternals = {
   directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
-  images (db, settings, interception, warn) {
-    const database = LevelDbImageStore.of(db, interception)
+  images (db, settings, runner, warn) {
+    const database = LevelDbImageStore.of(db, runner)
     if (database === null) return undefined
     return { makeRoom: () => database.makeRoom(), forNode: host => new ImageTransfers(host, database, settings, warn) }
   },

@@ -13,7 +13,7 @@ import type { Internals } from '../internals.ts'
 import { HeldCalls } from '../life/held-calls.ts'
 import type { Restarter } from '../life/restarter.ts'
 import type { Run } from '../life/run.ts'
-import { StoreGuard } from '../life/store-guard.ts'
+import { StoreReopener } from '../life/store-reopener.ts'
 import type { Address } from '../../net/network.ts'
 import type { Node } from '../../node/node.ts'
 import type { Trust } from '../../node/trust.ts'
@@ -67,6 +67,7 @@ export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Int
 export class Autopilot implements Restarter {
   /** For each node. They follow what is remembered: a node that has known a cluster joins that, and founds none. */
   readonly settings: Settings
+  readonly reopener: StoreReopener
   /** Null on an observer, which has no files of autopilot until it first finds damage. */
   readonly #options: AutopilotConfig | null
   readonly #host: AutopilotHost
@@ -76,7 +77,6 @@ export class Autopilot implements Restarter {
 
   /** Callers that wait for the next node. */
   readonly #waiting: HeldCalls
-  readonly #guard: StoreGuard
   #state: AutopilotState | null = null
   /** Resolves when the volume is locked and the state is read; null while the database is closed. */
   #loading: Promise<void> | null = null
@@ -94,7 +94,7 @@ export class Autopilot implements Restarter {
     const options = this.#options = settings.autopilot
     this.#host = host
     this.#volume = host.internals.volume ?? volumeOf(host.db, options !== null)
-    this.#guard = new StoreGuard(host.db, () => host.interception().isDetached)
+    this.reopener = new StoreReopener(host.db, () => host.interception())
     this.#waiting = new HeldCalls(host.env, settings)
     const state = (): AutopilotState | null => this.#state
     this.settings = options === null
@@ -132,12 +132,7 @@ export class Autopilot implements Restarter {
     return { members: this.#options.members, deadAfterMs: this.#options.deadAfterMs, actions: { ...this.#actions } }
   }
 
-  uninstall (): void {
-    this.#guard.uninstall()
-    this.#volume.uninstall?.()
-  }
-
-  closeResources (): Promise<void> { return this.#guard.closeResources() }
+  uninstall (): void { this.#volume.uninstall?.() }
 
   /** Opens the storage. Resolves with false if it stays closed until its files are set aside, or room is made. */
   async openStore (open: () => Promise<void>): Promise<boolean> {
@@ -181,8 +176,7 @@ export class Autopilot implements Restarter {
     const { node } = run
     this.remember(node)
     const kind = this.#cureFor(error)
-    const { isOpenedHere, isDetached, store } = this.#host.interception()
-    const cannotReopen = this.#options === null && !isDetached && (!isOpenedHere || store.isShared === true)
+    const cannotReopen = this.#options === null && !this.#host.interception().isDetached && !this.reopener.canReopen
     if (kind === null || cannotReopen) {
       this.#nameDamagedData(error)
       return null
@@ -335,10 +329,7 @@ export class Autopilot implements Restarter {
   async #reopen (run: Run, makesRoom: boolean): Promise<void> {
     await this.#detach()
     if (makesRoom) await this.#outlastShortage(() => this.#deleteRemoved())
-    await this.#outlastShortage(() => this.openStore(async () => {
-      await run.lock()
-      await this.#host.interception().attach()
-    }))
+    await this.#outlastShortage(() => this.openStore(() => run.lock().then(() => this.reopener.open())))
   }
 
   /** Repeats a step that a full disk has refused, without the removed data. */
@@ -423,14 +414,14 @@ export class Autopilot implements Restarter {
   async #whileDetached<Result> (work: () => Promise<Result>): Promise<Result> {
     await this.#detach()
     const result = await this.#outlastShortage(work)
-    await this.#outlastShortage(() => this.#host.interception().attach())
+    await this.#outlastShortage(() => this.reopener.open())
     return result
   }
 
   async #detach (): Promise<void> {
-    const interception = this.#host.interception()
-    const close = (): Promise<void> => interception.detach(() => this.#guard.closeResources())
-    if (!interception.isDetached) await this.#outlastShortage(() => this.#volume.closeStore?.(close) ?? close())
+    const { isDetached } = this.#host.interception()
+    const close = (): Promise<void> => this.reopener.close()
+    if (!isDetached) await this.#outlastShortage(() => this.#volume.closeStore?.(close) ?? close())
     await this.#host.directorySettled()
   }
 

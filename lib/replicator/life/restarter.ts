@@ -2,6 +2,7 @@ import type { ReplicatorError } from '../../base/errors.ts'
 import type { Conditions } from '../../base/wait.ts'
 import type { Network } from '../../net/network.ts'
 import type { Node } from '../../node/node.ts'
+import type { StoreReopener } from './store-reopener.ts'
 
 /** A `Run`, as a restarter needs it. */
 export interface RestartableRun {
@@ -16,6 +17,8 @@ export interface RestartableRun {
 
 /** Replaces a failed node by another in the same run: after a shortage or a full disk, or under autopilot. */
 export interface Restarter {
+  /** The only one of the database. Null if its storage is not one that could be reopened. */
+  readonly reopener: StoreReopener | null
   /** Opens the storage. Resolves with false if it stays closed for now: then `prepare()` rejects with the reason. */
   openStore (open: () => Promise<void>): Promise<boolean>
   /** Each node starts when this has resolved, and fails with what it rejects with. */
@@ -28,6 +31,4 @@ export interface Restarter {
   waitingFor (node: Node): string
   /** The run has ended. Never rejects. */
   release (): Promise<void>
-  /** Restores the methods of the database that it has wrapped. */
-  uninstall (): void
 }

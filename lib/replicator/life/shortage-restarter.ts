@@ -17,7 +17,7 @@ import { storeError } from '../../store/store-error.ts'
 import { HeldCalls } from './held-calls.ts'
 import type { Restarter, RestartableRun } from './restarter.ts'
 import { RoomWatcher } from './room-watcher.ts'
-import { StoreGuard } from './store-guard.ts'
+import { StoreReopener } from './store-reopener.ts'
 
 const PAUSE_MS = { first: 50, max: 2000 }
 const ROOM_POLL_MS = 500
@@ -29,7 +29,6 @@ const SPARE_DESCRIPTORS = 32
 /** Autopilot, as this needs it. */
 interface StoreReplacer extends Restarter {
   remember (node: Node): void
-  closeResources (): Promise<void>
   restart (run: RestartableRun, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null
 }
 
@@ -50,10 +49,9 @@ export interface RestarterHost {
  * failure of a node comes here, so no part has to resume its own work. See `spec/storage.md`, "Shortages".
  */
 export class ShortageRestarter implements Restarter {
+  readonly reopener: StoreReopener | null
   readonly #host: RestarterHost
   readonly #held: HeldCalls
-  /** Null if autopilot has one, or the storage is not one that could be reopened. */
-  readonly #guard: StoreGuard | null
   /** The node that is being replaced, or was last, and why. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
@@ -73,10 +71,8 @@ export class ShortageRestarter implements Restarter {
     // The interception refuses any other object, and says why.
     const isRoot = db instanceof AbstractLevel && privateApi(db).parent == null
     const isLevelDb = isRoot && db.supports.additionalMethods['compactRange'] === true
-    this.#guard = autopilot === null && isLevelDb ? new StoreGuard(db, () => host.interception().isDetached) : null
+    this.reopener = autopilot?.reopener ?? (isLevelDb ? new StoreReopener(db, () => host.interception()) : null)
   }
-
-  uninstall (): void { (this.#guard ?? this.#host.autopilot)?.uninstall() }
 
   async openStore (open: () => Promise<void>): Promise<boolean> {
     try {
@@ -154,10 +150,7 @@ export class ShortageRestarter implements Restarter {
     return batchesOf(rootOf(privateApi(this.#host.db))).failure !== null
   }
 
-  get #canReopen (): boolean {
-    const { isOpenedHere, store } = this.#host.interception()
-    return (this.#guard ?? this.#host.autopilot) !== null && isOpenedHere && store.flushes && !store.isShared
-  }
+  get #canReopen (): boolean { return this.reopener?.canReopen === true && this.#host.interception().store.flushes }
 
   /**
    * Callers cannot wait for ever, and a program or its operator may make room only when it hears of a failure. So the
@@ -210,14 +203,10 @@ export class ShortageRestarter implements Restarter {
   }
 
   async #reopen (run: RestartableRun): Promise<void> {
-    const { autopilot } = this.#host
-    const interception = this.#host.interception()
-    await interception.detach(async () => { await (this.#guard ?? autopilot)?.closeResources() })
-    const attach = async (): Promise<void> => {
-      await run.lock()
-      await interception.attach()
-    }
-    await (autopilot?.openStore(attach) ?? attach())
+    const reopener = this.reopener as StoreReopener
+    await reopener.close()
+    const open = (): Promise<void> => run.lock().then(() => reopener.open())
+    await (this.#host.autopilot?.openStore(open) ?? open())
   }
 }
 

@@ -1,6 +1,8 @@
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { isShortage } from '../../base/shortage.ts'
+import type { Interception } from '../../database/intercept.ts'
 import { OwnProperties } from '../../database/own-properties.ts'
 
 interface Resource {
@@ -14,26 +16,25 @@ const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
   .concat(Array.from({ length: 7 }, (_, level) => `num-files-at-level${level}`))
   .map(name => `leveldb.${name}`)
 
-const guards = new WeakMap<AnyLevel, StoreGuard>()
-
 /**
- * Lets the storage of a database close while the database stays open. LevelDB ends the process if it is closed with an
- * iterator or a snapshot open, or if either is used afterwards. Installed before the interception, so below it.
+ * Closes the storage of a database that stays open, and opens it again: for a restart, for autopilot, and for an image.
+ * LevelDB ends the process if it is closed with an iterator or a snapshot open, or if either is used afterwards, so
+ * this guards the methods that read. Installed before the interception, so below it.
  */
-export class StoreGuard {
+export class StoreReopener {
   readonly #properties: OwnProperties
   readonly #resources = new Set<Resource>()
   /** Those of a storage that was replaced. */
   readonly #retired = new WeakSet<object>()
 
   readonly #db: AnyLevel
-  /** Set during `whileReopening()`, with the last answers of `getProperty()`, which cannot wait. */
+  readonly #interception: () => Interception
+  /** Set during `reopenUnnoticed()`, with the last answers of `getProperty()`, which cannot wait. */
   #reopening: { readonly ended: Promise<unknown>, readonly properties: ReadonlyMap<unknown, unknown> } | null = null
 
-  static of (db: AnyLevel): StoreGuard | undefined { return guards.get(db) }
-
-  constructor (db: AnyLevel, isDetached: () => boolean) {
-    guards.set(this.#db = db, this)
+  constructor (db: AnyLevel, interception: () => Interception) {
+    this.#db = db
+    this.#interception = interception
     const properties = this.#properties = new OwnProperties(db)
     const guard = (name: string, isAsync: boolean): void => {
       const method: unknown = Reflect.get(db, name)
@@ -45,7 +46,7 @@ export class StoreGuard {
         if (reopening !== null && isAsync) return reopening.ended.then(() => guarded(...args))
         if (reopening !== null && name === 'getProperty') return reopening.properties.get(args[0]) ?? ''
         const snapshot = (args.at(-1) as { snapshot?: object } | null | undefined)?.snapshot
-        if (isDetached() || (snapshot != null && this.#retired.has(snapshot))) {
+        if (interception().isDetached || (snapshot != null && this.#retired.has(snapshot))) {
           if (isAsync) return Promise.reject(replacedError())
           throw replacedError()
         }
@@ -64,26 +65,50 @@ export class StoreGuard {
     })
   }
 
-  /** Whether an iterator or a snapshot of the storage is open. */
-  get hasResources (): boolean { return this.#resources.size > 0 }
+  /** Whether the storage is this replicator's alone, and all of its iterators and snapshots are known. */
+  get canReopen (): boolean {
+    const { isOpenedHere, store } = this.#interception()
+    return isOpenedHere && !store.isShared
+  }
 
-  /** Calls wait, instead of failing, while `reopen` closes the storage and opens it again. */
-  async whileReopening (reopen: () => Promise<void>): Promise<void> {
+  /** Whether that would close nothing of the program's. */
+  get canReopenUnnoticed (): boolean {
+    return this.canReopen && this.#db.status === 'open' && this.#resources.size === 0
+  }
+
+  /** Closes all iterators and snapshots, and then the storage, unless it is closed. Reads fail until `open()`. */
+  close (): Promise<void> {
+    return this.#interception().detach(async () => {
+      const resources = [...this.#resources]
+      for (const resource of resources) this.#retired.add(resource)
+      await Promise.all(resources.map(resource => resource.close()))
+    })
+  }
+
+  open (): Promise<void> { return this.#interception().attach() }
+
+  /** Runs `change` while the storage is closed. Calls wait meanwhile, instead of failing. */
+  async reopenUnnoticed (change: () => Promise<void>): Promise<void> {
     const db = this.#db as AnyLevel & { getProperty (name: string): string }
     const properties = new Map(propertyNames.map(name => [name, db.getProperty(name)]))
-    const reopened = reopen().finally(() => { this.#reopening = null })
+    const reopened = this.#whileClosed(change).finally(() => { this.#reopening = null })
     this.#reopening = { ended: Promise.allSettled([reopened]), properties }
     await reopened
   }
 
-  /** Closes all iterators and snapshots. The storage has to be detached, so that no new ones are made. */
-  async closeResources (): Promise<void> {
-    const resources = [...this.#resources]
-    for (const resource of resources) this.#retired.add(resource)
-    await Promise.all(resources.map(resource => resource.close()))
-  }
-
   uninstall (): void { this.#properties.restore() }
+
+  async #whileClosed (change: () => Promise<void>): Promise<void> {
+    await this.close()
+    try {
+      await change()
+    } catch (error) {
+      // LevelDB skips a write-ahead log that it cannot open. The node's restart waits for spare descriptors.
+      if (!isShortage(error)) await this.open()
+      throw error
+    }
+    await this.open()
+  }
 }
 
 function replacedError (): ReplicatorError {
