@@ -1,6 +1,6 @@
-import type { AbstractLevel } from 'abstract-level'
 import type { Pace } from '../store/store-guard.ts'
 import type { PrivateChainedBatch, PrivateLevel } from './private-api.ts'
+import { isLevelDb } from './private-api.ts'
 
 /** Lies between the replicators of one LevelDB and its files. See `spec/leveldb.md`, "Split keys". */
 export interface StorageGuard {
@@ -50,8 +50,7 @@ export function batchesOf (root: PrivateLevel): Batches {
  * LevelDB may not find later ones, either: so it counts like one of ours. Other stores take no harm.
  */
 export function watchWrites (root: PrivateLevel): void {
-  const { supports } = root as unknown as AbstractLevel<unknown>
-  if (watched.has(root) || supports.additionalMethods['compactRange'] !== true) return
+  if (watched.has(root) || !isLevelDb(root)) return
   watched.add(root)
   const batches = batchesOf(root)
   const note = (write: Promise<void>): Promise<void> => {

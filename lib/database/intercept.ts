@@ -14,7 +14,7 @@ import { dataOf, nativeFormat, toBytes } from './formats.ts'
 import { interceptFileMethods } from './file-methods.ts'
 import { OwnProperties } from './own-properties.ts'
 import { pointReads } from './point-reads.ts'
-import { privateApi, rootOf } from './private-api.ts'
+import { isLevelDb, privateApi, rootOf } from './private-api.ts'
 import { RangeReads } from './range-reads.ts'
 import { RawStore } from './raw-store.ts'
 import { ReadErrors } from './read-errors.ts'
@@ -254,10 +254,8 @@ export function intercept (
 
 /** The directory for the files of a database on disk; null for any other, as in a browser. */
 function directoryOf (root: PrivateLevel, prefix: Uint8Array): string | null {
-  const { location, supports } = root as unknown as AbstractLevel<unknown> & { readonly location?: unknown }
-  if (typeof location !== 'string' || location === '' || supports.additionalMethods['compactRange'] !== true) {
-    return null
-  }
+  const { location } = root as { readonly location?: unknown }
+  if (typeof location !== 'string' || location === '' || !isLevelDb(root)) return null
   const name = toHex(prefix.length > PREFIX_MAX ? sha256(prefix) : prefix)
   return `${location}/quorum-level${prefix.length === 0 ? '' : `-${name}`}`
 }

@@ -107,6 +107,11 @@ export function privateApi (db: AnyLevel): PrivateLevel {
   return db as unknown as PrivateLevel
 }
 
+/** Whether the store is LevelDB, or one like it: only those have `compactRange()`. */
+export function isLevelDb (db: AnyLevel | PrivateLevel): boolean {
+  return (db as AnyLevel).supports.additionalMethods['compactRange'] === true
+}
+
 /** The database that owns the storage: the topmost ancestor. */
 export function rootOf (db: PrivateLevel): PrivateLevel {
   let root = db

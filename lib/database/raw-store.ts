@@ -8,6 +8,7 @@ import type { Operation } from '../wire/operations.ts'
 import type { NativeFormat } from './formats.ts'
 import type { ByteRange } from '../store/keys.ts'
 import type { ChunkIterator, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
+import { isLevelDb } from './private-api.ts'
 import type { Store } from '../store/store.ts'
 import type { Pace } from '../store/store-guard.ts'
 import { RESERVED } from '../store/keys.ts'
@@ -102,7 +103,7 @@ export class RawStore implements Store {
     this.#settle = settle
     this.#batches = batchesOf(root)
     this.snapshots = (root as unknown as AbstractLevel<unknown>).supports.implicitSnapshots
-    this.flushes = (root as unknown as AbstractLevel<unknown>).supports.additionalMethods['compactRange'] === true
+    this.flushes = isLevelDb(root)
     this.isShared = prefix.length > 0
     this.#chains = new Chains(root, raw, native.format, this.flushes)
     this.#formats = Object.freeze({ keyEncoding: native.format, valueEncoding: native.format })

@@ -2,7 +2,7 @@ import { resolve } from 'node:path'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Interception } from '../database/intercept.ts'
-import { privateApi } from '../database/private-api.ts'
+import { isLevelDb, privateApi } from '../database/private-api.ts'
 import type { RawStore } from '../database/raw-store.ts'
 import type { ImageStore } from '../node/images/context.ts'
 import type { ByteRange } from '../store/keys.ts'
@@ -35,8 +35,7 @@ export class LevelDbImageStore implements ImageStore {
   static of (db: AnyLevel, host: ImageStoreHost): LevelDbImageStore | null {
     if (!(db instanceof AbstractLevel) || privateApi(db).parent != null) return null
     const { location } = db as { readonly location?: unknown }
-    const hasFiles = typeof location === 'string' && db.supports.additionalMethods['compactRange'] === true
-    return hasFiles ? new LevelDbImageStore(db, location, host) : null
+    return typeof location === 'string' && isLevelDb(db) ? new LevelDbImageStore(db, location, host) : null
   }
 
   private constructor (db: AnyLevel, location: string, host: ImageStoreHost) {

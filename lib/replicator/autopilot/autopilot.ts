@@ -7,7 +7,7 @@ import { isFullDisk, isShortage } from '../../base/shortage.ts'
 import { backoff, nextTurnOf, retry } from '../../base/wait.ts'
 import type { AutopilotConfig, AutopilotEffect } from '../../core/model/autopilot.ts'
 import type { Interception } from '../../database/intercept.ts'
-import { privateApi } from '../../database/private-api.ts'
+import { isLevelDb, privateApi } from '../../database/private-api.ts'
 import type { AutopilotAction, AutopilotEvent } from '../events.ts'
 import type { Internals } from '../internals.ts'
 import { HeldCalls } from '../life/held-calls.ts'
@@ -485,8 +485,7 @@ function describeWait (
 /** Null unless it is a whole LevelDB. */
 function locationOf (db: AnyLevel): string | null {
   const { location } = db as { readonly location?: unknown }
-  const isLevelDb = privateApi(db).parent == null && db.supports.additionalMethods['compactRange'] === true
-  return isLevelDb && typeof location === 'string' ? location : null
+  return privateApi(db).parent == null && isLevelDb(db) && typeof location === 'string' ? location : null
 }
 
 function volumeOf (db: AnyLevel, closesShared: boolean): Volume {

@@ -9,7 +9,7 @@ import { nextTurnOf } from '../../base/wait.ts'
 import type { Settings } from '../../config/options.ts'
 import { batchesOf } from '../../database/batches.ts'
 import type { Interception } from '../../database/intercept.ts'
-import { privateApi, rootOf } from '../../database/private-api.ts'
+import { isLevelDb, privateApi, rootOf } from '../../database/private-api.ts'
 import type { Node } from '../../node/node.ts'
 import type { Trust } from '../../node/trust.ts'
 import type { Directory } from '../../store/files.ts'
@@ -69,9 +69,8 @@ export class ShortageRestarter implements Restarter {
     this.#held = new HeldCalls(host.env, host.settings)
     this.#watcher = new RoomWatcher(host.env, () => host.directory()?.room)
     // The interception refuses any other object, and says why.
-    const isRoot = db instanceof AbstractLevel && privateApi(db).parent == null
-    const isLevelDb = isRoot && db.supports.additionalMethods['compactRange'] === true
-    this.reopener = autopilot?.reopener ?? (isLevelDb ? new StoreReopener(db, () => host.interception()) : null)
+    const isWholeLevelDb = db instanceof AbstractLevel && privateApi(db).parent == null && isLevelDb(db)
+    this.reopener = autopilot?.reopener ?? (isWholeLevelDb ? new StoreReopener(db, () => host.interception()) : null)
   }
 
   async openStore (open: () => Promise<void>): Promise<boolean> {

@@ -5,7 +5,7 @@ import type { StorageGuard } from '../../database/batches.ts'
 import { batchesOf } from '../../database/batches.ts'
 import { OwnProperties } from '../../database/own-properties.ts'
 import type { Data, PrivateLevel, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
-import { privateApi, rootOf } from '../../database/private-api.ts'
+import { isLevelDb, privateApi, rootOf } from '../../database/private-api.ts'
 import type { Split, TablesSummary } from '../../store/leveldb/manifest-tail.ts'
 import { ManifestTail, summaryOf } from '../../store/leveldb/manifest-tail.ts'
 import type { Pace } from '../../store/store-guard.ts'
@@ -61,8 +61,7 @@ export class SplitKeyGuard implements StorageGuard {
     if (!(db instanceof AbstractLevel)) return null
     const root = rootOf(privateApi(db))
     const { location, supports } = root as unknown as AnyLevel & { readonly location?: unknown }
-    const isLevelDb = supports.additionalMethods['compactRange'] === true && supports.explicitSnapshots
-    if (!isLevelDb || typeof location !== 'string' || location === '') return null
+    if (!isLevelDb(root) || !supports.explicitSnapshots || typeof location !== 'string' || location === '') return null
     return guards.get(root) ?? new SplitKeyGuard(root, location)
   }
 
