@@ -1,4 +1,5 @@
 /** The one way to wait for something, and to retry. Time comes from an `Environment`, so a simulator controls it. */
+import { countWhile } from './binary-search.ts'
 import { abortError } from './abort-error.ts'
 import type { Environment, Timer } from './env.ts'
 
@@ -126,13 +127,7 @@ export class Positions<Item = void> extends WaitQueue<Item> {
   }
 
   #countUpTo (position: number): number {
-    let [low, high] = [0, this.#sorted.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#sorted[middle] as Waiter<Item>).position <= position) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#sorted, waiter => waiter.position <= position)
   }
 }
 

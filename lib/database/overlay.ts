@@ -1,3 +1,4 @@
+import { countWhile } from '../base/binary-search.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -67,12 +68,5 @@ function byKey (a: Operation, b: Operation): number {
 
 /** Of the first operation whose key is not before this one. */
 function indexOf (operations: readonly Operation[], key: Uint8Array): number {
-  let low = 0
-  let high = operations.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (compareBytes((operations[middle] as Operation).key, key) < 0) low = middle + 1
-    else high = middle
-  }
-  return low
+  return countWhile(operations, operation => compareBytes(operation.key, key) < 0)
 }

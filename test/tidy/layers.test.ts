@@ -32,7 +32,7 @@ const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/add-ons\/live\/client\//, /^(?!lib\/(add-ons\/live\/(client\/|format\.ts)|base\/)|abstract-level$)/, 'it runs in pages, without a replicator'],
   [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!courier\.ts|model\/|folder\/|stream\/)/, 'a courier sees only courier.ts of its site'],
   [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
-  [/^lib\/core\//, /^lib\/base\/(?!errors\.ts)/, 'it is pure'],
+  [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
   [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
 ]
 

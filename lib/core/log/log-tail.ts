@@ -1,3 +1,4 @@
+import { skipWhile } from '../../base/binary-search.ts'
 import { assert } from '../../base/errors.ts'
 import type { Entry, Group, LogName } from '../model/entry.ts'
 import { emptyLog, groupBytes, lastPosition } from '../model/entry.ts'
@@ -165,13 +166,6 @@ export class LogTail {
 
   // The groups in memory are consecutive, so a binary search finds the first that ends after a position.
   #indexAfter (position: number): number {
-    let low = this.#head
-    let high = this.#groups.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (lastPosition(this.#groups[middle] as Group) <= position) low = middle + 1
-      else high = middle
-    }
-    return low
+    return skipWhile(this.#head, this.#groups.length, i => lastPosition(this.#groups[i] as Group) <= position)
   }
 }

@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/binary-search.ts'
 import { compareBytes } from './compare-bytes.ts'
 import type { KeyRange } from './read-set.ts'
 import { joinRanges, rangeFinder, readHash } from './read-set.ts'
@@ -82,24 +83,13 @@ function intersect (a: ReadonlySet<number>, b: ReadonlySet<number>): boolean {
 function meet (a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
   const [few, many] = a.length < b.length ? [a, b] : [b, a]
   return few.some(([from, to]) => {
-    const next = many[count(many, ([, end]) => compareBytes(end, from) <= 0)]
+    const next = many[countWhile(many, ([, end]) => compareBytes(end, from) <= 0)]
     return next !== undefined && compareBytes(next[0], to) < 0
   })
 }
 
 function insert (ranges: KeyRange[], range: KeyRange): void {
-  const first = count(ranges, ([, to]) => compareBytes(to, range[0]) < 0)
-  const end = count(ranges, ([from]) => compareBytes(from, range[1]) <= 0)
+  const first = countWhile(ranges, ([, to]) => compareBytes(to, range[0]) < 0)
+  const end = countWhile(ranges, ([from]) => compareBytes(from, range[1]) <= 0)
   ranges.splice(first, end - first, ...joinRanges([range, ...ranges.slice(first, end)]))
-}
-
-/** How many ranges at the beginning are like this. */
-function count (ranges: readonly KeyRange[], isBefore: (range: KeyRange) => boolean): number {
-  let [low, high] = [0, ranges.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (isBefore(ranges[middle] as KeyRange)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/binary-search.ts'
 import { compareBytes } from './compare-bytes.ts'
 import { hashKey } from './operations.ts'
 
@@ -51,14 +52,7 @@ export function readHash (key: Uint8Array): number {
 /** Whether a key is in one of these ranges. */
 export function rangeFinder (ranges: readonly KeyRange[]): (key: Uint8Array) => boolean {
   return (key) => {
-    let low = 0
-    let high = ranges.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (compareBytes((ranges[middle] as KeyRange)[1], key) <= 0) low = middle + 1
-      else high = middle
-    }
-    const range = ranges[low]
+    const range = ranges[countWhile(ranges, range => compareBytes(range[1], key) <= 0)]
     return range !== undefined && compareBytes(range[0], key) <= 0
   }
 }

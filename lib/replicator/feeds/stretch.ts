@@ -1,3 +1,4 @@
+import { countWhile, skipWhile } from '../../base/binary-search.ts'
 import type { Entry, Group } from '../../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../../core/model/entry.ts'
 import { Operations } from '../../core/model/operations.ts'
@@ -91,7 +92,7 @@ export class Stretch {
     const [from, to] = [this.#groupsBefore(first), this.#groupsBefore(end + 1)]
     const touches: Touch[] = []
     if (from < this.#indexed) {
-      const firstRun = countWhile(this.#runs.length, i => (this.#runs[i] as Run).lastGroup < from)
+      const firstRun = countWhile(this.#runs, run => run.lastGroup < from)
       for (const run of this.#runs.slice(firstRun)) this.#lookUp(run, from, to, range, touches)
     }
     for (const group of this.#groups.slice(Math.max(from, this.#indexed), to)) {
@@ -102,11 +103,11 @@ export class Stretch {
   }
 
   #groupsBefore (position: number): number {
-    return countWhile(this.#groups.length, i => (this.#groups[i] as Group).first < position)
+    return countWhile(this.#groups, group => group.first < position)
   }
 
   #lookUp ({ fields, bodies, sorted }: Run, from: number, to: number, range: KeyRange, touches: Touch[]): void {
-    const countBefore = (key: Uint8Array): number => countWhile(sorted.length, i => {
+    const countBefore = (key: Uint8Array): number => skipWhile(0, sorted.length, i => {
       const at = sorted[i] as number
       const [start, end] = [fields[at * FIELDS + 3] as number, fields[at * FIELDS + 4] as number]
       return compareParts(bodies[at] as Uint8Array, start, end, key, 0, key.length) < 0
@@ -183,15 +184,4 @@ function note (touches: Touch[], group: Group, index: number, operations: Operat
 function compareParts (a: Uint8Array, i: number, aEnd: number, b: Uint8Array, j: number, bEnd: number): number {
   for (; i < aEnd && j < bEnd; i++, j++) if (a[i] !== b[j]) return (a[i] as number) - (b[j] as number)
   return (aEnd - i) - (bEnd - j)
-}
-
-/** Binary search: `holds` is true of the first indexes, and of no later one. */
-function countWhile (length: number, holds: (index: number) => boolean): number {
-  let [low, high] = [0, length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (holds(middle)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

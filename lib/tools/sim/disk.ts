@@ -1,3 +1,4 @@
+import { countWhile } from '../../base/binary-search.ts'
 import type { AsideKind, AutopilotState } from '../../replicator/autopilot/volume.ts'
 import type { DirectoryImage } from './directory.ts'
 import { SimDirectory } from './directory.ts'
@@ -256,14 +257,7 @@ export class SimDisk {
 
   /** The index of the first key that is not before `key`. */
   #find (key: string): number {
-    let low = 0
-    let high = this.#keys.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#keys[middle] as string) < key) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#keys, other => other < key)
   }
 }
 
