@@ -25,7 +25,7 @@ type Outcome = (Input & { type: 'imaged' })['image']
 export class ImageReceiver {
   readonly #context: ImageContext
   /** A source may still answer an earlier start of this node. */
-  #lastId = Math.floor(Math.random() * 2 ** 48)
+  #lastId: number
   #call: { readonly peer: MemberId, readonly id: number, answer: Answer | null } | null = null
   /** The images that were offered since this node was last ready. */
   #attempts = 0
@@ -34,6 +34,7 @@ export class ImageReceiver {
 
   constructor (context: ImageContext) {
     this.#context = context
+    this.#lastId = context.host.env.randomBytes(6).reduce((id, byte) => 256 * id + byte, 0)
   }
 
   take (source: MemberId, applied: number): void {
