@@ -179,6 +179,8 @@ export class ShortageRestarter implements Restarter {
     while (!await run.changed.until(() => run.stopping, { timeoutMs: this.#pauseMs })) {
       this.#pauseMs = Math.min(isFull ? ROOM_POLL_MS : PAUSE_MS.max, 2 * this.#pauseMs)
       if (isFull && (!await this.#watcher.hasRoom() || run.stopping)) continue
+      // Under a sublevel, a write of the program to the root may have failed meanwhile.
+      if (this.#needsReopening && !this.#canReopen) throw error
       try {
         assertSpareDescriptors()
         this.#host.trust.suspend()

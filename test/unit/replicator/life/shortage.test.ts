@@ -1,12 +1,14 @@
+import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import type { AnyLevel } from '../../../../lib/base/any-level.ts'
 import { isShortage } from '../../../../lib/base/shortage.ts'
 import { realInternals } from '../../../../lib/replicator/internals.ts'
 import { Ports } from '../../../../lib/replicator/life/ports.ts'
 import { DatabaseReplicator } from '../../../../lib/replicator/replicator.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { FaultyFiles } from '../../../support/faulty-files.ts'
-import { errorCode, eventually } from '../../../support/toolkit.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
 
@@ -17,11 +19,10 @@ const opening = ['list', 'read', 'create', 'rename', 'open']
 const value = 'x'.repeat(12_000)
 
 /** A single node whose log is in `files`, in segments of 32 KiB. */
-function start (before: FaultyFiles['before']) {
+function start (before: FaultyFiles['before'], db: AnyLevel = new MemoryLevel()) {
   const files = new FaultyFiles(new Random(1))
   files.before = before
   const directory = { take: async () => {}, files: async () => files, settle: () => null, release: async () => {} }
-  const db = new MemoryLevel()
   const options = { log: 'files', durability: 'disk', logBytesMax: 512 * 1024, logger: silent } as const
   return { db, replicator: new DatabaseReplicator(db, options, { ...realInternals, directory: () => directory }) }
 }
@@ -91,6 +92,22 @@ test('a node says what it waits for, and closes during a shortage', { timeout },
   t.equal(replicator.status, 'notready')
   await db.close()
   t.equal(replicator.status, 'closed')
+})
+
+test('a write to the root that fails while the node of a sublevel waits is final', { timeout }, async t => {
+  const root = new ClassicLevel(await tempDirectory(t))
+  defer(t, () => root.close())
+  Reflect.set(root, '_put', async () => { throw new Error('IO error: 000003.log: Input/output error') })
+  let refused = 0
+  const { replicator } = start(async call => {
+    if (call === 'create' && ++refused > 0) throw systemError('EMFILE', 'open')
+  }, root.sublevel('part'))
+  replicator.on('error', () => {})
+  await eventually(() => refused >= 3)
+  await errorCode(root.put('key', 'value'))
+  await eventually(() => replicator.status === 'failed')
+  t.equal(await errorCode(replicator.ready()), 'LEVEL_STORE_FAILED')
+  t.match(replicator.stats().lastError?.message ?? '', /EMFILE/)
 })
 
 test('a port is bound again after a shortage', { timeout }, async t => {
