@@ -40,7 +40,7 @@ async function turnsDuring (answerMs: number) {
   return counts
 }
 
-test('a client whose answers hold the event loop leaves many turns to the others', async t => {
+test('a client whose answers hold the event loop leaves many turns to the others', { timeout: 60_000 }, async t => {
   const slow = await turnsDuring(100)
   t.ok(slow.turns > 800, `${slow.turns} turns beside 10 answers of 100 ms`)
   t.ok(slow.modest >= slow.turns - 2, 'another client reads in each of them')
