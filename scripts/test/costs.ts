@@ -40,6 +40,7 @@ export const seconds: Readonly<Record<string, number>> = {
   'released/history/add-ons': 40,
   'released/history/failover': 40,
   'released/history/serve-command': 30,
+  'cluster/serve-tls': 30,
   'released/history/types': 45,
   'released/surface': 30,
   sim: 5,

@@ -49,7 +49,12 @@ export async function askFor (url: URL, file: string, patienceMs: number, tls?: 
 /** The options of a request to `url` that verify the server, and present a client certificate. */
 export async function tlsOptionsOf (url: URL, settings: RequestTls | undefined): Promise<ConnectionOptions> {
   if (url.protocol !== 'https:' || settings?.tls == null) return {}
-  return verificationOf(await settings.tls.current(), namesOf(url.hostname.replace(/^\[|\]$/g, ''), settings))
+  return verificationOf(await settings.tls.current(), namesOf(hostOf(url), settings))
+}
+
+/** Without the brackets of an IPv6 address. */
+export function hostOf ({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '')
 }
 
 /** `fetch()` would give up after five minutes without an answer, whatever its signal says. */
@@ -73,6 +78,9 @@ async function request (url: URL, options: https.RequestOptions, patienceMs: num
 export function explainRequestError ({ message, code }: { message: string, code?: string | undefined }): string {
   if (code === 'ECONNRESET') return `${message}. Is this the port of the monitor, and not that of the replicator?`
   if (code === 'EPROTO') return 'it does not speak TLS: try http://'
+  if (/SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(code ?? '')) {
+    return `${message}. Its TLS certificate is not from a trusted authority: check --tls-ca, or 'tls.ca'`
+  }
   // Where a name has several addresses, there is only a code.
   return message || String(code)
 }

@@ -8,7 +8,7 @@ export const contextOptionNames = [
 
 /** The steps from plain text to TLS, in their order. */
 export const tlsModes = ['allow', 'prefer', 'require'] as const
-export type TlsMode = typeof tlsModes[number]
+export type TlsMode = 'allow' | 'prefer' | 'require'
 
 /**
  * The options of `node:tls`, for both sides of a connection. See `docs/tls.md`.

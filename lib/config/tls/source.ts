@@ -22,7 +22,7 @@ const DAY_MS = 86_400_000
 
 type Provider = () => TlsOptions | Promise<TlsOptions>
 
-/** Null if the option `tls` is off. A `TlsSource` may stand for the option, so that several parts share it. */
+/** Null if the option `tls` is off. */
 export function readTls (
   { tls, transport }: { tls?: TlsOption | undefined, transport?: unknown }, env = realEnvironment
 ): TlsSource | null {
@@ -63,6 +63,9 @@ export class TlsSource {
     if (typeof (first as Partial<Promise<unknown>> | null)?.then === 'function') this.#read(() => first)
     else this.#adopt(withFilesSync(first as TlsOptions))
   }
+
+  /** This source as the option `tls` of a replicator, which then shares it. */
+  get asOption (): TlsOption { return this as TlsOption }
 
   get stats (): TlsStats {
     const { mode = 'require', certificate = null, expiryWarningMs = 0 } = this.#config ?? {}

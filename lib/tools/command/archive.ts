@@ -6,11 +6,13 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted, quotedAddress } from '../../base/quoted.ts'
 import { onAbort } from '../../base/wait.ts'
 import { readAddress } from '../../config/read-peers.ts'
+import type { TlsSource } from '../../config/tls/source.ts'
 import { command, durationOf, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import type { Output } from './output.ts'
 import { secretFormsOf, secretHint } from './secret.ts'
+import { inFlagTerms, tlsOf, tlsOptions } from './tls.ts'
 
 const HOUR_MS = 3_600_000
 /** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
@@ -26,24 +28,25 @@ export const archive = command({
   options: {
     data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
     keep: { value: 'AGE', what: 'delete older moments: 90m, 36h, 30d, 8w; a number alone is days (default: keep all)' },
-    'secret-file': { value: 'FILE', what: 'the secret of the cluster; tried as it is saved, and then trimmed' }
+    'secret-file': { value: 'FILE', what: 'the secret of the cluster; tried as it is saved, and then trimmed' },
+    ...tlsOptions
   },
   examples: [
     ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'beside a cluster whose program knows nothing of archives'],
     ['archive s3://shop-backup/ db1:3000 --keep 30d', 'into a bucket, for a month']
   ],
-  async run ([text = '', ...nodes], { data = './archived', keep: age, 'secret-file': secretFile }, output) {
+  async run ([text = '', ...nodes], { data = './archived', keep: age, 'secret-file': secretFile, ...flags }, output) {
     if (PEER.test(text)) {
       throw new UsageError(`The folder comes first, then the nodes. If '${text}' is a directory, call it ./${text}`)
     }
     // All is checked before a database is made.
-    const peers = nodes.flatMap(readNodes)
+    const [peers, tls] = [nodes.flatMap(readNodes), tlsOf(flags)]
     const retention = age === undefined ? {} : { keepMs: readAge(age) }
     const [key, forms, folder] = [keyOf(), await secretFormsOf(secretFile), await checkedFolderOf(text)]
     const stop = interruption()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
-    const plan = { text, data, peers, folder, options: { key, ...retention } }
+    const plan = { text, data, peers, tls, folder, options: { key, ...retention } }
     for (let tries = 1; ; tries++) {
       const secret = forms[(tries - 1) % forms.length]
       const hint = secretHint(secretFile, secret)
@@ -58,6 +61,7 @@ interface Plan {
   readonly text: string
   readonly data: string
   readonly peers: Address[]
+  readonly tls: TlsSource | null
   readonly folder: Folder
   readonly options: ArchiveOptions
 }
@@ -73,7 +77,7 @@ interface Attempt {
 
 /** Keeps the archive until `stop` aborts, or until the nodes have refused this form of the secret. */
 async function follow (
-  { text, data, peers, folder, options }: Plan, { secret, hint, isQuiet, hasOtherForm }: Attempt,
+  { text, data, peers, tls, folder, options }: Plan, { secret, hint, isQuiet, hasOtherForm }: Attempt,
   output: Output, stop: AbortSignal
 ): Promise<'stopped' | 'refused'> {
   let unlisten = (): void => {}
@@ -86,6 +90,7 @@ async function follow (
       peers,
       role: 'observer',
       secret,
+      tls: tls?.asOption,
       // It takes values as they are, whatever the program has made of them.
       schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
     })
@@ -96,7 +101,7 @@ async function follow (
       replicator.on('error', (error: Error & { code?: unknown }) => {
         // Nothing follows any more, so whoever has started this has to know.
         if (replicator.status === 'failed') reject(error)
-        else if (error.code !== codes.unauthorized) output.note(error.message)
+        else if (error.code !== codes.unauthorized) output.note(inFlagTerms(error.message))
         else if (isAccepted || !isQuiet) output.note(`${error.message}. ${hint}`)
       })
     })

@@ -1,4 +1,6 @@
-import { askFor, describeWrong, readUrl, withoutLogin } from '../../add-ons/monitor/ask.ts'
+import type { RequestTls } from '../../add-ons/monitor/ask.ts'
+import { askFor, describeWrong, hostOf, readUrl, withoutLogin } from '../../add-ons/monitor/ask.ts'
+import type { TlsSource } from '../../config/tls/source.ts'
 import { UsageError } from './command.ts'
 
 /** Whether this is a URL, or `HOST:PORT` with or without a login and a path. Else it may be a directory. */
@@ -6,11 +8,17 @@ export function isAddress (text: string): boolean {
   return /^https?:\/\//i.test(text) || /^([^/\\]*@)?([^\s/\\:@]+|\[[\da-f:.]+\]):\d+(\/|$)/i.test(text)
 }
 
-/** Reads what a person has typed as the address of a monitor: by default HTTP. It may have a user and a password. */
-export function monitorAt (text: string): URL {
-  const url = readUrl(isAddress(text) && !/^https?:\/\//i.test(text) ? `http://${text}` : text)
+/** Reads the address of a monitor as a person types it: by default HTTP, or HTTPS with `tls`. It may have a login. */
+export function monitorAt (text: string, tls: TlsSource | null = null): URL {
+  const scheme = tls === null ? 'http' : 'https'
+  const url = readUrl(isAddress(text) && !/^https?:\/\//i.test(text) ? `${scheme}://${text}` : text)
   if (url !== null) return url
   throw new UsageError(`An address is like db1:9000 or https://db1/monitor, not ${describeWrong(text)}`)
+}
+
+/** For requests to the `typed` addresses, and to those that their monitors name. */
+export function requestTlsOf (tls: TlsSource | null, typed: readonly URL[]): RequestTls {
+  return { tls, peers: typed.map(url => ({ host: hostOf(url), port: Number(url.port) })), discovery: [] }
 }
 
 /** Gets a file of a monitor, which has these fields, as all versions do. */
@@ -18,10 +26,11 @@ export async function askMonitor<Answer extends { name: string }> (
   url: URL,
   file: string,
   fields: ReadonlyArray<keyof Answer & string>,
+  tls: RequestTls,
   patienceMs = 10_000
 ): Promise<Answer> {
   try {
-    const told = await askFor(url, file, patienceMs)
+    const told = await askFor(url, file, patienceMs, tls)
     // Each has the name of its node; but so may what something else tells.
     if (!['name', ...fields].every(field => Object.hasOwn(Object(told), field))) {
       throw new Error('what answers there is no monitor')

@@ -1,9 +1,11 @@
 import type { ReplicaDigest } from '../../../index.ts'
 import type { Status } from '../../add-ons/monitor/index.ts'
+import type { RequestTls } from '../../add-ons/monitor/ask.ts'
 import { withoutLogin } from '../../add-ons/monitor/ask.ts'
-import { askMonitor, monitorAt } from './ask-monitor.ts'
+import { askMonitor, monitorAt, requestTlsOf } from './ask-monitor.ts'
 import { command, UsageError } from './command.ts'
 import { printableInLine } from './printable.ts'
+import { tlsOf, tlsOptions } from './tls.ts'
 import { formatTable } from './table.ts'
 
 type Digest = ReplicaDigest & { id: string, name: string }
@@ -16,20 +18,22 @@ const PATIENCE_MS = 3_600_000
 export const check = command({
   summary: 'Whether all nodes hold the same data. Each reads all that it has.',
   words: 'URL…',
-  options: {},
+  options: tlsOptions,
   examples: [
     ['check http://db1:9000 http://db2:9000 http://db3:9000', 'these nodes'],
     ['check http://db1:9000', 'all of which the monitor knows the others']
   ],
   async run (words, options, output) {
-    const [first, ...more] = words.map(monitorAt) as [URL, ...URL[]]
-    const urls = more.length > 0 ? [first, ...more] : await membersAt(first)
+    const source = tlsOf(options)
+    const [first, ...more] = words.map(word => monitorAt(word, source)) as [URL, ...URL[]]
+    const tls = requestTlsOf(source, [first, ...more])
+    const urls = more.length > 0 ? [first, ...more] : await membersAt(first, tls)
     // One that is dead would not say so, and the others are not made to read for nothing.
-    await Promise.all(urls.map(async url => await askMonitor(url, 'status.json', [])))
+    await Promise.all(urls.map(async url => await askMonitor(url, 'status.json', [], tls)))
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       output.progress('reading', (attempt - 1) / ATTEMPTS)
       const digests = await Promise.all(
-        urls.map(async url => await askMonitor<Digest>(url, 'digest.json', ['id', 'position', 'data'], PATIENCE_MS))
+        urls.map(url => askMonitor<Digest>(url, 'digest.json', ['id', 'position', 'data'], tls, PATIENCE_MS))
       )
       if (new Set(digests.map(({ id }) => id)).size < digests.length) {
         throw new UsageError('Two of these URLs lead to the same node: name each node once')
@@ -54,8 +58,8 @@ export const check = command({
 })
 
 /** The monitors of all members, as this one knows them. */
-async function membersAt (url: URL): Promise<URL[]> {
-  const { id, nodes } = await askMonitor<Status>(url, 'status.json', ['id', 'nodes'])
+async function membersAt (url: URL, tls: RequestTls): Promise<URL[]> {
+  const { id, nodes } = await askMonitor<Status>(url, 'status.json', ['id', 'nodes'], tls)
   const members = nodes.filter(({ role }) => role === 'member')
   // It need not know its own.
   const others = members.filter(member => member.id !== id)

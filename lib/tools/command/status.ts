@@ -5,9 +5,10 @@ import { counted, decimal, duration, sinceOf, size } from '../../add-ons/monitor
 import { describeObservers } from '../../add-ons/monitor/observers.ts'
 import { isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
 import { describeLastScrub } from '../../add-ons/monitor/scrub.ts'
-import { askMonitor, monitorAt } from './ask-monitor.ts'
+import { askMonitor, monitorAt, requestTlsOf } from './ask-monitor.ts'
 import { command } from './command.ts'
 import { printableInLine } from './printable.ts'
+import { tlsOf, tlsOptions } from './tls.ts'
 import type { Cell } from './table.ts'
 import { fitTable, wrap } from './table.ts'
 
@@ -17,13 +18,16 @@ const PIPE_COLUMNS = 120
 export const status = command({
   summary: 'How a cluster is, as one of its monitors sees it.',
   words: 'URL',
-  options: {},
+  options: tlsOptions,
   examples: [
     ['status http://db1:9000', 'who is live, who lags, and why'],
     ['status http://db1:9000 --json | jq .health', 'for a script: good, fair or bad']
   ],
-  async run ([url = ''], options, output) {
-    const status = await askMonitor<Status>(monitorAt(url), 'status.json', ['health', 'summary', 'remarks', 'nodes'])
+  async run ([text = ''], options, output) {
+    const tls = tlsOf(options)
+    const url = monitorAt(text, tls)
+    const status =
+      await askMonitor<Status>(url, 'status.json', ['health', 'summary', 'remarks', 'nodes'], requestTlsOf(tls, [url]))
     // Monitors of earlier versions tell of no exchanges.
     const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
     const columns = Number.isFinite(output.columns) ? output.columns : PIPE_COLUMNS

@@ -89,6 +89,14 @@ test('each mismatch is named on both sides, for a client and for a node', { time
   }
 })
 
+test('a hang-up in the handshake, as by a node of 0.5.0 or a load balancer, is no lasting refusal', { timeout }, async (t) => {
+  const old = net.createServer(socket => { socket.once('data', () => socket.destroy()) }).listen(0, host)
+  defer(t, () => old.close())
+  await once(old, 'listening')
+  const { errors } = start(t, { role: 'observer', peers: [{ host, port: (old.address() as AddressInfo).port }], tls: { ca } })
+  t.match(await eventually(() => errors.find(text => /hung up/.test(text))), /^LEVEL_CONNECTION_LOST .*Does it have the option 'tls'/)
+})
+
 test('who is admitted in each mode, and who is counted as plain text', { timeout }, async (t) => {
   for (const mode of ['allow', 'prefer', 'require'] as const) {
     const { attempt, r, errors, port } = await served(t, { ...good, mode })
@@ -228,10 +236,10 @@ test('tls beside a transport, and without a certificate', { timeout }, async (t)
   const { attempt, r } = await served(t, undefined)
   t.notOk('tls' in r.stats())
   const warnings: string[] = []
-  const logger = { ...console, info () {}, warn (text: string) { warnings.push(text) } }
+  const logger = { debug () {}, error () {}, info () {}, warn (text: string) { warnings.push(text) } }
   t.equal(await attempt({ tls: { own: 'option' } as TlsOptions, transport: () => r.createServer(), logger }), 'ok', 'as in 0.5.0')
   t.match(warnings.join(), /'tls' of connect\(\) has no effect/)
   t.throws(() => start(t, { tls: good, transport: () => r.createServer() }), /TypeError.*exclude each other/)
   t.equal(await errorCode(start(t, { tls: { ca } }).r.listen(0, host)), 'TypeError')
-  t.match(await attempt({ tls: async () => { throw new Error('the vault is sealed') } }), /^LEVEL_TLS .*the vault is sealed/)
+  t.match(await attempt({ logger, tls: async () => { throw new Error('the vault is sealed') } }), /^LEVEL_TLS .*the vault is sealed/)
 })

@@ -6,12 +6,14 @@ import { codes, secondsOf } from '../../../base/errors.ts'
 import type { Bytes, Failure, Replies, RouteName } from '../../../add-ons/monitor/admin/protocol.ts'
 import { adminLimits, changingRoutes, CONTENT_TYPE, TOKEN_HEADER } from '../../../add-ons/monitor/admin/protocol.ts'
 import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
-import { explainRequestError, loginOf, withoutLogin } from '../../../add-ons/monitor/ask.ts'
-import { monitorAt } from '../ask-monitor.ts'
+import { explainRequestError, loginOf, tlsOptionsOf, withoutLogin } from '../../../add-ons/monitor/ask.ts'
+import type { TlsSource } from '../../../config/tls/source.ts'
+import { monitorAt, requestTlsOf } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
 import { textOf } from '../secret.ts'
+import { tlsOf, tlsOptions } from '../tls.ts'
 
 const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
 const CONNECT_MS = 10_000
@@ -19,12 +21,14 @@ const CONNECT_MS = 10_000
 const LINE_LENGTH_MAX = 160 * 2 ** 20
 
 /** No option takes the token itself, since a list of processes shows the command line. */
-export const tokenOption = {
-  'token-file': { value: 'FILE', what: `has the admin token (default: the variable ${TOKEN_VARIABLE})` }
+export const nodeOptions = {
+  'token-file': { value: 'FILE', what: `has the admin token (default: the variable ${TOKEN_VARIABLE})` },
+  ...tlsOptions
 } as const
 
 export const nodeHelp = "NODE is the address of a monitor that has the option 'adminToken', like db1:9000."
 
+type Flags = Partial<Given<typeof nodeOptions>>
 type Line<Route extends RouteName> = Replies[Route][0]
 type End<Route extends RouteName> = Replies[Route][1]
 
@@ -33,21 +37,25 @@ export class Client {
   /** For people. */
   readonly label: string
   readonly #url: URL
+  readonly #tls: TlsSource | null
   readonly #token: string
   readonly #outcomeOfReads: 'aborted' | undefined
 
-  static async of (text: string, options: Given<typeof tokenOption>): Promise<Client> {
-    return new Client(monitorAt(text), await tokenOf(options['token-file']), undefined)
+  static async of (text: string, options: Flags): Promise<Client> {
+    const tls = tlsOf(options)
+    return new Client(monitorAt(text, tls), tls, await tokenOf(options['token-file']), undefined)
   }
 
   /** For a command that changes something: if a read before that fails, nothing was changed. */
-  static async forChange (text: string, options: Given<typeof tokenOption>): Promise<Client> {
-    return new Client(monitorAt(text), await tokenOf(options['token-file']), 'aborted')
+  static async forChange (text: string, options: Flags): Promise<Client> {
+    const tls = tlsOf(options)
+    return new Client(monitorAt(text, tls), tls, await tokenOf(options['token-file']), 'aborted')
   }
 
-  private constructor (url: URL, token: string, outcomeOfReads: 'aborted' | undefined) {
+  private constructor (url: URL, tls: TlsSource | null, token: string, outcomeOfReads: 'aborted' | undefined) {
     this.label = withoutLogin(url).href.replace(/\/$/, '')
     this.#url = url
+    this.#tls = tls
     this.#token = token
     this.#outcomeOfReads = outcomeOfReads
   }
@@ -101,10 +109,11 @@ export class Client {
     url.pathname = `${url.pathname.replace(/\/$/, '')}/admin/${route}`
     const isSecure = url.protocol === 'https:'
     const headers = { ...loginOf(this.#url), [TOKEN_HEADER]: this.#token, 'content-type': CONTENT_TYPE }
+    const secure = await tlsOptionsOf(url, requestTlsOf(this.#tls, [url]))
     return await new Promise((resolve, reject) => {
       let isConnected = false
       const request = (isSecure ? https : http)
-        .request(url, { method: 'POST', headers, agent: false, timeout: CONNECT_MS })
+        .request(url, { method: 'POST', headers, agent: false, timeout: CONNECT_MS, ...secure })
       request.on('socket', socket => {
         socket.once(isSecure ? 'secureConnect' : 'connect', () => {
           isConnected = true
@@ -149,7 +158,9 @@ function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: Incomin
   if (headers['content-type']?.startsWith(CONTENT_TYPE) === true) return
   const message = statusCode === 404
     ? "there are no admin routes: check the path of the monitor, and that the program gives it an 'adminToken'"
-    : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
+    : statusMessage.startsWith('This monitor ')
+      ? statusMessage
+      : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
   // A proxy that gives up may have passed the request on.
   throw statusCode >= 400 && statusCode < 500 && statusCode !== 408 ? refused({ message }) : new AdminError({ message })
 }

@@ -1,7 +1,7 @@
 import type { Given } from '../command.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, counted, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, Encoding, keyOptions, Keys, rangeFields, shortened } from './keys.ts'
@@ -11,7 +11,7 @@ const delOptions = {
   all: { what: 'all keys of the database, or of the sublevel' },
   ...keyOptions,
   ...yesOption,
-  ...tokenOption
+  ...nodeOptions
 } as const
 
 type Options = Given<typeof delOptions>

@@ -2,7 +2,7 @@ import type { RemainingCopy } from '../../../../index.ts'
 import { command, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { boundOptions, keyOptions, Keys, rangeFields } from './keys.ts'
 import { labelOf } from './members.ts'
@@ -16,7 +16,7 @@ export const erase = command({
     all: { what: 'all keys of the database, or of the sublevel' },
     ...keyOptions,
     ...yesOption,
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ['erase db1:9000 --prefix tenant/42/', 'after del with the same prefix'],

@@ -5,7 +5,7 @@ import { readEntries, ttlOf } from '../../../add-ons/archive/entries.ts'
 import type { Put } from '../../../add-ons/monitor/admin/protocol.ts'
 import { AdminError, command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, counted, yesOption } from './confirm.ts'
 import { Keys, sublevelOption } from './keys.ts'
 import { WrittenTables } from './tables.ts'
@@ -20,7 +20,7 @@ export const load = command({
     'if-absent': { what: 'keep the keys that exist' },
     ttl: { what: 'give the keys the TTLs that dump --ttl has written' },
     ...yesOption,
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ['load db1:9000 users.ndjson --sublevel users --if-absent', 'only what is missing'],

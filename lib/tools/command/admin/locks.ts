@@ -1,14 +1,14 @@
 import type { HeldLock } from '../../../add-ons/monitor/admin/protocol.ts'
 import { command } from '../command.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { labelOf } from './members.ts'
 
 export const locks = command({
   summary: 'Which node holds each lock, and how many callers wait for it.',
   notes: `${nodeHelp} A lock passes on when its holder releases it or shuts down, and some seconds after a crash.`,
   words: 'NODE',
-  options: tokenOption,
+  options: nodeOptions,
   examples: [['locks db1:9000', 'where the nightly job runs']],
   async run ([node = ''], options, output) {
     const held: HeldLock[] = []

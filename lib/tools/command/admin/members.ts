@@ -2,13 +2,13 @@ import type { Member, Members } from '../../../add-ons/monitor/admin/protocol.ts
 import { command } from '../command.ts'
 import { printableInLine } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 
 export const members = command({
   summary: 'The members of the cluster with their ids, as one node knows them.',
   notes: `${nodeHelp} The exit code is 1 unless that node is ready, and all members are live and connected to it.`,
   words: 'NODE',
-  options: tokenOption,
+  options: nodeOptions,
   examples: [['members db1:9000', 'who is there, and who is not']],
   async run ([node = ''], options, output) {
     const cluster = await (await Client.of(node, options)).call('members', {})

@@ -3,7 +3,7 @@ import { toJson } from '../../../add-ons/archive/dump.ts'
 import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
 import { command, durationOf } from '../command.ts'
-import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, Keys, shortened, valueOption } from './keys.ts'
@@ -18,7 +18,7 @@ export const put = command({
     ttl: { value: 'TIME', what: 'the key expires after this: 90s, 15m, 12h, 30d, 8w' },
     'if-absent': { what: 'only if there is no such key; else the exit code is 1' },
     ...yesOption,
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ['put db1:9000 maintenance on --ttl 30m', 'a flag for half an hour'],

@@ -1,6 +1,6 @@
 import type { Members } from '../../../add-ons/monitor/admin/protocol.ts'
 import { AdminError, command, UsageError } from '../command.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { labelOf, votersOf } from './members.ts'
 
@@ -8,7 +8,7 @@ export const recover = command({
   summary: 'The last resort when a majority is gone for good: the survivors go on as a new cluster.',
   notes: `${nodeHelp} Name every survivor. Writes that only the others had are lost.`,
   words: 'NODE…',
-  options: { ...yesOption, ...tokenOption },
+  options: { ...yesOption, ...nodeOptions },
   examples: [['recover db1:9000 db2:9000', 'two are left of five']],
   async run (nodes, options, output) {
     const clients = await Promise.all(nodes.map(async node => await Client.forChange(node, options)))

@@ -1,5 +1,5 @@
 import { command, UsageError } from '../command.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, counted, yesOption } from './confirm.ts'
 import { labelOf, stateOf, votersOf } from './members.ts'
 
@@ -10,7 +10,7 @@ export const remove = command({
   options: {
     force: { what: 'although too few are left for minConsensus; without minConsensus, vouches that it is down' },
     ...yesOption,
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [['remove db1:9000 db3', 'db3 is dead; a new node may then take its name']],
   async run ([node = '', text = ''], options, output) {

@@ -10,7 +10,7 @@ import { isAddress } from '../ask-monitor.ts'
 import { command, UsageError } from '../command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
-import { base64, Client, nodeHelp, tokenOption } from './client.ts'
+import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, counted, yesOption } from './confirm.ts'
 import { boundOptions, keyOptions, Keys } from './keys.ts'
 import { WrittenTables } from './tables.ts'
@@ -27,7 +27,7 @@ export const restoreRange = command({
     overwrite: { what: 'also keys that have another value now' },
     'dry-run': { what: 'only count' },
     ...yesOption,
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ["restore-range /mnt/backup/shop db1:9000 --sublevel orders --to '10 minutes ago'", 'undoes a deletion'],

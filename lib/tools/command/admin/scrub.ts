@@ -5,7 +5,7 @@ import { command } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { Encoding, shortened } from './keys.ts'
 import { labelOf } from './members.ts'
 
@@ -18,7 +18,7 @@ export const scrub = command({
   options: {
     overwritten: { what: 'run no scrub, but show the entries that repairs have overwritten on this node' },
     acknowledge: { what: 'run no scrub, but end the warnings about the set-asides and repairs of this node' },
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ['scrub db1:9000', 'after trouble with a disk'],

@@ -3,14 +3,14 @@ import { isAddress } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import type { Data } from './data.ts'
 import { dataOf } from './data.ts'
 import { withDirectory } from './stopped-node.ts'
 
 export const sourceOptions = {
   local: { what: 'what this node has, which may be stale; it needs no majority' },
-  ...tokenOption
+  ...nodeOptions
 } as const
 
 export const sourceHelp = `${nodeHelp} It may also be the directory of a stopped node, which is only read.`

@@ -3,7 +3,7 @@ import type { Written } from '../../../add-ons/monitor/admin/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
 import { command, UsageError, wholeNumberOf } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
-import { Client, nodeHelp, tokenOption } from './client.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
 import { boundOptions, Encoding, keyOptions, Keys, rangeFields, valueOption } from './keys.ts'
 
 export const watch = command({
@@ -16,7 +16,7 @@ export const watch = command({
     ...valueOption,
     since: { value: 'POSITION', what: 'resume after this position of a watch of the same range (default: now)' },
     limit: { value: 'N', what: 'end after so many writes' },
-    ...tokenOption
+    ...nodeOptions
   },
   examples: [
     ['watch db1:9000 --sublevel orders', 'until Ctrl-C'],

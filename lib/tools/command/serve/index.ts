@@ -7,7 +7,7 @@ import { Replicator } from '../../../../index.ts'
 import type { ArchiveOptions, Folder } from '../../../add-ons/archive/index.ts'
 import { archive } from '../../../add-ons/archive/index.ts'
 import { DataTokens } from '../../../add-ons/monitor/admin/data-tokens.ts'
-import { monitor } from '../../../add-ons/monitor/index.ts'
+import { monitor, monitorServer } from '../../../add-ons/monitor/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
 import { closedError, codes } from '../../../base/errors.ts'
 import { isFullDisk } from '../../../base/shortage.ts'
@@ -156,18 +156,21 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     })
     warnOfOtherCluster(replicator, plan.replicator.cluster ?? '', logger)
     if (at !== null) {
-      const others = (): URL[] => plan.monitors.length > 0 ? [] : monitorsOfPeers(replicator.stats(), endpoint, at)
+      const others = (): URL[] =>
+        plan.monitors.length > 0 ? [] : monitorsOfPeers(replicator.stats(), endpoint, at, plan.scheme)
       const settings = { others: plan.monitors, archive: backup, adminToken: plan.token }
-      http = await listenForHttp(monitor(replicator, settings, { others, dataTokens: followTokens() }), at)
+      const listener = monitor(replicator, settings, { others, dataTokens: followTokens() })
+      http = await listenForHttp(() => monitorServer(replicator, listener), at)
       http.on('error', error => { logger.failure(error, 'The monitor') })
     }
     if (early === null && secretFile !== null) await ready().then(() => createSecretFile(secretFile))
     const server = early ?? serveClients(replicator, { clients: clientsOf(await list.read()) }, onWrongSecret)
     void list.follow(entries => { server.update(clientsOf(entries)) }, logger, ended.signal)
     await ready()
-    const { name, cluster } = replicator.stats()
+    const { name, cluster, tls } = replicator.stats()
     const address = hostAndPort(plan.replicator.host ?? 'localhost', endpoint.port)
-    const page = at === null ? null : `http://${hostAndPort(at.host ?? plan.replicator.host ?? 'localhost', at.port)}`
+    const scheme = tls === undefined ? 'http' : 'https'
+    const page = at && `${scheme}://${hostAndPort(at.host ?? plan.replicator.host ?? 'localhost', at.port)}`
     // PM2 waits for this with `wait_ready`.
     if (process.connected) process.send?.('ready')
     // The node goes on, whether or not anybody reads this.

@@ -2,6 +2,7 @@
 import type { Logger, ReplicatorStats } from '../../../../index.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
+import { inFlagTerms } from '../tls.ts'
 
 /** A line that comes again within this time is counted. */
 const REPEAT_MS = 60_000
@@ -70,7 +71,7 @@ export class NodeLog implements Logger {
 
   /** `what`: the part of the process that has failed, if it is not the replicator. */
   failure ({ message, code }: Error & { code?: unknown }, what?: string): void {
-    const text = `${what === undefined ? '' : `${what}: `}${this.#named(message)}`
+    const text = `${what === undefined ? '' : `${what}: `}${inFlagTerms(this.#named(message))}`
     if (typeof code !== 'string') this.write('error', text, { event: 'error' })
     else this.write('error', text.includes(code) ? text : `${text} (${code})`, { event: 'error', code })
   }
@@ -88,7 +89,7 @@ export class NodeLog implements Logger {
     const { message, event, details } = parse(text)
     if (event === undefined) {
       const facts = message.startsWith('autopilot: ') ? { event: 'autopilot' } : {}
-      return this.write(level, this.#named(message), facts)
+      return this.write(level, inFlagTerms(this.#named(message)), facts)
     }
     if (event.startsWith('admin ')) {
       const [, route, failed] = event.split(' ')

@@ -1,7 +1,6 @@
 /** The HTTP server of `quorum-level serve`. */
 import { once } from 'node:events'
-import type { RequestListener, Server } from 'node:http'
-import { createServer } from 'node:http'
+import type { Server } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ReplicatorStats } from '../../../../index.ts'
 import { EACH_HOST, withHost } from '../../../add-ons/monitor/others.ts'
@@ -11,9 +10,9 @@ import type { Endpoint } from './options.ts'
 const BUSY_TRIES = 20
 const BUSY_PAUSE_MS = 100
 
-export async function listenForHttp (listener: RequestListener, endpoint: Endpoint): Promise<Server> {
+export async function listenForHttp (createServer: () => Server, endpoint: Endpoint): Promise<Server> {
   for (let tries = 1; ; tries++) {
-    const server = createServer(listener).listen({ ...endpoint, exclusive: true })
+    const server = createServer().listen({ ...endpoint, exclusive: true })
     try {
       await once(server, 'listening')
       return server
@@ -26,11 +25,13 @@ export async function listenForHttp (listener: RequestListener, endpoint: Endpoi
 }
 
 /** Members that use this node's port on other hosts are taken to use its monitor's port, too. */
-export function monitorsOfPeers ({ members, peers }: ReplicatorStats, own: Endpoint, monitor: Endpoint): URL[] {
+export function monitorsOfPeers (
+  { members, peers }: ReplicatorStats, own: Endpoint, monitor: Endpoint, scheme: string
+): URL[] {
   // The others' monitors are then on their loopback interfaces.
   if (monitor.host !== own.host && /^(localhost$|127\.|::1$)/.test(monitor.host ?? '')) return []
   return peers.flatMap(({ id, address }) => members.includes(id) && address?.port === own.port
-    ? withHost(new URL(`http://${EACH_HOST}:${monitor.port}`), address.host) ?? []
+    ? withHost(new URL(`${scheme}://${EACH_HOST}:${monitor.port}`), address.host) ?? []
     : [])
 }
 

@@ -8,6 +8,7 @@ import type { PeerName } from '../../../config/options.ts'
 import { readAddress } from '../../../config/read-peers.ts'
 import type { Given } from '../command.ts'
 import { UsageError, wholeNumberOf } from '../command.ts'
+import { serverTlsOf, serverTlsOptions } from '../tls.ts'
 
 const LOOPBACK = '127.0.0.1'
 const MEMBERS = 3
@@ -34,7 +35,8 @@ export const options = {
   monitor: { value: '[IP:]PORT', what: 'for the status page, probes and metrics, or off (default: 9000)' },
   monitors: { value: 'URL,…', many: true, what: 'those of the others (default: at their hosts, with the same port)' },
   archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },
-  keep: { value: 'AGE', what: 'how far back the archive reaches: 36h, 30d, 8w (default: keep all)' }
+  keep: { value: 'AGE', what: 'how far back the archive reaches: 36h, 30d, 8w (default: keep all)' },
+  ...serverTlsOptions
 } as const
 
 export type Flags = Given<typeof options>
@@ -53,6 +55,8 @@ export interface NodeSettings {
   /** Null: off. */
   readonly monitor: Endpoint | null
   readonly monitors: readonly string[]
+  /** With which this node asks other monitors. */
+  readonly scheme: 'http' | 'https'
 }
 
 export function readSettings (words: readonly string[], flags: Flags, env = process.env): NodeSettings {
@@ -72,20 +76,24 @@ export function readSettings (words: readonly string[], flags: Flags, env = proc
     throw new UsageError('--members and the id of a cluster need peers: quorum-level serve DIR PEER…')
   }
   const at = bind === undefined ? {} : { host: bind }
+  const tls = serverTlsOf(flags, env)
+  const scheme = tls === null || tls.stats.mode === 'allow' ? 'http' : 'https'
   return {
     isAlone,
+    scheme,
     replicator: {
       name,
       host: flags.host?.trim() ?? own?.host ?? bind,
       port,
       peers,
       cluster,
+      ...tls && { tls: tls.asOption },
       schema: wholeNumberOf('schema', flags.schema),
       autopilot: isAlone ? undefined : { members: readMembers(flags.members, addresses.length) }
     },
     endpoint: { ...at, port },
     monitor: readMonitor(flags.monitor?.trim() ?? '9000', at, port),
-    monitors: flags.monitors.flatMap(listOf).map(readMonitorUrl)
+    monitors: flags.monitors.flatMap(listOf).map(text => readMonitorUrl(text, scheme))
   }
 }
 
@@ -129,8 +137,8 @@ function readMonitor (text: string, at: { host?: string }, nodePort: number): En
   return endpoint
 }
 
-function readMonitorUrl (text: string): string {
-  const url = text.includes('://') ? text : `http://${text}`
+function readMonitorUrl (text: string, scheme: string): string {
+  const url = text.includes('://') ? text : `${scheme}://${text}`
   if (readUrl(url) !== null) return url
   throw new UsageError(`--monitors takes addresses like db2:9000, not ${describeWrong(text)}`)
 }
