@@ -10,7 +10,7 @@ import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import type { Reply } from '../bench/processes/serve.ts'
-import { programs } from '../support/cluster/programs.ts'
+import { bundle } from '../support/cluster/compile.ts'
 import type { Fault, ImageNodeConfig, ImageNodeMethods } from '../support/image-process.ts'
 import { sampler } from '../support/tier.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
@@ -87,7 +87,7 @@ class Process {
 test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothing behind`, { timeout: 1_800_000 }, async t => {
   const random = new Random(SEED)
   const [root, ports] = [await tempDirectory(t), await freePorts(4)]
-  const script = join(programs({ node: 'test/support/image-process.ts' }), 'node.js')
+  const script = join(bundle({ node: 'test/support/image-process.ts' }), 'node.js')
   const [a, b, member, observer] = ports.map((port, i) => new Process(script, {
     location: join(root, String(i)),
     options: {
