@@ -138,13 +138,14 @@ test('the life of a cluster in Kubernetes', { timeout }, async (t) => {
   await assertStep('rollback', 3, [2, 2])
 
   await rollOutBroken()
-  await run(`kubectl delete pod ${db().filter(isUp).at(-1)?.name}`)
+  await run(`kubectl delete pod ${db().filter(isUp).at(-1)?.name} --wait=false`)
   await until(() => broken().length === 2 && db().every(({ isReady }) => !isReady))
   const refused = startShell('kubectl set image statefulset/db db=quorum-level:3; exec bash roll-out.sh db')
   await until(() => refused.output.includes('disruption budget'))
   await refused.stop()
   t.deepEqual(othersUp.splice(0), [2, 1], 'with two broken pods, the script evicts none')
-  await run(page.block('way-out').replace('db-1 db-2', broken().join(' ')))
+  // kubectl waits for ever if a pod is replaced just before it begins to watch it. The script waits anyway.
+  await run(page.block('way-out').replace('db-1 db-2', `${broken().join(' ')} --wait=false`))
   t.deepEqual(images(), Array(3).fill('quorum-level:3'))
   await assertStep('the way out', 3, [1, 1, 2])
 
