@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { temporaryFolder } from '../../test/support/folders.ts'
+import { beginRun } from '../../test/support/folders.ts'
 import { collectorFlags, compilerFlags } from '../../test/support/node-flags.ts'
 import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
@@ -35,7 +35,7 @@ process.on('exit', () => { running.forEach(killGroup) })
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
 
 /** For `sharedFolder()` of the tests. */
-const runFolder = temporaryFolder('run-')
+const thisRun = beginRun()
 // esbuild, the compiler of TypeScript and Kubernetes are written in Go, and by default collect garbage far too often.
 process.env.GOGC ??= '300'
 
@@ -78,7 +78,7 @@ interface Run {
 
 async function runTape ({ files, tier, computes }: Job): Promise<Run> {
   const { args, remove } = await compileJob(files)
-  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN_FOLDER: runFolder }
+  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun }
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
   if (!files.some(downloads)) delete env.NODE_EXTRA_CA_CERTS
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.

@@ -1,6 +1,6 @@
 /** Folders for compiled code. They are in `.tmp`, from where it finds the packages of the repository. */
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const root: string = fileURLToPath(new URL('../../', import.meta.url))
@@ -10,7 +10,7 @@ export function temporaryFolder (prefix: string): string {
   mkdirSync(join(root, '.tmp'), { recursive: true })
   const folder = mkdtempSync(join(root, '.tmp', prefix))
   // Before tape, which ends the process when it hears of that.
-  process.prependOnceListener('exit', () => { rmSync(folder, { recursive: true, force: true, maxRetries: 3 }) })
+  process.prependOnceListener('exit', () => { remove(folder) })
   return folder
 }
 
@@ -30,11 +30,26 @@ export function cachedFolder (name: string, make: (draft: string) => void): stri
   return folder
 }
 
-/** The runner of the tests names a folder that lasts as long as its run. */
-let ofRun = process.env.TEST_RUN_FOLDER
+/** A name for a run of the tests. The folders that its jobs share are removed when this process ends. */
+export function beginRun (): string {
+  const run = basename(temporaryFolder('run-'))
+  process.prependOnceListener('exit', () => {
+    for (const name of readdirSync(join(root, '.tmp')).filter((name) => name.startsWith(`${run}-`))) remove(join(root, '.tmp', name))
+  })
+  return run
+}
 
-/** Like `cachedFolder()`, for what is made of today's source: only the jobs of one run share it. */
+let thisRun = process.env.TEST_RUN
+
+/**
+ * Like `cachedFolder()`, for what is made of today's source: only the jobs of one run share it. It is directly in
+ * `.tmp`, because the examples find the repository two folders above their own.
+ */
 export function sharedFolder (name: string, make: (draft: string) => void): string {
-  ofRun ??= temporaryFolder('run-')
-  return cachedFolder(join(ofRun, name), make)
+  thisRun ??= beginRun()
+  return cachedFolder(`${thisRun}-${name}`, make)
+}
+
+function remove (folder: string): void {
+  rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
 }
