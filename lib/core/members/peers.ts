@@ -26,7 +26,17 @@ interface Peer {
  * the coordinator's own mark that it allows a takeover. Releases up to 0.5.0 take a mark for a node that is no member.
  */
 export function markOf (id: MemberId): MemberId {
-  return id.replace(/[\da-f]/g, digit => (15 - parseInt(digit, 16)).toString(16))
+  return Array.from(id, inverted).join('')
+}
+
+function inverted (digit: string): string {
+  return 'fedcba9876543210'['0123456789abcdef'.indexOf(digit)] ?? digit
+}
+
+/** Each STATUS asks this of each id, and nearly always the first digit decides. */
+function hasMarkOf (ids: readonly MemberId[], id: MemberId): boolean {
+  const first = inverted(id.charAt(0))
+  return ids.some(other => other.startsWith(first) && other === markOf(id))
 }
 
 /** What this node knows of the others: who is connected, and what they said last. */
@@ -79,7 +89,7 @@ export class Peers {
     const peer = this.#peers.get(id)
     if (peer === undefined) return
     peer.status = status
-    peer.silent = status.connected.filter(other => status.connected.includes(markOf(other)))
+    peer.silent = status.connected.filter(other => hasMarkOf(status.connected, other))
   }
 
   onSchema (id: MemberId, schema: Schema): void {
@@ -173,7 +183,7 @@ export class Peers {
   }
 
   /** Whether that coordinator lets another member take over while it could go on itself. */
-  allowsTakeover (id: MemberId): boolean { return this.status(id)?.connected.includes(markOf(id)) === true }
+  allowsTakeover (id: MemberId): boolean { return hasMarkOf(this.status(id)?.connected ?? [], id) }
 
   /** Both say that they are connected. */
   haveSession (a: MemberId, b: MemberId, self: MemberId): boolean {
