@@ -9,6 +9,9 @@ x-node: &node
     - --json
     - --secret-file=/secrets/secret
     - --clients-file=/secrets/clients
+    - --tls-cert=/secrets/tls.crt
+    - --tls-key=/secrets/tls.key
+    - --tls-ca=/secrets/ca.crt
   environment:
     # Set it in .env after the first start: then nodes with empty volumes never found a second cluster.
     QUORUM_LEVEL_CLUSTER: ${QUORUM_LEVEL_CLUSTER:-}
@@ -18,7 +21,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    # The image has no curl.
+    # The image has no curl. The probes answer in plain text, too.
     test: [CMD, node, -e, "fetch('http://127.0.0.1:9000/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
     interval: 5s
     timeout: 5s

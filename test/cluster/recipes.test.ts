@@ -46,7 +46,7 @@ test('a cluster of the Compose file is restored by the pod, and started by the u
   /** Resolves with a function that stops the nodes, and gives their exit codes and the events of their logs. */
   async function startCluster (words: string[], volumes: string) {
     const nodes = hosts.map((host, i) => {
-      const place = [`--name=db${i + 1}`, `--bind=${host}`, `--port=${port}`, `--monitor=${monitorPort}`]
+      const place = [`--name=db${i + 1}`, `--bind=${host}`, `--port=${port}`, `--monitor=${monitorPort}`, '--tls-servername=db1']
       const child = spawn('quorum-level', [...words.map(word => local(word, `${volumes}${i + 1}`)), ...place], options)
       const node = { child, stdout: '', stderr: '', exited: once(child, 'close') }
       for (const name of ['stdout', 'stderr'] as const) child[name].on('data', data => { node[name] += data })
@@ -64,7 +64,8 @@ test('a cluster of the Compose file is restored by the pod, and started by the u
     }
   }
   function client () {
-    const db = connect({ peers, secret: readFileSync(join(cwd, 'secrets/clients')), timeoutMs: 60_000 })
+    const tls = { caFile: join(cwd, 'secrets/ca.crt'), servername: 'db2' }
+    const db = connect({ peers, secret: readFileSync(join(cwd, 'secrets/clients')), tls, timeoutMs: 60_000 })
     defer(t, () => db.close())
     return db
   }
@@ -77,7 +78,9 @@ test('a cluster of the Compose file is restored by the pod, and started by the u
   t.ok(await eventually(isHealthy))
   await client().put('greeting', 'hello')
   const restoring = [/command: \[sh, -c, '(.*)', sh\]/.exec(restore)![1]!, 'sh', ...listOf(restore, 'args').map(word => local(word, 'unit1'))]
-  const archiveOf = async (host: string) => (await (await fetch(`http://${host}:${monitorPort}/node.json`)).json() as any).archive
+  const archiveOf = async (host: string) => JSON.parse((await run(
+    'curl', '-sS', '--cacert', 'secrets/ca.crt', '--resolve', `db3:${monitorPort}:${host}`, `https://db3:${monitorPort}/node.json`
+  )).stdout).archive
   await eventually(async () => (await Promise.all(hosts.map(archiveOf))).some(({ running, behindEntries }) => running && behindEntries === 0))
   await stop()
 
