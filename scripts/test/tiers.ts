@@ -100,6 +100,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/handle/stores',
   'unit/add-ons/live/mutation-seeds',
   'unit/add-ons/live/mutations',
+  'unit/add-ons/live/pushes',
   'unit/add-ons/lock/lock',
   'unit/add-ons/lock/two-members',
   'unit/net/exit',

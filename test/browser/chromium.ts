@@ -1,8 +1,9 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { chromium } from 'playwright-core'
-import type { BrowserContext, Page } from 'playwright-core'
+import type { Browser, BrowserContext, Page } from 'playwright-core'
 import type { Lifetime } from '../support/cluster/cluster.ts'
+import { eventually } from '../support/toolkit.ts'
 import { valueOf } from './remote.ts'
 import type { Configuration } from './page/open.ts'
 import type {} from './page/page.ts'
@@ -31,6 +32,41 @@ export async function openPage (context: BrowserContext, url: string, onError: (
   await page.goto(url)
   await page.waitForFunction(() => 'harness' in globalThis)
   return page
+}
+
+export interface FreezablePage {
+  evaluate (expression: string): Promise<unknown>
+  setState (state: 'frozen' | 'active'): Promise<unknown>
+  close (): Promise<unknown>
+}
+
+/** Playwright keeps its pages visible, and those cannot be frozen. It leaves the browser's default context alone. */
+export async function openFreezablePage (browser: Browser, url: string): Promise<FreezablePage> {
+  const session = await browser.newBrowserCDPSession()
+  const { targetId } = await session.send('Target.createTarget', { url })
+  const { sessionId } = await session.send('Target.attachToTarget', { targetId, flatten: false })
+  const calls: Array<(reply: any) => void> = []
+  session.on('Target.receivedMessageFromTarget', ({ message }) => {
+    const reply = JSON.parse(message)
+    calls[reply.id - 1]?.(reply)
+  })
+  const send = async (method: string, params: object): Promise<any> => {
+    const { result, error } = await new Promise<any>((resolve, reject) => {
+      const message = JSON.stringify({ id: calls.push(resolve), method, params })
+      session.send('Target.sendMessageToTarget', { sessionId, message }).catch(reject)
+    })
+    if (error ?? result.exceptionDetails) throw new Error(JSON.stringify(error ?? result.exceptionDetails))
+    return result
+  }
+  const evaluate = async (expression: string): Promise<unknown> =>
+    (await send('Runtime.evaluate', { expression, awaitPromise: true, returnByValue: true })).result.value
+  // Until the page has loaded, its context may be replaced.
+  await eventually(() => evaluate("'harness' in globalThis").catch(() => false))
+  return {
+    evaluate,
+    setState: state => send('Page.setWebLifecycleState', { state }),
+    close: () => session.send('Target.closeTarget', { targetId })
+  }
 }
 
 export async function openMember (page: Page, configuration: Configuration): Promise<void> {

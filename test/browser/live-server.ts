@@ -6,6 +6,7 @@ import { ClassicLevel } from 'classic-level'
 import express from 'express'
 import { Replicator } from 'quorum-level'
 import type { Address } from 'quorum-level'
+import type { Mutators } from 'quorum-level/live'
 import { live } from 'quorum-level/live'
 
 const { location, port, peers } = JSON.parse(process.argv[2] as string) as { location: string, port: number, peers: Address[] }
@@ -15,7 +16,9 @@ const host = '127.0.0.1'
 const db = new ClassicLevel<string, string>(location)
 const replicator = Replicator(db, { host, port, peers, minConsensus: 1, failureTimeoutMs: 2000 })
 await replicator.listen({ host, port })
-const streams = live(replicator, { secret: 'the same on all nodes' })
+const streams = live(replicator, { secret: 'the same on all nodes', devices: db.sublevel('devices') })
+const counts = db.sublevel('counts')
+const mutators: Mutators = { async add (tx) { tx.put('count', String(Number(await tx.get('count') ?? 0) + 1)) } }
 const sessions = db.sublevel('sessions')
 const notes = { ann: db.sublevel(['notes', 'ann']), bob: db.sublevel(['notes', 'bob']) }
 
@@ -36,6 +39,7 @@ app.get('/live', (request, response) => {
   const { key, user, db } = response.locals
   streams.serve(request, response, { user, db, session: { db: sessions, key } })
 })
+app.all('/counts', (request, response) => { streams.serve(request, response, { user: response.locals.user, db: counts, mutators }) })
 app.get('/notes', async (_, response) => response.json(await response.locals.db.iterator().all()))
 app.put('/notes/:key', async (request, response) => response.end(await response.locals.db.put(request.params.key, `${response.locals.user}\n${randomUUID()}`)))
 app.delete('/notes/:key', async (request, response) => response.end(await response.locals.db.del(request.params.key)))

@@ -13,7 +13,8 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
 import { freeAddresses } from '../support/cluster/in-process.ts'
-import { INSECURE_HOST, openPage, startBrowser } from './chromium.ts'
+import { eventually } from '../support/toolkit.ts'
+import { INSECURE_HOST, openFreezablePage, openPage, startBrowser } from './chromium.ts'
 
 const timeout = 180_000
 const host = '127.0.0.1'
@@ -34,6 +35,11 @@ const script = `
       copy.addEventListener('change', () => look().catch(error => { if (copy.status !== 'failed') throw error }))
       await look()
       return [copy.complete, harness.shown.length]
+    },
+    async count () {
+      const mutators = { async add (tx) { tx.put('count', String(Number(await tx.get('count') ?? 0) + 1)); await harness.stall?.() } }
+      harness.copy = await mirror(new BrowserLevel('counts'), '/counts', { user: 'ann', mutators, timeoutMs: ${timeout} })
+      await harness.copy.sync()
     },
     stored: () => new BrowserLevel('notes').sublevel('live').keys().all(),
     async call (method, path) {
@@ -79,10 +85,11 @@ async function startSite (t: Test): Promise<Site> {
     if (path === '/page.js') return response.setHeader('content-type', 'text/javascript').end(outputFiles[0]?.text)
     const [node, port] = [...ports][turn++ % ports.size] as [number, number]
     if (path === '/live') streams.set(response.on('close', () => streams.delete(response)), node)
-    request({ host, port, path, method, headers, agent: false }, answer => {
+    const forwarded = request({ host, port, path, method, headers, agent: false }, answer => {
       // A failure destroys the response, which is how the page learns of it.
       pipeline(answer, response.writeHead(answer.statusCode as number, answer.headers), () => {})
-    }).on('error', () => response.destroy()).end()
+    }).on('error', () => response.destroy())
+    incoming.pipe(forwarded)
   })
   t.teardown(async () => {
     balancer.close().closeAllConnections()
@@ -157,4 +164,39 @@ test('two tenants see only their own notes while nodes are killed', { timeout },
 
   const insecure = await visit(second, INSECURE_HOST)
   t.equal(await insecure.evaluate("harness.open('bob').catch(error => error.code)"), 'LEVEL_NOT_SUPPORTED')
+
+  await freezeTabs(t, first.browser() as Browser, `http://${host}:${site.port}/`)
 })
+
+/** The first tab has the connection, and the second is next in line. */
+async function freezeTabs (t: Test, browser: Browser, url: string): Promise<void> {
+  const open = async (): ReturnType<typeof openFreezablePage> => {
+    const tab = await openFreezablePage(browser, url)
+    await tab.evaluate("harness.call('POST', '/login/ann').then(harness.count)")
+    return tab
+  }
+  const [leader, next, visible] = [await open(), await open(), await open()]
+  const counted = (tab: typeof visible, count: number): Promise<unknown> => eventually(async () => await tab.evaluate(`(async () =>
+    harness.copy.status === 'live' && (await harness.copy.outbox()).pending.length === 0 && await harness.copy.db.get('count'))()`) === String(count))
+
+  // It is frozen within a mutator, and so also has the lock of the outbox.
+  await leader.evaluate(`new Promise(resolve => {
+    harness.stall = () => new Promise(go => { harness.stall = null; document.addEventListener('resume', go); resolve() })
+    harness.mutated = harness.copy.mutate('add')
+  })`)
+  await next.setState('frozen')
+  await leader.setState('frozen')
+  await visible.evaluate("harness.copy.mutate('add')")
+  await counted(visible, 1)
+  t.pass('the visible tab writes while the others are frozen')
+
+  await leader.setState('active')
+  await leader.evaluate('harness.mutated')
+  for (const tab of [leader, visible]) await counted(tab, 2)
+  t.pass('the mutation that a freeze has interrupted counts once')
+
+  await visible.close()
+  await leader.evaluate("harness.copy.mutate('add')")
+  await counted(leader, 3)
+  t.pass('a tab that has resumed takes the connection again')
+}

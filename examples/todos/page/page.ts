@@ -37,6 +37,8 @@ async function render (): Promise<void> {
   if (turn !== renders) return
   const state = hasEnded ? copy.error?.message : copy.status === 'live' ? 'Live' : copy.error === null ? 'Connecting' : 'Offline'
   $('status').textContent = pending.length === 0 ? `${state}` : `${state}, ${pending.length} pending`
+  // A copy that is live has an error only if its writes wait.
+  if (copy.status === 'live' && copy.error !== null) $('status').append(`: ${copy.error.message}`)
   $('status').className = copy.status
   $<HTMLInputElement>('text').disabled = !copy.complete
   $('todos').replaceChildren(...todos.map(([id, todo]) => todoRow(id, todo, pending.some(({ args }) => args.id === id))))

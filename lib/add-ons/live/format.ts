@@ -1,5 +1,7 @@
 /** What the server and the client agree on. See `spec/live.md`. */
 
+import type { MutatorTransaction } from './transaction.ts'
+
 export const FORMAT = 1
 
 /** UTF-8 text as it is, and any other bytes in base64. */
@@ -9,8 +11,8 @@ export type Bytes = string | [base64: string]
 export type Change = [key: Bytes, value?: Bytes]
 
 export type LiveEvent =
-  /** The first event. `resumed`: the position is of this user and range. `receipt`: the answer to a push. */
-  | { type: 'open', format: number, user: string, resumed: boolean, heartbeatMs: number, receipt?: Receipt | undefined }
+  /** The first event. `resumed`: the position is of this user and range. */
+  | { type: 'open', format: number, user: string, resumed: boolean, heartbeatMs: number } & Answer
   /** Empty the copy: the whole range comes again. */
   | { type: 'reset' }
   /** Apply these and store the position, atomically. With the position '', the stream cannot be resumed here. */
@@ -20,6 +22,8 @@ export type LiveEvent =
 
 export const PUSH_BYTES_MAX = 64 * 1024
 export const PUSH_MUTATIONS_MAX = 100
+/** The name of a call that takes the place of a mutation. Every server rejects it, unless that mutation was first. */
+export const SKIP = '(skip)'
 
 /** One call of a mutator. */
 export interface Call {
@@ -33,7 +37,16 @@ export interface Call {
 }
 
 /** The body of a POST. Without a device it has no mutations, and asks for a device id. */
-export interface Push { user: string, device: string | null, mutations: Call[] }
+export interface Push { user: string, device: string | null, mutations: Call[], claim?: Claim }
+
+/** The device id that a page asks for. Every copy of its browser profile asks for the same. */
+export interface Claim {
+  device: string
+  /** The mutations up to this number must never run. */
+  done: number
+  /** Of the oldest pending mutation. */
+  ageMs: number
+}
 
 /**
  * An object: all mutations of the push are decided, and the next `ready` has their effects. 'forgotten': the server has
@@ -41,13 +54,24 @@ export interface Push { user: string, device: string | null, mutations: Call[] }
  */
 export type Receipt = { device: string, rejected: Array<[n: number, reason: string]> } | 'forgotten' | 'unknown'
 
-/** What a mutator can do, in the page and on the server. Its writes happen together, or not at all. */
-export interface MutatorTransaction<K = any, V = any> {
-  get (key: K): Promise<V | undefined>
-  put (key: K, value: V): void
-  del (key: K): void
-  /** Throws, and so discards the writes. The page is told the reason. */
-  reject (reason: string): never
+/** How far the mutations of a device are decided. */
+export interface Progress {
+  /** Of the last decided mutation. */
+  n: number
+  id: string
+  /** The outcomes of lower numbers are no longer stored. */
+  from?: number | undefined
+  rejected: Array<[n: number, reason: string]>
+}
+
+/** What a stream says about mutations. */
+export interface Answer {
+  /** Only after a push. */
+  receipt?: Receipt | undefined
+  /** The next `ready` has the effects of these mutations. Servers of 0.5.0 do not send it. */
+  progress?: Progress | undefined
+  /** Of a claim that is 'forgotten': older mutations may have run under a record that was dropped. */
+  remembersMs?: number | undefined
 }
 
 /** Functions by name. `server` is undefined in the page. */

@@ -4,22 +4,27 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import { handleOf } from '../handle/index.ts'
+import { Devices } from './devices.ts'
 import type { Source, Writer } from './events.ts'
 import { encodeEvent } from './events.ts'
 import { FanOut } from './fan-out.ts'
+import type { Answer } from './format.ts'
 import { FORMAT } from './format.ts'
 import { Mutations } from './mutations.ts'
 import { Positions } from './positions.ts'
 import type { HttpRequest, NodeRequest } from './requests.ts'
-import { fromFetch, fromNode, readPush } from './requests.ts'
+import { ConsumedBodyError, fromFetch, fromNode, readPush, watchedDevice } from './requests.ts'
 import type { Range, Shape, StreamOptions } from './shape.ts'
 import { prefixOf, readShape } from './shape.ts'
 import type { Reply } from './sinks.ts'
 import { fetchSink, hijack, nodeSink } from './sinks.ts'
 import { Stream } from './stream.ts'
 
-export type { Mutators, MutatorTransaction } from './format.ts'
+export type { Mutators } from './format.ts'
 export type { MutatorContext, StreamOptions } from './shape.ts'
+export type {
+  MutatorDelOptions, MutatorIterator, MutatorPutOptions, MutatorRangeOptions, MutatorReadOptions, MutatorTransaction
+} from './transaction.ts'
 
 export interface LiveOptions {
   /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
@@ -28,8 +33,15 @@ export interface LiveOptions {
   devices?: AnyLevel | undefined
   /** A mutator that runs for longer is rejected, and reported to `onError`. Default: 5,000. */
   mutatorTimeoutMs?: number | undefined
-  /** The origins of other sites whose pages may send mutations, such as 'https://example.com'. Default: none. */
+  /**
+   * A mutation that keeps failing for so long, and five times, while the database takes other writes, is rejected.
+   * Default: 30,000.
+   */
+  mutatorRetryMs?: number | undefined
+  /** Other origins whose pages may send mutations, such as 'https://example.com'. Default: none. */
   origins?: readonly string[] | undefined
+  /** The origins of the site itself, for browsers that send no `Sec-Fetch-Site`. Default: judged by `Host`. */
+  ownOrigins?: readonly string[] | undefined
   /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
   heartbeatMs?: number | undefined
   /** Further requests get 503. Default: 10,000. */
@@ -53,6 +65,11 @@ const count = both(
   integer({ min: 1, max: 1e9, error: RangeError })
 )
 
+const originList = checked(
+  "an array of origins, such as 'https://example.com'",
+  all => Array.isArray(all) && all.every(each => typeof each === 'string' && /^[a-z][\w+.-]*:\/\/[^/\s]+$/.test(each))
+)
+
 const readOptions = optionsOf<LiveOptions>()({
   secret: checked(
     'a string or Uint8Array of at least 16 bytes',
@@ -60,10 +77,9 @@ const readOptions = optionsOf<LiveOptions>()({
   ),
   devices: optional(checked('a sublevel', db => typeof db?.sublevel === 'function' && prefixOf(db) !== '')),
   mutatorTimeoutMs: optional(count, 5000),
-  origins: optional(checked(
-    "an array of origins, such as 'https://example.com'",
-    all => Array.isArray(all) && all.every(each => typeof each === 'string' && /^[a-z][\w+.-]*:\/\/[^/\s]+$/.test(each))
-  ), []),
+  mutatorRetryMs: optional(count, 30_000),
+  origins: optional(originList, []),
+  ownOrigins: optional(originList),
   // Below the shortest common idle timeout, the 10 s of Bun's server.
   heartbeatMs: optional(count, 5000),
   streamsMax: optional(count, 10_000),
@@ -76,6 +92,7 @@ class LiveStreams {
   readonly #settings: ReturnType<typeof readOptions>
   readonly #positions: Positions
   readonly #fanOut: FanOut
+  readonly #devices: Devices | undefined
   readonly #mutations: Mutations | undefined
   readonly #byUser = new Map<string, Set<Stream>>()
   #size = 0
@@ -92,14 +109,15 @@ class LiveStreams {
     this.#source = source
     this.#positions = new Positions(this.#settings.secret)
     this.#fanOut = new FanOut(source, this.#positions)
-    const { devices, mutatorTimeoutMs, onError } = this.#settings
+    const { devices } = this.#settings
     if (devices !== undefined && handleOf(source).isEventual) {
       throw new ReplicatorError(
         codes.notSupported,
         "With eventual consistency each node decides alone, so a mutation could be applied twice: omit 'devices'"
       )
     }
-    this.#mutations = devices && new Mutations(source as Writer, devices, mutatorTimeoutMs, onError)
+    this.#devices = devices && new Devices(devices)
+    this.#mutations = this.#devices && new Mutations(source as Writer, this.#devices, this.#settings)
   }
 
   /** The number of open streams. */
@@ -164,6 +182,7 @@ class LiveStreams {
         return this.#send(request, shape, stream)
       })
     } catch (error) {
+      if (error instanceof ConsumedBodyError) status = 500
       if (!stream.signal.aborted) this.#report(error)
     } finally {
       for (const each of unlisten) each?.()
@@ -177,20 +196,41 @@ class LiveStreams {
   /** Resolves only if the response has no body, with its status. */
   async #send (request: HttpRequest, shape: Shape, stream: Stream): Promise<number> {
     const { user, session, scope } = shape
-    const { heartbeatMs, origins } = this.#settings
+    const { heartbeatMs } = this.#settings
     const { signal } = stream
-    const push = request.method === 'POST' ? await abortable(readPush(request, user, origins), signal) : undefined
+    const push = request.method === 'POST' && await abortable(readPush(request, user, this.#settings), signal)
     if (typeof push === 'number') return push
     await abortable(this.#source.sync(), signal)
     if (session !== null && !await this.#watchSession(session, stream)) return 401
     if (request.method === 'HEAD') return 200
-    const receipt = push && await (this.#mutations as Mutations).apply(push, shape, signal)
+    const watched = watchedDevice(request)
+    const answer = push
+      ? await (this.#mutations as Mutations).apply(push, shape, signal)
+      : await abortable(this.#readProgress(user, watched), signal)
+    const { progress } = answer
     // Another node may have applied the mutations, and `ready` must follow their effects.
-    if (push !== undefined) await abortable(this.#source.sync(), signal)
+    if (push || progress !== undefined) await abortable(this.#source.sync(), signal)
     const since = this.#positions.open(request.header('last-event-id'), scope)
     const resumed = since !== undefined
-    await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed, heartbeatMs, receipt }))
+    await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed, heartbeatMs, ...answer }))
+    if (watched !== undefined && progress !== undefined) {
+      // An earlier push may still arrive. The page must not get its effects while it shows its mutations as pending.
+      stream.check = async () => {
+        if ((await this.#devices?.progress(user, watched))?.n !== progress.n) stream.abort()
+      }
+    }
     return await this.#fanOut.follow(shape, since, stream)
+  }
+
+  /** A record that cannot be read does not keep the page from reading its range. */
+  async #readProgress (user: string, device: string | undefined): Promise<Answer> {
+    try {
+      return device === undefined ? {} : { progress: await this.#devices?.progress(user, device) }
+    } catch (error) {
+      if (handleOf(this.#source).isAway(error)) throw error
+      this.#report(error)
+      return {}
+    }
   }
 
   /** Resolves with whether the key exists, and ends the stream once it does not. */

@@ -1,170 +1,157 @@
-import { randomUUID } from 'node:crypto'
 import type { Transaction } from '../../../index.ts'
-import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable } from '../../base/wait.ts'
+import { confine, Usage } from './confine.ts'
+import type { Device, Devices } from './devices.ts'
+import { progressOf } from './devices.ts'
 import type { Writer } from './events.ts'
-import type { Call, MutatorTransaction, Push, Receipt } from './format.ts'
-import { argsOf } from './format.ts'
-import type { Range, Shape } from './shape.ts'
-import { includes } from './shape.ts'
+import { codeOf, isTransient, Rejection } from './failures.ts'
+import type { Answer, Call, Push } from './format.ts'
+import { argsOf, SKIP } from './format.ts'
+import type { Shape } from './shape.ts'
+import { CONDITION_FAILED } from './transaction.ts'
 
-/** The record of one outbox: its last decided mutation, and the rejections of its last push. */
-interface Device { n: number, id: string, rejected: Array<[n: number, reason: string]>, usedAt?: number }
-
-const DEVICES_MAX = 100
-const DEVICE_TTL_MS = 365 * 86_400_000
 const REASON_MAX = 200
 /** How long the transaction of a mutation may take, beyond the time of its mutator. */
 const COMMIT_MS = 10_000
+/** A transient error rejects a mutation only after so many attempts. */
+const ATTEMPTS_MIN = 5
 
-/** Errors of the database that the mutation itself causes, so that a retry would meet them again. */
-const permanent = new Set<unknown>([
-  codes.tooLarge, codes.reservedKey, codes.condition, codes.notANumber, codes.notSupported, codes.keyReused,
-  codes.invalidRow, codes.invalidCursor,
-  'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE', 'LEVEL_INVALID_PREFIX', 'LEVEL_DECODE_ERROR', 'LEVEL_HOOK_ERROR',
-  'LEVEL_ENCODING_NOT_FOUND', 'LEVEL_ENCODING_NOT_SUPPORTED', 'LEVEL_ITERATOR_BUSY'
-])
+export interface MutationSettings {
+  readonly mutatorTimeoutMs: number
+  readonly mutatorRetryMs: number
+  readonly onError: (error: Error) => void
+}
 
-/** The only error whose message reaches the page. With a `cause`, that is reported on the server. */
-class Rejection extends Error {}
+/** One request with mutations. */
+interface Job {
+  readonly push: Push
+  readonly shape: Shape
+  readonly request: AbortSignal
+  /** Of its rejections, by number. The next write of the record stores them, unless another request was first. */
+  readonly reasons: Map<number, string>
+}
+
+/** What happens in the transaction of an undecided mutation. With a result, the mutation stays undecided. */
+type Step = (tx: Transaction, record: Device) => Promise<Device['failing'] | void>
 
 /** Decides each mutation of a device once, in order: its writes and the device's record share one transaction. */
 export class Mutations {
   readonly #source: Writer
-  readonly #at: { db: AnyLevel, keyEncoding: 'utf8', valueEncoding: 'json' }
-  readonly #timeoutMs: number
-  readonly #onError: (error: Error) => void
+  readonly #devices: Devices
+  readonly #settings: MutationSettings
 
-  constructor (source: Writer, devices: AnyLevel, timeoutMs: number, onError: (error: Error) => void) {
+  constructor (source: Writer, devices: Devices, settings: MutationSettings) {
     this.#source = source
-    this.#at = { db: devices, keyEncoding: 'utf8', valueEncoding: 'json' }
-    this.#timeoutMs = timeoutMs
-    this.#onError = onError
+    this.#devices = devices
+    this.#settings = settings
   }
 
   /** Rejects if the push cannot be decided now. The page then repeats it. */
-  async apply (push: Push, shape: Shape, signal: AbortSignal): Promise<Receipt> {
-    if (push.device === null) return await this.#register(push.user, signal)
-    let receipt: Receipt = 'unknown'
-    for (const [i, call] of push.mutations.entries()) {
-      signal.throwIfAborted()
-      // A mutation outlives its request, so that one that hangs meets its deadline however soon the page gives up.
-      receipt = await abortable(this.#decide(push, call, shape, signal), signal)
-      if (typeof receipt === 'string') return i === 0 ? receipt : 'unknown'
+  async apply (push: Push, shape: Shape, request: AbortSignal): Promise<Answer> {
+    if (push.device === null) {
+      return await this.#source.transaction(tx => this.#devices.register(tx, push), { signal: request }) as Answer
     }
-    return receipt
+    const job: Job = { push, shape, request, reasons: new Map() }
+    let answer: Answer | undefined
+    for (const call of push.mutations) {
+      request.throwIfAborted()
+      if (call.n <= (answer?.progress?.n ?? 0)) continue
+      // A mutation outlives its request, so that one that hangs meets its deadline however soon the page gives up.
+      const next = await abortable(this.#decide(job, call), request)
+      if (typeof next?.receipt === 'string') return answer === undefined ? next : { ...next, receipt: 'unknown' }
+      answer = next ?? answer
+    }
+    return answer as Answer
   }
 
-  /** The server makes device ids, so a missing record was dropped, and is never that of a new device. */
-  async #register (user: string, signal: AbortSignal): Promise<Receipt> {
-    const device = randomUUID()
-    await this.#source.transaction(async tx => {
-      const all = await tx.iterator<string, Device>({ ...this.#at, gt: keyOf(user, ''), lt: keyOf(user, '~') }).all()
-      all.sort(([, a], [, b]) => Number(b.usedAt) - Number(a.usedAt))
-      for (const [key] of all.slice(DEVICES_MAX - 1)) await tx.del(key, this.#at)
-      await this.#save(tx, keyOf(user, device), { n: 0, id: '', rejected: [] })
-    }, { signal })
-    return { device, rejected: [] }
-  }
-
-  async #decide (push: Push, call: Call, shape: Shape, request: AbortSignal): Promise<Receipt> {
+  /** Resolves with undefined after a rejection that a later call of the push is to record. */
+  async #decide (job: Job, call: Call): Promise<Answer | undefined> {
+    const { push, shape, request, reasons } = job
     const deadline = new AbortController()
+    let usage = new Usage()
+    let rejection = { message: call.name === SKIP ? 'refused' : 'no such mutator' } as Rejection
     try {
-      return await this.#commit(push, call, tx => this.#run(tx, call, shape, deadline), deadline.signal)
+      const run: Step = tx => {
+        usage = new Usage()
+        return this.#run(tx, call, shape, deadline, usage)
+      }
+      if (Object.hasOwn(shape.mutators ?? {}, call.name)) return await this.#commit(job, call, run, deadline.signal)
     } catch (thrown) {
       const error: unknown = deadline.signal.reason ?? thrown
       // The application may close its sublevel when the request ends, and a mutator may wrap that error.
-      if (isTransient(error) || (request.aborted && !(error instanceof Rejection))) throw error
-      const { message, cause } = error instanceof Rejection ? error : { message: 'failed', cause: error }
-      if (cause !== undefined) this.#onError(cause as Error)
-      // The writes of the mutator are discarded. A second transaction records that, unless another request was first.
-      return await this.#commit(push, call, message.slice(0, REASON_MAX))
+      if (request.aborted && !(error instanceof Rejection)) throw error
+      if (isTransient(error)) return await this.#countFailure(job, call, error as Error)
+      if (error instanceof Rejection) rejection = error
+      else if (usage.hasCondition && codeOf(error) === codes.condition) rejection = new Rejection(CONDITION_FAILED)
+      else rejection = new Rejection('failed', { cause: error })
     }
+    reasons.set(call.n, rejection.message.slice(0, REASON_MAX))
+    if (rejection.cause !== undefined) this.#settings.onError(rejection.cause as Error)
+    else if (call !== push.mutations.at(-1) && !request.aborted) return
+    // The writes of the mutator are discarded. A second transaction records that.
+    return await this.#commit(job, call, async () => {})
   }
 
-  /** Runs a mutation, or records the reason of its rejection, unless it is decided already. */
-  async #commit (
-    { user, device, mutations }: Push, { n, id }: Call, outcome: string | ((tx: Transaction) => Promise<void>),
-    signal?: AbortSignal
-  ): Promise<Receipt> {
-    const [key, first] = [keyOf(user, device as string), (mutations[0] as Call).n]
-    return await this.#source.transaction(async (tx): Promise<Receipt> => {
-      const record = await tx.get<string, Device>(key, this.#at)
-      if (record === undefined) return 'forgotten'
-      if (record.n >= first && mutations.find(each => each.n === record.n)?.id !== record.id) return 'unknown'
-      const rejected = record.rejected.filter(([n]) => n >= first)
-      if (n > record.n) {
-        if (typeof outcome === 'string') rejected.push([n, outcome])
-        else await outcome(tx)
-        await this.#save(tx, key, { n, id, rejected })
+  /**
+   * Throws `error`, unless it has lasted, and so rejects the mutation. The count is itself a write: an outage of the
+   * database does not raise it.
+   */
+  async #countFailure (job: Job, call: Call, error: Error): Promise<Answer> {
+    const { n } = call
+    const answer = await this.#commit(job, call, async (_, { failing }) => {
+      const { count, since } = failing?.n === n ? failing : { count: 0, since: Date.now() }
+      const hasLasted = count + 1 >= ATTEMPTS_MIN && Date.now() - since >= this.#settings.mutatorRetryMs
+      if (!hasLasted) return { n, count: count + 1, since }
+      job.reasons.set(n, 'failed')
+    }, job.request).catch(() => { throw error })
+    if (typeof answer.receipt !== 'string' && Number(answer.progress?.n) < n) throw error
+    if (job.reasons.has(n)) this.#settings.onError(error)
+    return answer
+  }
+
+  /** Runs `step` and writes the record, unless the mutation is decided already. */
+  async #commit ({ push, reasons }: Job, { n, id }: Call, step: Step, signal?: AbortSignal): Promise<Answer> {
+    const { user, mutations } = push
+    const [device, first] = [push.device as string, (mutations[0] as Call).n]
+    const ids = new Map(mutations.map(each => [each.n, each.id]))
+    return await this.#source.transaction(async (tx): Promise<Answer> => {
+      const stored = await this.#devices.get(tx, user, device)
+      if (stored === undefined) return { receipt: 'forgotten' }
+      if (stored.n >= first && ids.get(stored.n) !== stored.id) {
+        return { receipt: 'unknown', progress: progressOf(stored) }
       }
-      return { device: device as string, rejected }
-    }, { signal, timeoutMs: this.#timeoutMs + COMMIT_MS }) as Receipt
+      // The record keeps only rejections of this push, which bounds it.
+      const from = Math.max(first, stored.from ?? 0)
+      let record: Device = { n: stored.n, id: stored.id, from, rejected: stored.rejected.filter(([n]) => ids.has(n)) }
+      if (n > stored.n) {
+        const failing = await step(tx, stored)
+        const rejected = [...record.rejected, ...[...reasons].filter(([n]) => n > stored.n)]
+        record = failing ? { ...record, failing } : { n, id, from, rejected }
+        await this.#devices.put(tx, user, device, record)
+      }
+      const unknown = mutations.filter(({ n }) => n < from).map(({ n }): [number, string] => [n, 'unknown'])
+      return { receipt: { device, rejected: [...unknown, ...record.rejected] }, progress: progressOf(record) }
+    }, { signal, timeoutMs: this.#settings.mutatorTimeoutMs + COMMIT_MS }) as Answer
   }
 
   /** One run of a mutator. Aborting `deadline` ends its transaction, and makes its later writes harmless. */
-  async #run (tx: Transaction, call: Call, shape: Shape, deadline: AbortController): Promise<void> {
-    const { user, range, mutators = {} } = shape
-    if (!Object.hasOwn(mutators, call.name)) throw new Rejection('no such mutator')
-    const reads: Reads = { pending: 0, lastAt: 0, failure: undefined }
+  async #run (tx: Transaction, call: Call, shape: Shape, deadline: AbortController, usage: Usage): Promise<void> {
+    const { user, range, mutators } = shape
+    const { mutatorTimeoutMs: timeoutMs } = this.#settings
     const timer = setTimeout(() => {
-      const error = new ReplicatorError(codes.timeout, `The mutator '${call.name}' ran for over ${this.#timeoutMs} ms`)
+      const error = new ReplicatorError(codes.timeout, `The mutator '${call.name}' ran for over ${timeoutMs} ms`)
       // If one read has taken most of the time, the database has stalled, and the mutation is not to blame.
-      const isStalled = reads.pending > 0 && performance.now() - reads.lastAt > this.#timeoutMs / 2
+      const isStalled = usage.pendingReads > 0 && performance.now() - usage.lastReadAt > timeoutMs / 2
       deadline.abort(isStalled ? error : new Rejection('timeout', { cause: error }))
-    }, this.#timeoutMs).unref()
+    }, timeoutMs).unref()
     try {
-      await mutators[call.name]?.(confine(tx, range, reads), argsOf(call), { user, tx })
+      await mutators?.[call.name]?.(confine(tx, range, usage), argsOf(call), { user, tx })
     } catch (error) {
-      throw reads.failure ?? error
+      throw usage.failure ?? error
     } finally {
       clearTimeout(timer)
     }
-    if (reads.failure !== undefined) throw reads.failure
+    if (usage.failure !== undefined) throw usage.failure
   }
-
-  async #save (tx: Transaction, key: string, record: Device): Promise<void> {
-    await tx.put(key, { ...record, usedAt: Date.now() }, { ...this.#at, ttlMs: DEVICE_TTL_MS })
-  }
-}
-
-/** The reads of one run. After a transient `failure`, the run decides nothing, even if the mutator has caught it. */
-interface Reads { pending: number, lastAt: number, failure: Error | undefined }
-
-/** The transaction as a mutator sees it: only the keys of the range. */
-function confine (tx: Transaction, range: Range, reads: Reads): MutatorTransaction {
-  const { db } = range
-  const reject = (reason: string): never => { throw new Rejection(reason) }
-  const within = (key: unknown): unknown =>
-    includes(range, Buffer.from(db.keyEncoding().encode(key) as string | Uint8Array)) ? key : reject('out of range')
-  // A write that fails makes the transaction reject with its error.
-  const ignore = (): void => {}
-  return {
-    async get (key) {
-      reads.pending++
-      reads.lastAt = performance.now()
-      try {
-        return await tx.get(within(key), { db })
-      } catch (error) {
-        if (isTransient(error)) reads.failure = error as Error
-        throw error
-      } finally {
-        reads.pending--
-      }
-    },
-    put (key, value) { tx.put(within(key), value, { db }).catch(ignore) },
-    del (key) { tx.del(within(key), { db }).catch(ignore) },
-    reject
-  }
-}
-
-function isTransient (error: unknown): boolean {
-  const code = (error as { code?: unknown } | null | undefined)?.code
-  return typeof code === 'string' && code.startsWith('LEVEL_') && !permanent.has(code)
-}
-
-/** No user in JSON is a prefix of another. */
-function keyOf (user: string, device: string): string {
-  return JSON.stringify(user) + device
 }

@@ -9,6 +9,8 @@ const HEARTBEAT = Buffer.from(':\n\n')
 
 /** The response to one client, with backpressure: it holds one event at most. */
 export class Stream {
+  /** Awaited before each event. It may abort the stream. */
+  check: (() => Promise<void>) | undefined
   readonly #controller = new AbortController()
   readonly #sink: Sink
   #isStarted = false
@@ -33,6 +35,7 @@ export class Stream {
   /** Resolves when the last part of the event is written. */
   async send (bytes: Buffer): Promise<void> {
     this.#isSending = true
+    if (this.check !== undefined) await abortable(this.check(), this.signal)
     for (let at = 0; at < bytes.length; at += PART_BYTES) {
       if (!this.#hasRoom) await abortable(new Promise<void>(resolve => { this.#wake = resolve }), this.signal)
       if (!this.signal.aborted) this.#start(200)
@@ -44,7 +47,7 @@ export class Stream {
 
   /** Writes an event of a started stream at once. Returns false, and writes nothing, if it would have to wait. */
   trySend (bytes: Buffer): boolean {
-    if (!this.#hasRoom || bytes.length > PART_BYTES || this.signal.aborted) return false
+    if (!this.#hasRoom || bytes.length > PART_BYTES || this.signal.aborted || this.check !== undefined) return false
     this.#hasRoom = this.#sink.write(bytes)
     return true
   }

@@ -46,6 +46,64 @@ test('a mutation outlasts a server and a page of 0.4.0, and that page never show
   t.deepEqual([await copy.db.get('text'), await notes.get('text')], ['ab', 'ab'])
 })
 
+for (const [page, server] of versionPairs('0.5.0')) {
+  test(`a page of ${page.name} and a server of ${server.name} count once through lost replies and a forgotten device`, { timeout }, async (t) => {
+    const [{ mirror }, { live, Replicator }, db, local] = [await page.load(), await server.load(), new MemoryLevel(), new MemoryLevel()]
+    defer(t, () => Promise.all([local.close(), db.close()]))
+    const [replicator, notes, devices] = [Replicator(db), db.sublevel('notes'), db.sublevel('devices')]
+    const streams = live(replicator, { secret, devices, onError: t.error })
+    await notes.put('text', '')
+    let losses = 0
+    const copy = await mirror(local, url, {
+      user,
+      mutators,
+      async fetch (url, init) {
+        const response = await streams.response(new Request(url, init), { user, db: notes, mutators })
+        if (!String(init.body).includes('append') || losses-- <= 0) return response
+        await response.body?.cancel()
+        throw new Error('The reply is lost')
+      }
+    })
+    await copy.sync()
+    const shown = new Set<unknown>()
+    local.on('write', () => { void copy.db.get('text').then(text => shown.add(text), t.error) })
+    const append = async (...texts: string[]): Promise<void> => {
+      await Promise.all(texts.map(text => copy.mutate('append', text)))
+      await eventually(async () => (await copy.outbox()).pending.length === 0)
+    }
+    losses = 2
+    await append('a', 'b', 'c')
+    await devices.clear()
+    await append('d')
+    t.deepEqual([await notes.get('text'), (await copy.outbox()).rejected], ['abcd', []])
+    t.deepEqual([...shown].filter(text => !'abcd'.startsWith(text as string)), [], 'nothing was shown twice')
+  })
+}
+
+test('a page follows a server of 0.5.0 while pushes are refused, and cancels what is in doubt', { timeout }, async (t) => {
+  const [{ live, Replicator }, db, local] = [await releasedPackage('0.5.0'), new MemoryLevel(), new MemoryLevel()]
+  defer(t, () => Promise.all([local.close(), db.close()]))
+  const [replicator, notes] = [Replicator(db), db.sublevel('notes')]
+  const streams = live(replicator, { secret, devices: db.sublevel('devices'), onError: t.error })
+  await notes.put('text', '')
+  const copy = await currentPackage.mirror(local, url, {
+    user,
+    mutators,
+    fetch: async (url, init) => String(init.body).includes('poison')
+      ? new Response(null, { status: 502 })
+      : await streams.response(new Request(url, init), { user, db: notes, mutators })
+  })
+  await copy.sync()
+  const id = await copy.mutate('append', 'poison')
+  await copy.mutate('append', 'b')
+  await eventually(() => copy.error)
+  await notes.put('text', 'a')
+  await eventually(async () => await copy.db.get('text') === 'apoisonb')
+  t.equal(await copy.cancel(id), true)
+  await eventually(async () => (await copy.outbox()).pending.length === 0)
+  t.deepEqual([await notes.get('text'), (await copy.outbox()).rejected], ['ab', []])
+})
+
 for (const [first, second] of versionPairs('0.5.0')) {
   test(`${second.name} continues with an outbox and a device record of ${first.name}`, { timeout }, async (t) => {
     const [one, other, directory, local] = [await first.load(), await second.load(), await tempDirectory(t), new MemoryLevel()]

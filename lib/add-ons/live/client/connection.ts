@@ -1,6 +1,7 @@
 import { abortable, onAbort } from '../../../base/wait.ts'
 import type { LiveEvent, Mutators, Push } from '../format.ts'
 import { FORMAT } from '../format.ts'
+import type { CopyError } from './error.ts'
 import { errorOf } from './error.ts'
 
 export type Fetch = (url: string, init: RequestInit & { headers: Record<string, string> }) => Promise<Response>
@@ -20,9 +21,11 @@ const BUFFERED = ' after the headers: a proxy buffers the stream'
 /**
  * The whole events of each chunk of one request; none for a heartbeat. It never ends but by throwing, and aborts
  * `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, and not just that a token has expired.
+ * `watched`: a device whose progress the stream is to tell.
  */
 export async function * connect (
-  url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController, push?: Push
+  url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController,
+  push?: Push, watched?: string | null
 ): AsyncGenerator<LiveEvent[], never, void> {
   const { signal } = attempt
   let silenceMs = timeoutMs
@@ -39,15 +42,16 @@ export async function * connect (
     }
   }
   try {
-    const headers = { accept: 'text/event-stream', ...position === '' ? {} : { 'last-event-id': position } }
+    const accept = `text/event-stream${watched ? `; device=${watched}` : ''}`
+    const headers = { accept, ...position === '' ? {} : { 'last-event-id': position } }
     const post = push &&
       { method: 'POST', body: JSON.stringify(push), headers: { ...headers, 'content-type': 'application/json' } }
     const request = (): Promise<Response> =>
       wait(() => fetch(url, { headers, signal, cache: 'no-store', ...post }), AWAY)
     let response = await request()
     // Only the request right after a renewal is final: during an outage, the new token may expire as well.
-    if (isRefusal(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()
-    const reader = bodyOf(response).getReader()
+    if (isDenied(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()
+    const reader = bodyOf(response, push).getReader()
     // For a `fetch` that ignores its signal. This rejects if the stream has failed, which a read has told.
     onAbort(signal, () => { reader.cancel().catch(() => {}) })
     const decoder = new TextDecoder()
@@ -78,22 +82,23 @@ export async function * connect (
   }
 }
 
-function isRefusal ({ status }: Response): boolean {
+function isDenied ({ status }: Response): boolean {
   return status === 401 || status === 403
 }
 
-function bodyOf (response: Response): ReadableStream<Uint8Array> {
+function bodyOf (response: Response, push: Push | undefined): ReadableStream<Uint8Array> {
   const { status, headers, body } = response
   if (status === 200 && body !== null && headers.get('content-type')?.startsWith('text/event-stream')) return body
-  const message = `The server answered ${status}, and no event stream`
-  if (isRefusal(response)) throw errorOf('LEVEL_UNAUTHORIZED', message)
-  if (status >= 500 || status === 408 || status === 429) throw errorOf('LEVEL_CONNECTION_LOST', message)
-  throw Object.assign(protocolError(message), { status })
+  const message = `The server answered ${status}${push ? ' to a push' : ''}, and no event stream`
+  const isAway = status >= 500 || status === 408 || status === 429
+  // Only a refused GET is a logout.
+  const refusal = isDenied(response) && !push ? 'LEVEL_UNAUTHORIZED' : 'LEVEL_PROTOCOL_ERROR'
+  throw Object.assign(errorOf(isAway ? 'LEVEL_CONNECTION_LOST' : refusal, message), { status })
 }
 
-/** Whether `connect()` has thrown because the stream at its URL is gone for good. */
-export function isGone (error: unknown): boolean {
-  return (error as { status?: number }).status === 410
+/** Whether `connect()` has thrown because its request was turned away, and so has run nothing. */
+export function isRefused ({ status = 0 }: CopyError): boolean {
+  return status >= 400 && status < 500 && status !== 408
 }
 
 function parse (line: string): LiveEvent {

@@ -1,7 +1,7 @@
 import { assertSignal } from '../../../base/abort-error.ts'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { assertOptions } from '../../../base/options.ts'
-import { abortable } from '../../../base/wait.ts'
+import { abortable, onAbort } from '../../../base/wait.ts'
 import type { Mutators } from '../format.ts'
 import { isMutators } from '../format.ts'
 import type { Fetch, Settings } from './connection.ts'
@@ -15,7 +15,9 @@ import { Store, WRITABLE } from './store.ts'
 import type { Tabs } from './tabs.ts'
 import { tabsOf } from './tabs.ts'
 
-export type { MutatorTransaction } from '../format.ts'
+export type {
+  MutatorDelOptions, MutatorIterator, MutatorPutOptions, MutatorRangeOptions, MutatorReadOptions, MutatorTransaction
+} from '../transaction.ts'
 export type { Mutation } from './outbox.ts'
 export type { CopyError, Mutators, OutboxContents }
 
@@ -28,7 +30,7 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
   fetch?: Fetch | undefined
   /**
    * Called after a 401 or 403, to renew the credentials; then the request is repeated. The copy is emptied if that one
-   * is refused, too, or if this returns false. If it throws, the copy stays, and the client tries again later.
+   * is refused, too, or if this returns false, unless it was a push. If it throws, the client tries again later.
    */
   renew?: (() => unknown) | undefined
   /** How long the server or a mutator may take, and a heartbeat may be late. Default: 15,000. */
@@ -43,8 +45,8 @@ type ArgsOf<Mutator extends Mutators[string]> = Parameters<Mutator> extends [unk
 /** Between the mirrors of one database. The owner '' is nobody: the copy is being purged. */
 type Message = { readonly owner: string } & (
   | { readonly asks: readonly string[] }
-  /** A message between tabs keeps only the text of an error, so its code travels beside it. */
-  | { readonly report: Report, readonly code: string | undefined }
+  /** A message between tabs keeps only the text of an error, so its fields travel beside it. */
+  | { readonly report: Report, readonly code: string | undefined, readonly status?: number | undefined }
 )
 
 /** `optionsOf()` is not used here, because it would add a tenth to the size of the client. */
@@ -88,7 +90,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   status: 'syncing' | 'live' | 'failed' | 'closed' = 'syncing'
   /** The copy is the whole range as it was at some moment, though perhaps an old one. */
   complete = false
-  /** Why it has failed, or why the last attempt to connect did. */
+  /** Why it has failed, or why the last attempt to connect did. While it is 'live': why its mutations wait. */
   error: CopyError | null = null
 
   readonly #owner: string
@@ -155,6 +157,28 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#announce(false)
   }
 
+  /**
+   * Takes a pending mutation out of the outbox and of `db`, at once. Resolves with true if it will never be applied,
+   * and with false if it is too late for that. If a request with it has had no answer, this waits for a server.
+   *
+   * @example if (!await copy.cancel(id)) tell('Too late')
+   */
+  async cancel (id: string, { signal }: { signal?: AbortSignal | undefined } = {}): Promise<boolean> {
+    assertSignal(signal)
+    for (let isFirst = true; ; isFirst = false) {
+      this.#stop.signal.throwIfAborted()
+      const changed = new Promise(resolve => { this.addEventListener('change', resolve, { once: true }) })
+      const isInTime = await this.#requireOutbox().cancel(id)
+      if (isFirst && !this.#stop.signal.aborted) {
+        this.#announce(false)
+        // Like `sync()`, this ends a pause: the mutation may be what has held up the others.
+        this.#ask([id])
+      }
+      if (isInTime !== undefined) return isInTime
+      await abortable(changed, signal)
+    }
+  }
+
   /** Ends the mirror. The copy stays in the given database, which stays open. */
   async close (): Promise<void> {
     this.#end('closed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy is closed'))
@@ -170,15 +194,22 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         this.complete = stored.complete
         this.#onOpen(this)
       }
-      await this.#tabs.lead(async () => {
-        this.#leader = new Leader(this.#store, this.#outbox, this.#owner, settings, report => {
+      await this.#tabs.lead(async term => {
+        const leader = this.#leader = new Leader(this.#store, this.#outbox, this.#owner, settings, term, report => {
+          const { code, status, message } = report.error ?? {}
           // Its cause may be something that cannot be cloned.
-          const error = report.error && new Error(report.error.message)
-          this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code: report.error?.code })
+          const error = report.error && new Error(message)
+          this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code, status })
           this.#onReport(report)
         })
-        this.#leader.ask([...this.#syncs.keys()])
-        await this.#leader.run(urls, signal)
+        onAbort(term, () => {
+          this.#leader = null
+          if (!signal.aborted) this.#show('syncing', this.complete, null)
+        })
+        leader.ask([...this.#syncs.keys()])
+        await leader.run(urls)
+        // After a freeze, it asks for the lock again.
+        term.throwIfAborted()
       }, signal)
     } catch (error) {
       this.#end('failed', error as Error)
@@ -215,9 +246,11 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       if (message.owner === this.#owner) this.#leader?.ask(message.asks)
       else this.#end('failed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy was purged, or replaced by another'))
     } else if (message.owner === this.#owner) {
-      const { report, code } = message
-      if (report.error) Object.assign(report.error, { code })
-      this.#onReport(report)
+      const { report, code, status } = message
+      if (report.error) Object.assign(report.error, { code }, status && { status })
+      // While writes wait, each heartbeat repeats their error, which is no change.
+      const isRepeated = report.isLive && report.error?.message === this.error?.message
+      this.#onReport(isRepeated ? { ...report, error: this.error } : report)
     }
   }
 
@@ -257,7 +290,7 @@ export async function purge (db: AnyLevel): Promise<void> {
   const [tabs, store] = [tabsOf<Message>(db, () => {}), new Store(db)]
   try {
     tabs.post({ owner: '', asks: [] })
-    await tabs.lead(() => store.clear())
+    await tabs.lead(held => store.clear('', held))
   } finally {
     tabs.close()
     await store.close()

@@ -1,10 +1,11 @@
 import { onAbort } from '../../../base/wait.ts'
-import type { Change, Receipt } from '../format.ts'
+import type { Answer, Change } from '../format.ts'
 import type { Settings } from './connection.ts'
-import { connect, isGone } from './connection.ts'
+import { connect, isRefused } from './connection.ts'
 import type { CopyError } from './error.ts'
-import type { Outbox } from './outbox.ts'
+import type { Outbox, Sending } from './outbox.ts'
 import type { State, Store } from './store.ts'
+import { Uploader } from './uploader.ts'
 
 /** What the leader tells every mirror of its database, its own included. */
 export interface Report {
@@ -18,12 +19,19 @@ export interface Report {
   readonly synced: readonly string[]
   /** While it is live, the next report comes within this time. */
   readonly withinMs: number
-  /** Why the last attempt failed, until one succeeds. */
+  /** Why the last attempt failed, until one succeeds; or why mutations wait. */
   readonly error: CopyError | null
 }
 
 const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 15_000
+/** After so many failed pushes, the copy follows even a server that cannot tell which mutations its data include. */
+const BLIND_AFTER = 3
+
+/** Random, so that the clients of a dead node do not all arrive at the next one together. */
+function pauseOf (failures: number): number {
+  return Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** failures)
+}
 
 /** The one mirror of a database that has a connection, and writes. */
 export class Leader {
@@ -31,7 +39,14 @@ export class Leader {
   readonly #outbox: Outbox | null
   readonly #settings: Settings
   readonly #onReport: (report: Report) => void
+  /** Aborts when the mirror ends, or has lost its lock. */
+  readonly #term: AbortSignal
   readonly #asked = new Set<string>()
+  readonly #uploader = new Uploader()
+  /** The push of the present request, until its answer is stored. */
+  #unanswered: Sending | undefined
+  /** Ends the wait after a failed push. */
+  #pushTimer: ReturnType<typeof setTimeout> | undefined
   #state: State
   /** The store holds nothing of another owner. */
   #isClaimed = false
@@ -47,8 +62,10 @@ export class Leader {
   #hurry = (): void => {}
 
   constructor (
-    store: Store, outbox: Outbox | null, owner: string, settings: Settings, onReport: (report: Report) => void
+    store: Store, outbox: Outbox | null, owner: string, settings: Settings, term: AbortSignal,
+    onReport: (report: Report) => void
   ) {
+    this.#term = term
     this.#store = store
     this.#outbox = outbox
     this.#settings = settings
@@ -66,11 +83,13 @@ export class Leader {
   /** Sends a new mutation as soon as the copy is live. That shortens no pause. */
   onMutation (): void {
     this.#hasPending = true
-    if (this.#isLive) this.#hurry()
+    this.#continue()
   }
 
-  /** Until `stop` aborts. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked. */
-  async run (urls: readonly string[], stop: AbortSignal): Promise<void> {
+  /** Until its term ends. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked. */
+  async run (urls: readonly string[]): Promise<void> {
+    const stop = this.#term
+    onAbort(stop, () => { clearTimeout(this.#pushTimer) })
     const stored = await this.#store.read()
     if (stored?.owner === this.#state.owner) this.#state = stored
     else await this.#reset()
@@ -85,18 +104,28 @@ export class Leader {
       try {
         await this.#follow(url, attempt)
       } catch (error) {
-        const { code } = error as CopyError
-        if (code === 'LEVEL_UNAUTHORIZED') await this.#reset()
-        if (code === 'LEVEL_PROTOCOL_ERROR') {
+        const failure = error as CopyError
+        const { code, status } = failure
+        const sending = this.#unanswered
+        if (stop.aborted || !/^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST)$/.test(String(code))) throw error
+        if (attempt.signal.reason === this) continue
+        turn++
+        if (sending !== undefined) {
+          // The failure of a push says nothing about reading: the next request is a GET, and tells.
+          this.#uploader.onFailure(sending, failure)
+          if (isRefused(failure)) await this.#outbox?.unsend(sending, stop)
+          if (isRefused(failure) && status !== 429) continue
+        } else if (code === 'LEVEL_UNAUTHORIZED') {
+          await this.#reset()
+          throw error
+        } else if (code === 'LEVEL_PROTOCOL_ERROR') {
           // While a server is being deployed, its proxy may answer 404, or with a page.
           plausible.delete(url)
-          if (isGone(error)) urls = urls.filter(other => other !== url)
+          if (status === 410) urls = urls.filter(other => other !== url)
           if (urls.length === 0 || (!this.#hasWorked && plausible.size === 0)) throw error
-        } else if (code !== 'LEVEL_CONNECTION_LOST') throw error
-        if (stop.aborted || attempt.signal.reason === this) continue
-        turn++
+        }
         this.#isLive = false
-        this.#error = error as Error
+        this.#error = failure
         await this.#pause(stop)
       } finally {
         unlisten()
@@ -104,19 +133,31 @@ export class Leader {
     }
   }
 
+  /** Returns if the next request is to begin at once. */
   async #follow (url: string, attempt: AbortController): Promise<void> {
     const asked = [...this.#asked]
-    const outbox = this.#outbox
-    this.#hurry = () => {}
-    const sending = await outbox?.next(this.#isLive)
+    const [outbox, uploader, term, settings] = [this.#outbox, this.#uploader, this.#term, this.#settings]
+    ;[this.#hurry, this.#unanswered] = [() => {}, undefined]
+    const sending = await outbox?.next(this.#isLive, uploader.plan(settings.timeoutMs), term)
+    const { push, watched } = sending ?? {}
+    if (push) {
+      clearTimeout(this.#pushTimer)
+      ;[this.#unanswered, this.#pushTimer] = [sending, undefined]
+    }
     let [changes, state]: [Change[], State] = [[], this.#state]
-    let receipt: Receipt | undefined
+    let answer: Answer | undefined
     let isReplacement = false
-    for await (const events of connect(url, state.position, this.#settings, attempt, sending?.push)) {
+    for await (const events of connect(url, state.position, settings, attempt, push, watched)) {
       let isReady = false
       for (const event of events) {
         if (event.type === 'open') {
-          [this.#heartbeatMs, this.#hasWorked, receipt] = [event.heartbeatMs, true, event.receipt]
+          [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
+          if (event.receipt ?? event.progress) answer = event
+          if (sending?.isProbe) return uploader.onProbe()
+          // A server of 0.5.0 tells what it has decided only in answer to a push with all that is in doubt.
+          if (watched && !event.progress && (push ? event.receipt === 'unknown' : uploader.failures < BLIND_AFTER)) {
+            return uploader.repeatAll()
+          }
         }
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
           // Emptying a copy with mutators would hide what is pending.
@@ -129,23 +170,42 @@ export class Leader {
           state = { ...state, position: event.position }
         } else if (event.type === 'ready') [state, isReady] = [{ ...state, complete: true }, true]
       }
-      // Before `ready`, nobody knows which mutations of the push the data include. So a complete copy waits for it.
-      if (!isReady && this.#state.complete && (isReplacement || receipt !== undefined)) continue
-      const update = { changes, isReplacement, receipt: isReady ? receipt : undefined, isNew: sending?.isNew }
-      if (state !== this.#state) await (outbox?.write(update, state) ?? this.#store.write(changes, state))
+      // Before `ready`, nobody knows which mutations of the answer the data include. So a complete copy waits for it.
+      if (!isReady && this.#state.complete && (isReplacement || answer !== undefined)) continue
+      const update = { changes, isReplacement, answer: isReady ? answer : undefined }
+      if (state !== this.#state) {
+        await (outbox?.write(update, sending as Sending, state, term) ?? this.#store.write(term, changes, state))
+      }
       ;[this.#state, changes, isReplacement] = [state, [], false]
       // Also at each heartbeat: a tab may have died before it could announce its mutation.
-      if (outbox !== null) this.#hasPending = await outbox.hasPending()
+      if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
+      if (!this.#hasPending || (isReady && this.#unanswered)) uploader.onSuccess(this.#hasPending)
       const synced = isReady ? asked.splice(0) : []
       if (isReady) {
         for (const id of synced) this.#asked.delete(id)
-        // The pauses keep growing if a server streams, but refuses pushes.
-        if (sending || !this.#hasPending) this.#failures = 0
-        ;[this.#isLive, this.#error, receipt] = [true, null, undefined]
+        if (uploader.isWaiting) this.#schedulePush(synced.length > 0 || uploader.failures === 1)
+        ;[this.#isLive, this.#error, this.#failures, this.#unanswered, answer] = [true, null, 0, undefined, undefined]
         this.#hurry = () => { attempt.abort(this) }
       }
-      if (this.#isLive && (this.#hasPending || this.#asked.size > 0)) this.#hurry()
-      this.#report(update.changes.length > 0 || update.isReplacement || update.receipt !== undefined, synced)
+      this.#continue()
+      this.#report(update.changes.length > 0 || update.isReplacement || update.answer !== undefined, synced)
+    }
+  }
+
+  /** Begins the next request, if the copy is live and that request has something to do. */
+  #continue (): void {
+    if (this.#isLive && ((this.#hasPending && !this.#uploader.isWaiting) || this.#asked.size > 0)) this.#hurry()
+  }
+
+  /** The copy has been read since a push has failed, so the pause before the next one can begin. */
+  #schedulePush (isUrgent: boolean): void {
+    if (isUrgent || this.#term.aborted) this.#uploader.isWaiting = false
+    else {
+      // The pause runs on through new requests, or streams that end early would keep pushes waiting for ever.
+      this.#pushTimer ??= setTimeout(() => {
+        [this.#uploader.isWaiting, this.#pushTimer] = [false, undefined]
+        this.#continue()
+      }, pauseOf(this.#uploader.backoff - 1))
     }
   }
 
@@ -159,14 +219,13 @@ export class Leader {
   async #reset (): Promise<void> {
     this.#state = { ...this.#state, position: '', complete: false }
     this.#suspend()
-    await this.#store.clear(this.#state.owner)
-    await this.#store.write([], this.#state)
+    await this.#store.clear(this.#state.owner, this.#term)
+    await this.#store.write(this.#term, [], this.#state)
     this.#report(true)
   }
 
-  /** Random, so that the clients of a dead node do not all arrive at the next one together. */
   #pause (stop: AbortSignal): Promise<void> {
-    const pauseMs = Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** this.#failures++)
+    const pauseMs = pauseOf(this.#failures++)
     return new Promise(resolve => {
       const timer = setTimeout(() => { this.#hurry() }, pauseMs)
       this.#hurry = () => {
@@ -181,9 +240,10 @@ export class Leader {
 
   #report (changed = false, synced: readonly string[] = []): void {
     // A report says that the data are this owner's.
-    if (!this.#isClaimed) return
+    if (!this.#isClaimed || this.#term.aborted) return
     const withinMs = 2 * (this.#heartbeatMs + this.#settings.timeoutMs)
     const [{ complete }, isFirst] = [this.#state, this.#reports++ === 0]
-    this.#onReport({ isFirst, isLive: this.#isLive, complete, changed, synced, withinMs, error: this.#error })
+    const error = this.#error ?? this.#uploader.error
+    this.#onReport({ isFirst, isLive: this.#isLive, complete, changed, synced, withinMs, error })
   }
 }

@@ -1,6 +1,6 @@
 import type { AnyLevel } from '../../../base/any-level.ts'
-import type { Call, Change, Mutators, Push, Receipt } from '../format.ts'
-import { argsOf, PUSH_BYTES_MAX, PUSH_MUTATIONS_MAX } from '../format.ts'
+import type { Answer, Call, Change, Mutators, Push } from '../format.ts'
+import { argsOf, PUSH_BYTES_MAX, SKIP } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { Draft } from './draft.ts'
 import { errorOf } from './error.ts'
@@ -17,30 +17,51 @@ export interface OutboxContents {
   rejected: Array<Mutation & { reason: string }>
 }
 
-/** `isNew`: no earlier request had these mutations. */
-export interface Sending { readonly push: Push, readonly isNew: boolean }
+/** What the next request may carry. */
+export interface Plan {
+  /** Of its mutations. With 0, it only reads. */
+  readonly limit: number
+  /** The id of a mutation that the server is to reject unseen. */
+  readonly skip: string | undefined
+  /** It only tests whether pushes reach a server. */
+  readonly isProbe: boolean
+}
+
+/** What one request carries. */
+export interface Sending {
+  readonly push?: Push
+  readonly isProbe?: boolean
+  /** `sent` of the head before this request. */
+  readonly sentBefore: number
+  /** The device, if an earlier request had undecided mutations that this one lacks. */
+  readonly watched: string | null
+}
 
 /** What the leader stores at once. */
 export interface Update {
   readonly changes: Change[]
   /** The changes replace all data. */
   readonly isReplacement: boolean
-  /** The changes have the effects of the push that this answers. */
-  readonly receipt: Receipt | undefined
-  readonly isNew: boolean | undefined
+  /** The changes have the effects of the mutations that this tells of. */
+  readonly answer?: Answer | undefined
 }
 
-type Entry = Call & { reason?: string }
+/** `at`: when it was made; 0.5.0 has not stored that. A cancelled mutation has the name `SKIP`. */
+type Entry = Call & { at?: number, reason?: string }
 
 const PENDING_MAX = 1000
+/** More than can be in doubt at once. */
+const CANCELLED_MAX = 200
 /** Of a push, beside its user and mutations. */
 const ENVELOPE_BYTES = 100
 
 const keyOf = (n: number): string => String(n).padStart(16, '0')
+const ageOf = (entry: Entry): number => entry.at === undefined ? 0 : Date.now() - entry.at
 
 /**
  * The mutations of a page. A complete copy always holds the server's data with the pending mutations on top: each step
- * is one batch, under a lock that all tabs share.
+ * is one batch, under a lock that all tabs share. A mutation is only ever sent under one device and number, also by
+ * a restored copy of the profile, so the server can run it once at most.
  */
 export class Outbox {
   readonly #db: AnyLevel
@@ -58,7 +79,7 @@ export class Outbox {
   async mutate (name: string, args: unknown, stop: AbortSignal): Promise<string> {
     if (!Object.hasOwn(this.#settings.mutators as Mutators, name)) throw new TypeError(`There is no mutator '${name}'`)
     const [id, text] = [crypto.getRandomValues(new Uint32Array(2)).join('-'), JSON.stringify(args)]
-    await this.#locked(async head => {
+    await this.#locked(async (head, held) => {
       stop.throwIfAborted()
       const state = await this.#store.read()
       if (state?.owner !== this.#owner || !state.complete) throw errorOf('LEVEL_INCOMPLETE', 'The copy is not complete')
@@ -67,7 +88,7 @@ export class Outbox {
       if (this.#fitting([call]).length === 0) throw errorOf('LEVEL_TOO_LARGE', 'The mutation is too large')
       const draft = new Draft(this.#store, this.#settings)
       await draft.run(call)
-      await draft.commit([[HEAD, head], [keyOf(call.n), call]])
+      await draft.commit(held, [[HEAD, head], [keyOf(call.n), { ...call, at: Date.now() }]])
     })
     return id
   }
@@ -81,6 +102,7 @@ export class Outbox {
     if ((entries.pop() as Head | undefined)?.owner !== this.#owner) return contents
     for (const entry of entries) {
       const { id, name, reason } = entry
+      if (name === SKIP) continue
       const mutation = { id, name, args: argsOf(entry) }
       if (reason === undefined) contents.pending.push(mutation)
       else contents.rejected.push({ ...mutation, reason })
@@ -95,49 +117,85 @@ export class Outbox {
     })
   }
 
-  hasPending (): Promise<boolean> { return this.#locked(async ({ done, last }) => last > done) }
-
-  /** What the next request has to carry. A push is marked as sent first, and repeated unchanged until its receipt. */
-  next (isLive: boolean): Promise<Sending | null> {
-    return this.#locked(async head => {
-      const { device, done, sent, last } = head
-      const isNew = sent === done
-      // What is written offline stays out of doubt until a server has answered.
-      if (isNew && (!isLive || last === done)) return null
-      let mutations: Call[] = []
-      if (!isNew) mutations = await this.#entries(done, sent)
-      else if (device !== null) {
-        mutations = this.#fitting(await this.#entries(done, done + PUSH_MUTATIONS_MAX))
-        await this.#store.outbox.put(HEAD, { ...head, sent: done + mutations.length })
+  /** Resolves with whether it was in time, or with undefined while only a server can tell. */
+  cancel (id: string): Promise<boolean | undefined> {
+    return this.#locked(async (head, held) => {
+      const pending = await this.#entries(head.done, head.last)
+      const entry = pending.find(each => each.id === id)
+      if (entry !== undefined && entry.name !== SKIP) {
+        // It keeps its number, because a server or a backup may know it.
+        Object.assign(entry, { name: SKIP, args: undefined })
+        if (entry.n > head.sent) noteCancelled(head, id)
+        const [rows, state]: [Row[], State | undefined] = [[[keyOf(entry.n), entry]], await this.#store.read()]
+        const update = { changes: [], isReplacement: false }
+        await this.#rebase(held, head, pending, rows, update, state?.owner === this.#owner ? state : undefined)
       }
-      return { push: { user: this.#settings.user, device, mutations }, isNew }
+      return head.cancelled?.includes(id) === true || (entry === undefined ? false : undefined)
     })
   }
 
-  /** Undoes the pending mutations, applies the server's changes, settles what is confirmed, and replays the rest. */
-  write ({ changes, isReplacement, receipt, isNew }: Update, state: State): Promise<void> {
-    return this.#locked(async head => {
-      const draft = new Draft(this.#store, this.#settings)
-      await draft.rebase(changes, isReplacement)
-      const rows: Row[] = []
-      if (receipt !== undefined) {
-        // These mutations have certainly not run, so they go out again under a new device id.
-        if (receipt === 'forgotten' && isNew) head.sent = head.done
-        const known = typeof receipt === 'string' ? null : receipt
-        const reasons = new Map(known?.rejected)
-        for (const entry of await this.#entries(head.done, head.sent)) {
-          const reason = known === null ? 'unknown' : reasons.get(entry.n)
-          rows.push([keyOf(entry.n), reason === undefined ? undefined : { ...entry, reason }])
-        }
-        head.done = head.sent
-        head.device = known?.device ?? null
-        rows.push([HEAD, head])
+  hasPending (term: AbortSignal): Promise<boolean> { return this.#locked(async ({ done, last }) => last > done, term) }
+
+  /** What the next request carries. Its mutations are marked as sent first. `term`: of the leader. */
+  next (isLive: boolean, { limit, skip, isProbe }: Plan, term: AbortSignal): Promise<Sending> {
+    return this.#locked(async (head, held) => {
+      const { device, done, sent, last } = head
+      const { user } = this.#settings
+      const reading = { sentBefore: sent, watched: sent > done ? device : null }
+      // What is written offline stays out of doubt until a server has answered.
+      if (limit === 0 || last === done || (sent === done && !isLive)) return reading
+      // No server has a record of this device, so it runs nothing.
+      const probe = { user, device: '-', mutations: [{ n: 1, id: '-', name: SKIP }] }
+      if (isProbe) return { ...reading, push: probe, isProbe, watched: null }
+      const entries = await this.#entries(done, done + limit)
+      const first = entries[0] as Entry
+      if (device === null) {
+        const claim = { device: head.claim ?? first.id, done, ageMs: ageOf(first) }
+        return { ...reading, push: { user, device, mutations: [], claim } }
       }
-      // A mutation that throws now shows nothing, and the server still decides it.
-      const pending = state.complete ? await this.#entries(head.done, head.last) : []
-      for (const entry of pending) await draft.run(entry).catch(() => {})
-      await draft.commit(rows, state)
-    })
+      const mutations = entries.slice(0, this.#fitting(entries).length || 1)
+        .map(({ n, id, name, args }) => id === skip ? { n, id, name: SKIP } : { n, id, name, args })
+      const end = done + mutations.length
+      if (end > sent) await this.#store.write(held, [], undefined, [[HEAD, { ...head, sent: end }]])
+      return { push: { user, device, mutations }, sentBefore: sent, watched: sent > end ? device : null }
+    }, term)
+  }
+
+  /** The request was turned away, so it has put nothing in doubt. */
+  unsend ({ sentBefore }: Sending, term: AbortSignal): Promise<void> {
+    return this.#locked(async (head, held) => {
+      for (const { id, name } of await this.#entries(sentBefore, head.sent)) if (name === SKIP) noteCancelled(head, id)
+      if (head.sent > sentBefore) await this.#store.write(held, [], undefined, [[HEAD, { ...head, sent: sentBefore }]])
+    }, term)
+  }
+
+  /** Undoes the pending mutations, applies the server's changes, settles what is decided, and replays the rest. */
+  write (update: Update, sending: Sending, state: State, term: AbortSignal): Promise<void> {
+    return this.#locked(async (head, held) => {
+      const pending = await this.#entries(head.done, head.last)
+      const rows = update.answer ? settle(head, pending, update.answer, sending) : []
+      await this.#rebase(held, head, pending, rows, update, state)
+    }, term)
+  }
+
+  async #rebase (
+    held: AbortSignal, head: Head, entries: Entry[], rows: Row[], update: Update, state: State | undefined
+  ): Promise<void> {
+    const draft = new Draft(this.#store, this.#settings)
+    await draft.rebase(update.changes, update.isReplacement)
+    for (const entry of entries.filter(({ n }) => n > head.done)) {
+      if (head.device === null) head.claim ??= entry.id
+      if (entry.name === SKIP && entry.n === head.done + 1 && entry.n > head.sent) {
+        // No server has to hear of it.
+        head.done = head.sent = entry.n
+        rows.push([keyOf(entry.n), undefined])
+      } else if (state?.complete) {
+        // A mutation that throws now shows nothing, and the server still decides it.
+        await draft.run(entry).catch(() => {})
+      }
+    }
+    if (head.isShared && head.done === head.last) [head.device, head.claim, head.isShared] = [null, undefined, false]
+    await draft.commit(held, entries.length > 0 ? [...rows, [HEAD, head]] : rows, state)
   }
 
   /** The first calls, as many as fit into one push. */
@@ -151,10 +209,51 @@ export class Outbox {
     return last > after ? await this.#store.outbox.values({ gt: keyOf(after), lte: keyOf(last) }).all() : []
   }
 
-  #locked<T> (fn: (head: Head) => Promise<T>): Promise<T> {
-    return this.#store.writers.lead(async () => {
+  #locked<T> (fn: (head: Head, held: AbortSignal) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.#store.writers.lead(async held => {
       const [head, owner]: [Head | undefined, string] = [await this.#store.outbox.get(HEAD), this.#owner]
-      return await fn(head?.owner === owner ? head : { owner, device: null, done: 0, sent: 0, last: 0 })
-    })
+      return await fn(head?.owner === owner ? head : { owner, device: null, done: 0, sent: 0, last: 0 }, held)
+    }, signal)
   }
+}
+
+function noteCancelled (head: Head, id: string): void {
+  head.cancelled = [...head.cancelled ?? [], id].slice(-CANCELLED_MAX)
+}
+
+/** Moves `head` past the mutations that the answer decides, and returns their rows. */
+function settle (head: Head, pending: Entry[], answer: Answer, { push, sentBefore }: Sending): Row[] {
+  const { receipt, remembersMs } = answer
+  let { progress } = answer
+  /** The mutations up to this one are settled. Without `progress`, as 'unknown'. */
+  let end = 0
+  if (typeof receipt === 'object') {
+    Object.assign(head, { device: receipt.device, claim: undefined })
+    const last = push?.mutations.at(-1)
+    progress ??= last && { ...last, rejected: receipt.rejected }
+  }
+  if (progress !== undefined) {
+    const { n, id } = progress
+    end = n
+    if (n > head.done && !pending.some(entry => entry.n === n && entry.id === id)) {
+      [progress, head.isShared] = [undefined, true]
+    }
+  } else if (receipt === 'unknown') [end, head.isShared] = [head.last, true]
+  else if (remembersMs !== undefined) {
+    // A copy of this profile may have sent the older ones.
+    for (const entry of pending) if (ageOf(entry) >= remembersMs) end = entry.n
+    head.claim = push?.claim?.device
+  } else if (receipt === 'forgotten') {
+    // What only this request has carried goes out again, once the device has a new record.
+    end = head.sent = sentBefore
+    Object.assign(head, { device: null, claim: head.device })
+  }
+  const reasons = new Map(progress?.rejected)
+  return pending.filter(({ n }) => n <= end).map(entry => {
+    const { n, id, name } = entry
+    const reason = progress !== undefined && n >= (progress.from ?? 0) ? reasons.get(n) : 'unknown'
+    ;[head.done, head.sent] = [n, Math.max(n, head.sent)]
+    if (name === SKIP && reason !== undefined && reason !== 'unknown') noteCancelled(head, id)
+    return [keyOf(n), reason === undefined || name === SKIP ? undefined : { ...entry, reason }]
+  })
 }

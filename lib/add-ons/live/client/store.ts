@@ -17,6 +17,12 @@ export interface State {
 export interface Head {
   readonly owner: string
   device: string | null
+  /** Without a device: the id to ask for. It is fixed before a mutation leaves, so that a backup asks for the same. */
+  claim?: string | undefined
+  /** Another copy of this profile has used the device. It is given up when no mutation is pending. */
+  isShared?: boolean
+  /** The ids of the last mutations that were cancelled in time. */
+  cancelled?: string[]
   /** The mutations after this one are pending. */
   done: number
   /** The mutations up to this one may have reached a server. */
@@ -70,19 +76,24 @@ export class Store {
    * Keeps only the outbox of `owner`, with or without mutators. The state and the head go first: if the page dies in
    * between, nobody resumes or trusts what is left.
    */
-  async clear (owner = ''): Promise<void> {
-    await this.writers.lead(async () => {
-      await this.#meta.del(STATE)
-      await this.data.clear()
-      await this.undo.clear()
+  async clear (owner: string, signal: AbortSignal): Promise<void> {
+    await this.writers.lead(async held => {
       const head: Head | undefined = await this.outbox.get(HEAD)
-      if (head?.owner === owner || head?.owner === owner + WRITABLE) return
-      await this.outbox.del(HEAD)
-      await this.outbox.clear()
-    })
+      const steps = [() => this.#meta.del(STATE), () => this.data.clear(), () => this.undo.clear()]
+      const isOwn = head?.owner === owner || head?.owner === owner + WRITABLE
+      if (!isOwn) steps.push(() => this.outbox.del(HEAD), () => this.outbox.clear())
+      for (const step of steps) {
+        held.throwIfAborted()
+        await step()
+      }
+    }, signal)
   }
 
-  async write (changes: readonly Change[], state?: State, outbox: Row[] = [], undo: Row[] = []): Promise<void> {
+  /** `held`: of the lock that allows the write. */
+  async write (
+    held: AbortSignal, changes: readonly Change[], state?: State, outbox: Row[] = [], undo: Row[] = []
+  ): Promise<void> {
+    held.throwIfAborted()
     const operation = (sublevel: Sublevel<any, any>, key: unknown, value: unknown): any =>
       ({ type: value === undefined ? 'del' : 'put', sublevel, key, value })
     await this.#db.batch([

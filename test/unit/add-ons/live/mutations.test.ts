@@ -9,51 +9,16 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator as EventualReplicator } from '../../../../lib/add-ons/eventual/index.ts'
-import type { Copy, MirrorOptions } from '../../../../lib/add-ons/live/client/index.ts'
+import type { Copy } from '../../../../lib/add-ons/live/client/index.ts'
 import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
-import type { LiveOptions, MutatorContext, Mutators, StreamOptions } from '../../../../lib/add-ons/live/index.ts'
+import type { MutatorContext, Mutators, StreamOptions } from '../../../../lib/add-ons/live/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { defer, errorCode, eventually, manual } from '../../../support/toolkit.ts'
-import type { Fetch } from './support.ts'
+import { counting, createShop, json, offline, settled } from './shop.ts'
 import { createSite, secret, url } from './support.ts'
 
 const timeout = 60_000
-const json = { valueEncoding: 'json' }
 const never = new Promise(() => {})
-
-const counting: Mutators<MutatorContext> = {
-  async add (tx, key = 'count') { tx.put(key, (await tx.get(key) ?? 0) + 1) }
-}
-
-/** One node and one device, with a line between them that a test can change. */
-function createShop (t: Test, mutators = counting, options: Partial<LiveOptions> = {}, stream: Partial<StreamOptions> = {}) {
-  const { db, replicator } = createSite(t)
-  const [stock, devices] = [db.sublevel<string, any>('stock', json), db.sublevel('devices')]
-  const errors: Error[] = []
-  const streams = live(replicator, { secret, devices, onError: error => errors.push(error), ...options })
-  const direct: Fetch = (url, init) => streams.response(new Request(url, init), { user: 'ann', db: stock, mutators, ...stream })
-  const line = { fetch: direct }
-  const local = new MemoryLevel<string, any>(json)
-  const open = async (options: Partial<MirrorOptions> = {}, db = local): Promise<Copy<string, any>> => {
-    const copy = await mirror(db, url, { user: 'ann', mutators, fetch: (url, init) => line.fetch(url, init), ...options })
-    defer(t, () => copy.close())
-    return copy
-  }
-  const synced = async (...args: Parameters<typeof open>): Promise<Copy<string, any>> => {
-    const copy = await open(...args)
-    await copy.sync()
-    return copy
-  }
-  return { db, replicator, stock, devices, errors, streams, direct, line, local, open, synced }
-}
-
-const offline: Fetch = () => Promise.reject(new Error('Offline'))
-
-/** Resolves with the reasons of the rejections once nothing is pending. */
-async function settled (copy: Copy<string, any>): Promise<string[]> {
-  await eventually(async () => (await copy.outbox()).pending.length === 0)
-  return (await copy.outbox()).rejected.map(({ reason }) => reason)
-}
 
 test('a mutation shows at once in all tabs, survives a reload, and a rejection is rolled back', { timeout }, async (t) => {
   const { stock, line, direct, open, synced } = createShop(t, {
@@ -359,6 +324,8 @@ test('the examples of the manual', { timeout }, async (t) => {
   const told: string[] = []
   await page.run('outbox', { copy, tell: (text: string) => told.push(text) })
   t.deepEqual([told, await settled(copy)], [['Could not take milk: sold out'], []])
+  await page.run('cancel', { copy, id: 'decided', tell: (text: string) => told.push(text) })
+  t.equal(told[1], 'Too late to cancel')
 })
 
 type Handler = (request: any, response: any) => void

@@ -1,0 +1,72 @@
+import type { Transaction } from '../../../index.ts'
+import { isTransient, Rejection } from './failures.ts'
+import type { Range } from './shape.ts'
+import { includes } from './shape.ts'
+import type { MutatorDelOptions, MutatorRangeOptions, MutatorReadOptions, MutatorTransaction } from './transaction.ts'
+import { transactionOf } from './transaction.ts'
+
+/** What one run of a mutator has done with its `tx`. */
+export class Usage {
+  pendingReads = 0
+  lastReadAt = 0
+  /** A transient error of a read. The run then decides nothing, even if the mutator has caught it. */
+  failure: Error | undefined
+  hasCondition = false
+}
+
+/** The transaction as a mutator sees it on the server: only the keys of the range. */
+export function confine (tx: Transaction, range: Range, usage: Usage): MutatorTransaction {
+  const { db } = range
+  const reject = (reason: string): never => { throw new Rejection(reason) }
+  const bytesOf = (key: unknown, { keyEncoding }: MutatorReadOptions): Buffer =>
+    Buffer.from(db.keyEncoding(keyEncoding).encode(key) as string | Uint8Array)
+  const within = (key: unknown, options: MutatorReadOptions): unknown =>
+    includes(range, bytesOf(key, options)) ? key : reject('out of range')
+  const read = async <T>(fn: () => Promise<T>): Promise<T> => {
+    usage.pendingReads++
+    usage.lastReadAt = performance.now()
+    try {
+      return await fn()
+    } catch (error) {
+      if (isTransient(error)) usage.failure = error as Error
+      throw error
+    } finally {
+      usage.pendingReads--
+    }
+  }
+  const write = (written: Promise<void>, options: MutatorDelOptions): void => {
+    usage.hasCondition ||= options.ifAbsent === true || 'ifValue' in options
+    // A write that fails makes the transaction reject with its error.
+    written.catch(() => {})
+  }
+  /** The tighter of the mutator's bound and the stream's, at one end. `sign`: 1 for the lower end. */
+  const bound = (options: MutatorRangeOptions, open: 'gt' | 'lt', closed: 'gte' | 'lte', sign: number): object => {
+    const own = closed in options ? closed : open
+    const key = own in options ? bytesOf(options[own], options) : undefined
+    const bounds = Object.entries({ [open]: range[open], [closed]: range[closed] }).concat([[own, key]])
+      .filter((each): each is [string, Buffer] => each[1] !== undefined)
+      // Of two equal bounds, the open one is tighter.
+      .sort(([name, a], [other, b]) => sign * b.compare(a) || name.length - other.length)
+    return Object.fromEntries(bounds.slice(0, 1))
+  }
+  return transactionOf({
+    get: (key, options) => read(() => tx.get(within(key, options), { ...options, db })),
+    entries: (options, isKeysOnly) => read(async () => {
+      const { keyEncoding, valueEncoding, limit = -1, reverse = false } = options
+      const all = await tx.iterator<Buffer, unknown>({
+        ...bound(options, 'gt', 'gte', 1),
+        ...bound(options, 'lt', 'lte', -1),
+        db,
+        limit,
+        reverse,
+        keyEncoding: 'buffer',
+        valueEncoding: isKeysOnly ? 'buffer' : valueEncoding
+      }).all()
+      const keys = db.keyEncoding(keyEncoding).createBufferTranscoder()
+      return all.map(([key, value]) => [keys.decode(key), value])
+    }),
+    put (key, value, options) { write(tx.put(within(key, options), value, { ...options, db }), options) },
+    del (key, options) { write(tx.del(within(key, options), { ...options, db }), options) },
+    reject
+  })
+}
