@@ -39,6 +39,8 @@ const presets = {
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
   clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
   tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and a tenth of that' },
+  queueJobs: { full: 1_000_000, quick: 50_000, about: 'that wait in a long queue' },
+  queueProcesses: { full: 20, quick: 4, about: 'of workers that share a queue, beside two' },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },
   exchangeLiveWrites: { full: 100, quick: 20, about: 'whose delay is measured in a round' },
   exchangeRounds: { full: 3, quick: 1, about: 'of each system, after one that warms up' },
@@ -82,7 +84,7 @@ const latest = fileURLToPath(new URL('../../.tmp/bench/latest.json', import.meta
 export const optionsHelp = `npm run bench -- [OPTIONS]
 
   --only A,B                these scenarios
-  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare, client, costs or tables 1
+  --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare, client, costs, tables or queues 1
   --quick                   short measurements
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it
   --resume                  goes on with the runs that FILE has
@@ -112,7 +114,7 @@ export function parseOptions (args: string[]): BenchOptions {
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && scenarios.includes('costs'))) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     // These have their repetitions within a run.
-    runs: number('runs', quick || ['compare', 'client', 'costs', 'tables'].includes(scenarios.join()) ? 1 : runsDefault),
+    runs: number('runs', quick || ['compare', 'client', 'costs', 'tables', 'queues'].includes(scenarios.join()) ? 1 : runsDefault),
     scenarios,
     lineup: { rows: rows ?? [], with: others, against: against ?? (others === null ? [baseline] : []) },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,

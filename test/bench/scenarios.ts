@@ -16,6 +16,7 @@ import { limits } from './scenarios/limits.ts'
 import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
+import { queues } from './scenarios/queues.ts'
 import { reads } from './scenarios/reads.ts'
 import { replacement } from './scenarios/replacement.ts'
 import { scaling } from './scenarios/scaling.ts'
@@ -26,4 +27,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, tables, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, tables, queues, changes, live, client, expiry, archive, archiveSnapshot, scrub, scaling, exchange, exchangeMemory]

@@ -3,6 +3,7 @@
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
 import { costComparisons } from '../scenarios/costs.ts'
+import { queueRatios } from '../scenarios/queues.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import { tableRates, tableRatios } from '../scenarios/tables.ts'
 import type { Compute } from './figures.ts'
@@ -128,4 +129,7 @@ const indexing: Target[] = [
   ...Object.values(tableRatios).map(({ name, target }) => ratio(`table, ${name}`, (find) => find('tables', name, 'ratio'), target))
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...indexing, ...exchanging, ...archiving]
+const queueing: Target[] =
+  Object.values(queueRatios).map(({ name, target }) => ratio(`queue, ${name}`, (find) => find('queues', name, 'ratio'), target))
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving]

@@ -1,0 +1,65 @@
+/** A process that adds or runs jobs in the scenario `queues`. */
+import { setTimeout as delay } from 'node:timers/promises'
+import type { BenchQueue, QueueConfig } from './queue-systems.ts'
+import { connectQueues } from './queue-systems.ts'
+import { serve } from './serve.ts'
+
+const text = 'x'.repeat(100)
+const BULK = 1000
+/** Between jobs whose time to the start is measured. */
+const PAUSE_MS = 25
+
+const open = await connectQueues(JSON.parse(process.argv[2] as string) as QueueConfig)
+const queues = new Map<string, BenchQueue>()
+const queueOf = (name: string): BenchQueue => queues.get(name) ?? queues.set(name, open(name)).get(name)!
+const now = (): number => Number(process.hrtime.bigint()) / 1e6
+
+let [done, latencies] = [0, [] as number[]]
+let stop: (() => Promise<unknown>) | undefined
+
+const methods = {
+  async fill (name: string, count: number, hasResult = false): Promise<void> {
+    const payload = hasResult ? { text, hasResult } : { text }
+    for (let left = count; left > 0; left -= BULK) await queueOf(name).addAll(Array(Math.min(BULK, left)).fill(payload))
+  },
+
+  /** Jobs a second. */
+  async addRate (name: string, callers: number, ms: number): Promise<number> {
+    const [jobs, begun] = [queueOf(name), now()]
+    let added = 0
+    await Promise.all(Array.from({ length: callers }, async () => {
+      for (; now() < begun + ms; added++) await jobs.add({ text })
+    }))
+    return added / (now() - begun) * 1000
+  },
+
+  async addSlowly (name: string, count: number): Promise<void> {
+    for (let i = 0; i < count; i++) await queueOf(name).add({ text, addedAt: now() }).then(() => delay(PAUSE_MS))
+  },
+
+  async startWork (name: string, concurrency: number): Promise<void> {
+    done = 0
+    latencies = []
+    stop = await queueOf(name).work(concurrency, ({ addedAt }) => {
+      done++
+      if (addedAt !== undefined) latencies.push(now() - addedAt)
+    })
+  },
+
+  progress: () => ({ done, at: now() }),
+
+  async stopWork (): Promise<{ done: number, latencies: number[] }> {
+    await stop?.()
+    return { done, latencies }
+  },
+
+  async count (name: string): Promise<{ waiting: number, ms: number }> {
+    const begun = now()
+    const { waiting } = await queueOf(name).counts!()
+    return { waiting, ms: now() - begun }
+  }
+}
+
+export type QueueMethods = typeof methods
+
+serve(methods)

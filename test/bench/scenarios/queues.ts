@@ -1,0 +1,193 @@
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { Child } from '../child.ts'
+import { Cluster } from '../cluster.ts'
+import type { Program } from '../installed.ts'
+import { whyMissing } from '../installed.ts'
+import { bullmqPackage, graphilePackage, installPackage, ioredisPackage } from '../peer-packages.ts'
+import { withPostgres } from '../postgres-cluster.ts'
+import type { QueueMethods } from '../processes/queue-client.ts'
+import type { QueueConfig } from '../processes/queue-systems.ts'
+import { startRedis } from '../redis-cluster.ts'
+import { median } from '../report/statistics.ts'
+import type { Bench, Row, Scenario } from '../scenario.ts'
+
+type Process = Child<QueueMethods>
+
+/** One process that adds jobs, and those that run them. */
+interface System {
+  readonly config: QueueConfig
+  readonly adder: Process
+  readonly workers: Process[]
+}
+
+const concurrency = 16
+const latencyJobs = 20
+
+export const queueRatios = {
+  doneGraphile: { name: 'jobs done a second / graphile-worker', target: { atLeast: 2 } },
+  doneBull: { name: 'jobs done a second / BullMQ', target: { atLeast: 0.5 } },
+  added: { name: 'jobs added a second, c=64 / BullMQ', target: { atLeast: 1 } },
+  latency: { name: 'ms from add to start, idle / graphile-worker', target: { atMost: 2.5 } },
+  long: { name: 'jobs done a second, long queue / short', target: { atLeast: 0.8 } },
+  processes: { name: 'jobs done a second, many processes / two', target: { atLeast: 0.8 } }
+}
+
+export const queues: Scenario = {
+  name: 'queues',
+  title: 'Queues',
+  about: `Empty jobs of 100 bytes, and two processes of ${concurrency} workers each: through clients of three nodes; with ${graphilePackage} ` +
+    `on PostgreSQL with two synchronous standbys; and with ${bullmqPackage} on one Redis with appendfsync always. ` +
+    'Figures are medians of alternating rounds, and ratios are medians of those of each round. ' +
+    'The long queue has --queue-jobs waiting jobs, and the many processes are --queue-processes.',
+  columns: [
+    { key: 'over', title: 'first', digits: 1 },
+    { key: 'under', title: 'second', digits: 1 },
+    { key: 'ratio', title: 'ratio', digits: 2, range: true }
+  ],
+  async measure (bench) {
+    return await Cluster.use(bench, { replicator: { secret: 'the secret of the members' } }, async cluster => {
+      const { coordinator } = cluster
+      // Only the coordinator serves, so the clients stay with it.
+      await coordinator.call('serveClients')
+      await cluster.untilAllLive()
+      return await withSystem({ system: 'quorum-level', port: coordinator.config.port }, async ours => [
+        ...await withGraphile(bench, graphile => withBull(bench, bull => measurePeers(bench, ours, graphile, bull))),
+        ...await measureScale(bench, ours)
+      ])
+    })
+  }
+}
+
+async function measurePeers (bench: Bench, ours: System, graphile?: System, bull?: System): Promise<Row[]> {
+  const each = (run: (system: System) => () => Promise<number>) =>
+    alternate(bench, [ours, graphile, bull].map(system => system && run(system)))
+  bench.note('jobs done')
+  const done = await each(system => workRounds(bench, system, 'done'))
+  bench.note('time to the start')
+  const latency = await each(system => () => latencyOf(system))
+  bench.note('jobs added')
+  const added = await each(({ adder }) => () => adder.call('addRate', 'added', 64, bench.settings.roundMs))
+  return [
+    row(queueRatios.doneGraphile.name, done[0], done[1]),
+    row(queueRatios.doneBull.name, done[0], done[2]),
+    row('jobs added a second, c=64 / graphile-worker', added[0], added[1]),
+    row(queueRatios.added.name, added[0], added[2]),
+    row(queueRatios.latency.name, latency[0], latency[1]),
+    row('ms from add to start, idle / BullMQ', latency[0], latency[2])
+  ]
+}
+
+async function measureScale (bench: Bench, ours: System): Promise<Row[]> {
+  const { queueJobs, queueProcesses } = bench.settings
+  bench.note(`adding ${queueJobs} jobs`)
+  await ours.adder.call('fill', 'long', queueJobs)
+  const counted = await ours.adder.call('count', 'long')
+  if (Math.abs(counted.waiting - queueJobs) > 256) throw new Error(`${queueJobs} jobs are counted as ${counted.waiting}`)
+  return await withProcesses(ours.config, queueProcesses, async workers => {
+    bench.note('a long queue, many processes, and results')
+    const [short, long, many, results] = await alternate(bench, [
+      workRounds(bench, ours, 'short'),
+      workRounds(bench, ours, 'long', { waiting: queueJobs }),
+      workRounds(bench, { ...ours, workers }, 'many'),
+      workRounds(bench, ours, 'results', { hasResult: true })
+    ])
+    return [
+      row(queueRatios.long.name, long, short),
+      row(queueRatios.processes.name, many, short),
+      row('jobs done a second, with results / without', results, short),
+      row('ms of counts(), long queue', [(await ours.adder.call('count', 'long')).ms], undefined)
+    ]
+  })
+}
+
+/** Returns a function that tops the queue up, starts the workers, and measures how many jobs they do a second. */
+function workRounds ({ settings }: Bench, { adder, workers }: System, name: string, { waiting = 0, hasResult = false } = {}) {
+  // New processes take a while to spread over the queue.
+  const [warmUpMs, windowMs] = [settings.warmUpMs * workers.length, settings.roundMs * Math.sqrt(2 * workers.length)]
+  const progress = () => Promise.all(workers.map(worker => worker.call('progress')))
+  let needed = Math.ceil(2 * (warmUpMs + windowMs))
+  return async function round (): Promise<number> {
+    await adder.call('fill', name, needed - waiting, hasResult)
+    waiting = Math.max(waiting, needed)
+    await Promise.all(workers.map(worker => worker.call('startWork', name, concurrency)))
+    const before = await delay(warmUpMs).then(progress)
+    const after = await delay(windowMs).then(progress)
+    const done = sum((await Promise.all(workers.map(worker => worker.call('stopWork')))).map(({ done }) => done))
+    if (done > waiting) throw new Error(`${waiting} jobs have run ${done} times`)
+    waiting -= done
+    needed = Math.ceil(2 * done)
+    // A round in which the queue has run empty does not count.
+    if (waiting === 0) return await round()
+    return sum(after.map(({ done, at }, i) => (done - before[i]!.done) / (at - before[i]!.at) * 1000))
+  }
+}
+
+async function latencyOf ({ adder, workers }: System): Promise<number> {
+  await Promise.all(workers.map(worker => worker.call('startWork', 'idle', concurrency)))
+  await delay(100)
+  await adder.call('addSlowly', 'idle', latencyJobs)
+  while (sum((await Promise.all(workers.map(worker => worker.call('progress')))).map(({ done }) => done)) < latencyJobs) await delay(10)
+  return median((await Promise.all(workers.map(worker => worker.call('stopWork')))).flatMap(({ latencies }) => latencies))
+}
+
+/** For each contender that is there, its figure in each round. One round warms up. */
+async function alternate ({ settings }: Bench, contenders: Array<(() => Promise<number>) | undefined>): Promise<Array<number[] | undefined>> {
+  const all = contenders.map(run => run && { run, figures: [] as number[] })
+  for (let round = -1; round < settings.rounds; round++) {
+    for (const contender of round % 2 === 0 ? all : [...all].reverse()) {
+      const figure = await contender?.run()
+      if (round >= 0) contender?.figures.push(figure!)
+    }
+  }
+  return all.map(contender => contender?.figures)
+}
+
+function row (name: string, over: number[] = [], under: number[] | undefined): Row {
+  const compared = under && { under: median(under), ratio: median(over.map((value, i) => value / under[i]!)) }
+  return { name, values: { over: median(over), ...compared } }
+}
+
+function sum (values: number[]): number {
+  return values.reduce((a, b) => a + b, 0)
+}
+
+async function withProcesses<T> (config: QueueConfig, count: number, use: (processes: Process[]) => Promise<T>): Promise<T> {
+  const processes: Process[] = []
+  try {
+    // One after the other: the first one migrates the schema of graphile-worker.
+    while (processes.length < count) processes.push(await Child.start<QueueMethods>('queue-client', config))
+    return await use(processes)
+  } finally {
+    await Promise.all(processes.map(process => process.kill()))
+  }
+}
+
+function withSystem<T> (config: QueueConfig, use: (system: System) => Promise<T>): Promise<T> {
+  return withProcesses(config, 3, ([adder, ...workers]) => use({ config, adder: adder!, workers }))
+}
+
+/** A peer is left out if its server is not installed. */
+async function isMissing ({ note }: Bench, program: Program): Promise<boolean> {
+  const why = await whyMissing(program)
+  if (why !== null) note(`left out: ${why}`)
+  return why !== null
+}
+
+async function withGraphile<T> (bench: Bench, use: (system?: System) => Promise<T>): Promise<T> {
+  if (await isMissing(bench, 'postgres')) return await use()
+  const installed = installPackage(graphilePackage, bench.note)
+  return await withPostgres(bench.folder, port => withSystem({ system: 'graphile', port, installed }, use))
+}
+
+async function withBull<T> (bench: Bench, use: (system?: System) => Promise<T>): Promise<T> {
+  if (await isMissing(bench, 'redis-server')) return await use()
+  const installed = installPackage(bullmqPackage, bench.note, ioredisPackage)
+  const { port, server } = await startRedis(join(bench.folder, 'redis'))
+  try {
+    await server.logged(/Ready to accept connections/)
+    return await withSystem({ system: 'bullmq', port, installed }, use)
+  } finally {
+    await server.kill()
+  }
+}
