@@ -18,6 +18,7 @@ export const commands: Commands = {
   remove: async () => (await import('../lib/tools/command/admin/remove.ts')).remove,
   recover: async () => (await import('../lib/tools/command/admin/recover.ts')).recover,
   locks: async () => (await import('../lib/tools/command/admin/locks.ts')).locks,
+  queues: async () => (await import('../lib/tools/command/admin/queues.ts')).queues,
   log: async () => (await import('../lib/tools/command/log.ts')).log,
   archive: async () => (await import('../lib/tools/command/archive.ts')).archive,
   restore: async () => (await import('../lib/tools/command/restore.ts')).restore,

@@ -242,6 +242,22 @@ groups:
           summary: "{{ $labels.instance }} cannot use its new TLS certificate, and keeps the old one"
           description: Its page says why. Correct the files before the node restarts.
 
+      - alert: QuorumLevelJobsLate
+        expr: max by (job, level_database, queue, sublevel) (quorum_level_queue_oldest_due_seconds) > 900
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A job of the queue {{ $labels.queue }} has been due for more than a quarter of an hour"
+          description: Its workers are stopped, stuck or too few.
+
+      - alert: QuorumLevelJobsDead
+        expr: max by (job, level_database, queue, sublevel) (quorum_level_queue_jobs{state="dead"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The queue {{ $labels.queue }} has dead jobs"
+          description: The command quorum-level queues lists their errors, and revives or deletes them.
+
       - alert: QuorumLevelClocksWrong
         expr: quorum_level_time_ahead_seconds > 60
         for: 5m

@@ -69,6 +69,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/archive/restore-ttls',
   'unit/add-ons/archive/safe',
   'unit/add-ons/exchange/handover',
+  'unit/add-ons/queue/operator',
   'unit/add-ons/queue/workers',
   'unit/add-ons/table/manual',
   'unit/replicator/erasure/erase',

@@ -78,6 +78,8 @@ const well: Record<string, string> = Object.fromEntries(['a', 'b'].flatMap((inst
   [`quorum_level_exchange_failing{instance="${instance}",exchange="e"}`]: '0 1 0x58',
   [`quorum_level_exchange_links{instance="${instance}",exchange="e",state="disconnected"}`]: '0 1 0x58',
   [`quorum_level_exchange_lag_seconds{instance="${instance}",exchange="e"}`]: '1x60',
+  [`quorum_level_queue_jobs{instance="${instance}",queue="q",state="waiting"}`]: '1000x60',
+  [`quorum_level_queue_oldest_due_seconds{instance="${instance}",queue="q"}`]: '60x60',
   [`quorum_level_archive_running{instance="${instance}"}`]: instance === 'a' ? '1x60' : '0x60',
   [`quorum_level_archive_shared{instance="${instance}"}`]: '0x60',
   [`quorum_level_archive_failing{instance="${instance}"}`]: '0 1 0x58',
@@ -89,6 +91,8 @@ const both = (name: string, labels: string, values: string): Record<string, stri
 }
 
 const cases: Case[] = [
+  { alert: 'QuorumLevelJobsLate', series: both('queue_oldest_due_seconds', ',queue="q"', '0+60x60'), minutes: 22 },
+  { alert: 'QuorumLevelJobsDead', series: both('queue_jobs', ',queue="q",state="dead"', '1x60'), minutes: 6 },
   { alert: 'QuorumLevelWritesWait', series: both('status', ',status="ready"', '0x60'), minutes: 2 },
   // Others follow the coordinator, which is not ready itself.
   {

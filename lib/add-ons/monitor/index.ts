@@ -9,6 +9,7 @@ import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
 import { OtherMonitors, readOthers } from './others.ts'
 import { page, policy } from './page.ts'
+import { queuesOf } from './queues.ts'
 import type { Registry } from './registry.ts'
 import { register } from './registry.ts'
 import type { Status } from './report.ts'
@@ -26,6 +27,7 @@ export type { FailureTolerance } from './failure-tolerance.ts'
 export type { Health, Remark } from './health.ts'
 export type { Moment } from './history.ts'
 export type { ObserverLag } from './observers.ts'
+export type { QueueReport } from './queues.ts'
 export type { Registry } from './registry.ts'
 export type { NodeReport, Status } from './report.ts'
 export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
@@ -115,8 +117,9 @@ export function monitor (
   const others = new OtherMonitors(urls, kernelOf(replicator)?.settings)
   const status = async (): Promise<Status> => {
     const asked = others.ask(statsOf(replicator), found?.others?.() ?? [])
-    const [own, answers] = await Promise.all([describeSelf(replicator, history, archive), asked])
-    return report(replicator, own, history, answers)
+    const [own, answers, queues] =
+      await Promise.all([describeSelf(replicator, history, archive), asked, queuesOf(replicator)])
+    return report(replicator, own, history, answers, queues)
   }
   let digest: Promise<ReplicaDigest> | null = null
   const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({

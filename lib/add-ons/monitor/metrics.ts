@@ -7,6 +7,8 @@ import { clientStatsOf } from '../serve/stats.ts'
 import type { Disk } from './disk.ts'
 import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
+import type { QueueReport } from './queues.ts'
+import { queuesOf } from './queues.ts'
 import type { Archive, ArchiveStats, Watched } from './self.ts'
 import { statsOf } from './self.ts'
 import { slowCauses } from './slow-members.ts'
@@ -27,6 +29,7 @@ export interface Reading {
   readonly archive: ArchiveStats | null
   readonly clients: ClientStats | null
   readonly disk: Disk
+  readonly queues: readonly QueueReport[]
   readonly database: string
 }
 
@@ -50,9 +53,9 @@ type Value = readonly [labels: Labels, value: number]
 type Values = number | readonly Value[]
 
 export async function read ({ replicator, archive, database }: Source): Promise<Reading> {
-  const disk = await diskOf(replicator.db)
+  const [disk, { queues }] = await Promise.all([diskOf(replicator.db), queuesOf(replicator)])
   const clients = clientStatsOf(replicator)
-  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, database }
+  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, queues, database }
 }
 
 export function metricsOf ({ archive }: Source): Metric[] {
@@ -110,6 +113,11 @@ function ofArchive (name: string, help: string, read: (archive: ArchiveStats) =>
 /** Missing unless the node serves clients. */
 function ofClients (type: Metric['type'], name: string, help: string, read: (clients: ClientStats) => Values): void {
   define(type, name, help, ({ clients }) => clients === null ? [] : toSamples(read(clients)))
+}
+
+function ofQueues (name: string, help: string, read: (queue: QueueReport) => Values): void {
+  define('gauge', name, help, ({ queues }) => queues.flatMap(queue => listOf(read(queue)).map(([labels, value]) =>
+    ({ labels: { queue: queue.name, sublevel: queue.sublevel.join('!'), ...labels }, value }))))
 }
 
 function listOf (values: Values): readonly Value[] {
@@ -350,6 +358,10 @@ ofClients('counter', 'client_connections_total', 'Accepted connections of client
 ofClients('counter', 'client_calls_total', 'Calls of clients, each with its reads or writes.', stats => stats.calls)
 ofClients('counter', 'client_refusals_total', 'Connections and calls of clients that were refused.', ({ refusals }) =>
   Object.entries(refusals).map(([reason, count]) => [{ reason: reason === 'notReady' ? 'notready' : reason }, count]))
+
+ofQueues('queue_jobs', 'The jobs of a queue. Above 10,000, this is an estimate.', queue =>
+  (['waiting', 'running', 'dead'] as const).map(state => [{ state }, queue[state]]))
+ofQueues('queue_oldest_due_seconds', 'How long its oldest due job has waited.', queue => queue.oldestDueMs / 1000)
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
 ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)

@@ -9,6 +9,8 @@ import type { Health, Remark } from './health.ts'
 import { worstOf } from './health.ts'
 import { Html, html } from './html.ts'
 import { describeObservers } from './observers.ts'
+import type { QueueReport } from './queues.ts'
+import { OVERDUE_MS } from './queues.ts'
 import type { NodeReport, Status } from './report.ts'
 import { isKnownToCoordinate } from './report.ts'
 import { describeLastScrub } from './scrub.ts'
@@ -107,7 +109,7 @@ const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
 export function page (status: Status): string {
   const { at, name, summary, blockedSince, remarks, nodes, exchanges, history, events } = status
-  const { observerLags = [] } = status
+  const { observerLags = [], queues = [] } = status
   const latest = events.slice(-EVENTS_MAX).reverse()
   return html`<!doctype html>
 <html lang="en">
@@ -128,6 +130,9 @@ ${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, '
 ${exchanges.length === 0
   ? null
   : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}
+${queues.length === 0
+  ? null
+  : html`<section><h2>Queues</h2><div class="cards">${queues.map(queueCard)}</div></section>`}
 <section><h2>The last ten minutes (UTC)</h2><div class="cards charts">
 ${rateChart(name, at, history)}
 ${latencyChart(name, at, history)}
@@ -203,6 +208,19 @@ ${name} <span class="tag">on ${node}</span> <span class="tag">site ${site}</span
   fact('errors since its start', decimal(errors))
 ]}</dl>${links.map(linkLine)}${more > 0 ? html`<p class="link soft">and ${decimal(more)} more</p>` : null}${
   sitesLine(exchange)}</article>`
+}
+
+function queueCard ({ name, sublevel, waiting, running, dead, oldestDueMs, isEstimate }: QueueReport): Html {
+  const health = dead > 0 || oldestDueMs > OVERDUE_MS ? 'fair' : 'good'
+  const tags = [...sublevel.length === 0 ? [] : [`in ${sublevel.join(' > ')}`], ...isEstimate ? ['estimated'] : []]
+  return html`<article data-queue="${name}"><h3><span class="${health}">${signs[health]}</span>
+${name} ${tags.map(tag => html`<span class="tag">${tag}</span>`)}</h3>
+<dl>${[
+  fact('waiting', decimal(waiting)),
+  fact('running', decimal(running)),
+  fact('dead', decimal(dead)),
+  fact('oldest due', oldestDueMs === 0 ? '–' : duration(oldestDueMs))
+]}</dl></article>`
 }
 
 function sitesLine ({ sites, siteCount }: ExchangeReport): Html | null {

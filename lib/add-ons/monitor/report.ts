@@ -15,6 +15,8 @@ import type { ObserverLag } from './observers.ts'
 import { lagsOf } from './observers.ts'
 import type { Answer } from './others.ts'
 import { lacksObserver, remarksOnAnswers } from './others.ts'
+import type { QueueCounts, QueueReport } from './queues.ts'
+import { remarksOnQueues } from './queues.ts'
 import { remarksOnScrubs } from './scrub.ts'
 import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
@@ -66,6 +68,8 @@ export interface Status {
   nodes: NodeReport[]
   /** Each exchange, on each member that has answered. */
   exchanges: ExchangeReport[]
+  /** Missing if there are none, or this node cannot count their jobs now. */
+  queues?: readonly QueueReport[]
   /** Observers that are connected with this node. */
   observers: string[]
   /** The same observers, those that lag most first. Versions before 0.5.0 do not tell. */
@@ -85,7 +89,10 @@ const SILENCE_MAX_MS = 1000
 const ARCHIVE_BEHIND_MAX_MS = 300_000
 const AHEAD_MAX_MS = 60_000
 
-export function report (replicator: Watched, own: Self, history: History, answers: readonly Answer[]): Status {
+export function report (
+  replicator: Watched, own: Self, history: History, answers: readonly Answer[],
+  counts: QueueCounts = { queues: [], error: '' }
+): Status {
   const stats = statsOf(replicator)
   const { id, name, peers } = stats
   const observers = peers.filter(({ observer }) => observer)
@@ -146,6 +153,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
     ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),
+    ...remarksOnQueues(counts),
     ...remarksOnAnswers(answers, stats, lacksObserver(replicator, stats))
   ]
   return {
@@ -159,6 +167,7 @@ export function report (replicator: Watched, own: Self, history: History, answer
     remarks,
     nodes,
     exchanges,
+    ...counts.queues.length > 0 && { queues: counts.queues },
     observers: observers.map(({ id }) => nameOf(id)),
     observerLags: lagsOf(observers, stats.committed, nameOf),
     history: history.moments(merged),

@@ -85,8 +85,10 @@ export class Claims {
     this.#count += dueKeys.length
     try {
       const exchanged = await storage.transaction(async tx => {
-        const [ended, [lease, ...texts]] =
-          await Promise.all([storage.has(tx, endings.map(({ key }) => key)), storage.get(tx, wanted)])
+        // One call costs less than two, although it brings the values of the jobs that end.
+        const values = await storage.get(tx, [...endings.map(({ key }) => key), ...wanted])
+        const ended = values.splice(0, endings.length).map(value => value !== undefined)
+        const [lease, ...texts] = values
         const operations = endings.flatMap((ending, i) => ended[i] === true ? ending.operations : [])
         const { claims, gone } = this.#claim(operations, dueKeys, texts, first)
         // No job runs without a stored lease: that is how other workers find it.

@@ -11,9 +11,13 @@ const EXACT_MAX = 10_000
 const SCHEDULES_MAX = 1000
 
 /** The names of the queues that have had a job or a schedule, in order. */
-export async function queueNames (db: AnyLevel, limit: number): Promise<string[]> {
-  const keys = await db.keys<string>({ ...within(REGISTRY), limit, ...TEXT }).all()
-  return keys.map(key => key.slice(REGISTRY.length)).filter(isQueueName)
+export async function queueNames (db: AnyLevel, root: string, limit: number): Promise<string[]> {
+  const keys = await db.keys<string>({ ...within(root + REGISTRY), limit, ...TEXT }).all()
+  return keys.map(key => key.slice(root.length + REGISTRY.length)).filter(isQueueName)
+}
+
+export async function isRegistered (storage: Storage): Promise<boolean> {
+  return (await storage.read(tx => storage.has(tx, [storage.registryKey])))[0] === true
 }
 
 export async function countJobs (storage: Storage, isExact: boolean): Promise<Counts> {

@@ -10,7 +10,7 @@ import { invalidJob, textOf } from './errors.ts'
 import { cancel, countJobs, deleteDead, listDead, revive } from './inspect.ts'
 import { listSchedules, putSchedule, scheduleKey, ticksOf } from './schedules.ts'
 import type { Operation } from './storage.ts'
-import { REGISTRY, Storage, TEXT } from './storage.ts'
+import { Storage, TEXT } from './storage.ts'
 import type {
   Added, AddOptions, ChangeOptions, CountOptions, Counts, DeadJob, DeadOptions, Handler, Job, QueueOptions, QueueOwner,
   Schedule, ScheduleOptions, WorkOptions
@@ -166,12 +166,12 @@ export class Queue<Payload = any, Input = Payload> {
 
   /** The write may never commit, so each one registers the queue until a read has found it. */
   #register (operations: Operation[]): void {
-    const { handle: { db }, name } = this.#storage
+    const { handle: { db }, registryKey } = this.#storage
     this.#storage.register(operations)
     if (this.#registration === 'checking') return
     this.#registration = 'checking'
     // An error of the database also reaches the caller of the write.
-    void Promise.allSettled([db.get(REGISTRY + name, TEXT)]).then(([read]) => {
+    void Promise.allSettled([db.get(registryKey, TEXT)]).then(([read]) => {
       this.#registration = read.status === 'fulfilled' && read.value !== undefined ? 'stored' : 'unknown'
     })
   }

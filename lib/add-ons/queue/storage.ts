@@ -79,10 +79,12 @@ export class Storage {
   /** Leases and schedules: all that workers follow, apart from `due`. */
   readonly control: string
   readonly index: string
+  readonly registryKey: string
   #origin = ''
   #count = 0
 
-  constructor (owner: QueueOwner, name: string) {
+  /** `root`: the prefix of the sublevel that the queue's own programs see as their database. */
+  constructor (owner: QueueOwner, name: string, root = '') {
     if (typeof owner?.transaction !== 'function') {
       throw new TypeError('The first argument of queue() must be a replicator or a client')
     }
@@ -98,11 +100,12 @@ export class Storage {
     this.owner = owner
     this.env = this.handle.env
     this.name = name
-    this.due = `!${name}!!due!`
-    this.running = `!${name}!!running!`
-    this.dead = `!${name}!!dead!`
-    this.control = `!${name}!!control!`
-    this.index = `!${name}!!index!`
+    this.due = `${root}!${name}!!due!`
+    this.running = `${root}!${name}!!running!`
+    this.dead = `${root}!${name}!!dead!`
+    this.control = `${root}!${name}!!control!`
+    this.index = `${root}!${name}!!index!`
+    this.registryKey = root + REGISTRY + name
   }
 
   /** From 0 to 1. */
@@ -161,7 +164,7 @@ export class Storage {
 
   /** Lets monitors find the queue. Nothing reads the key in a transaction, so it causes no conflict. */
   register (operations: Operation[]): void {
-    operations.push({ type: 'put', key: REGISTRY + this.name, value: '' })
+    operations.push({ type: 'put', key: this.registryKey, value: '' })
   }
 
   transaction<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
@@ -172,7 +175,10 @@ export class Storage {
   write (tx: Transaction | undefined, operations: Operation[]): Promise<void> {
     const { db } = this.handle
     if (operations.length === 0) return Promise.resolve()
-    return tx === undefined ? db.batch(operations, TEXT) : tx.batch(operations, { db, ...TEXT })
+    if (tx !== undefined) return tx.batch(operations, { db, ...TEXT })
+    const [first] = operations
+    const isOnePut = operations.length === 1 && first?.type === 'put' && first.ttlMs === undefined
+    return isOnePut ? db.put(first.key, first.value, TEXT) : db.batch(operations, TEXT)
   }
 
   async get (tx: Transaction, keys: string[]): Promise<Array<string | undefined>> {

@@ -80,6 +80,8 @@ export class Server implements SessionOwner {
 
   get isClosed (): boolean { return this.#stop.signal.aborted }
 
+  get roots (): string[] { return this.#grants.map(({ rights }) => rights.root) }
+
   /** Replaces the secrets. A client stays connected if its secret stays, with the same rights. */
   grant (grants: readonly Grant[]): void {
     this.#grants = grants

@@ -17,7 +17,13 @@ export interface ClientStats {
 }
 
 /** By the database that is served. */
-export const clientServers = new WeakMap<object, { stats (): ClientStats, host: { mergedWrites: number } }>()
+export const clientServers =
+  new WeakMap<object, { stats (): ClientStats, host: { mergedWrites: number }, roots: string[] }>()
+
+/** The prefixes of the sublevels that its clients are confined to. */
+export function clientRootsOf (replicator: { readonly db: unknown }): string[] {
+  return clientServers.get(replicator.db as object)?.roots ?? []
+}
 
 /** The statistics of the `serve()` of this replicator; null if it serves no clients. */
 export function clientStatsOf (replicator: { readonly db: unknown }): ClientStats | null {

@@ -23,6 +23,7 @@ interface System {
 
 const concurrency = 16
 const latencyJobs = 20
+const warmUpRounds = 2
 
 export const queueRatios = {
   doneGraphile: { name: 'jobs done a second / graphile-worker', target: { atLeast: 2 } },
@@ -131,10 +132,10 @@ async function latencyOf ({ adder, workers }: System): Promise<number> {
   return median((await Promise.all(workers.map(worker => worker.call('stopWork')))).flatMap(({ latencies }) => latencies))
 }
 
-/** For each contender that is there, its figure in each round. One round warms up. */
+/** For each contender that is there, its figure in each round. The first rounds warm up. */
 async function alternate ({ settings }: Bench, contenders: Array<(() => Promise<number>) | undefined>): Promise<Array<number[] | undefined>> {
   const all = contenders.map(run => run && { run, figures: [] as number[] })
-  for (let round = -1; round < settings.rounds; round++) {
+  for (let round = -warmUpRounds; round < settings.rounds; round++) {
     for (const contender of round % 2 === 0 ? all : [...all].reverse()) {
       const figure = await contender?.run()
       if (round >= 0) contender?.figures.push(figure!)

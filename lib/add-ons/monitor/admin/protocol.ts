@@ -3,6 +3,8 @@
  * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
  */
 import type { EraseReport, ScrubReport } from '../../../../index.ts'
+import type { DeadJob } from '../../queue/types.ts'
+import type { QueueReport } from '../queues.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
 export const TOKEN_HEADER = 'quorum-level-token'
@@ -103,6 +105,10 @@ export interface Replies {
   remove: [line: never, end: object]
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
+  queues: [line: QueueReport, end: object]
+  dead: [line: DeadJob, end: object]
+  revive: [line: { skipped: string }, end: { changed: number }]
+  discard: [line: { skipped: string }, end: { changed: number }]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
   acknowledge: [line: never, end: { acknowledged: number }]
   overwritten: [
@@ -114,7 +120,7 @@ export interface Replies {
 export type RouteName = keyof Replies
 
 export const changingRoutes: ReadonlySet<RouteName> =
-  new Set(['put', 'del', 'clear', 'erase', 'remove', 'recover', 'acknowledge'])
+  new Set(['put', 'del', 'clear', 'erase', 'remove', 'recover', 'acknowledge', 'revive', 'discard'])
 
 export function bytesOf (json: Bytes): Buffer {
   return typeof json === 'string' ? Buffer.from(json) : Buffer.from(json.base64, 'base64')

@@ -2,9 +2,11 @@ import { acknowledge, locks, members, overwritten, recover, remove, scrub } from
 import { clear, del, erase, get, put, scan, watch } from './data-routes.ts'
 import type { Route } from './job.ts'
 import type { RouteName } from './protocol.ts'
+import { dead, discard, queues, revive } from './queue-routes.ts'
 
 export const routes: Readonly<Record<RouteName, Route>> = {
-  get, scan, watch, put, del, clear, erase, members, remove, recover, locks, scrub, overwritten, acknowledge
+  ...{ get, scan, watch, put, del, clear, erase, members, remove, recover, locks, scrub, overwritten, acknowledge },
+  ...{ queues, dead, revive, discard }
 }
 
 /**

@@ -30,7 +30,11 @@ const requests: Record<RouteName, object> = {
   locks: {},
   scrub: {},
   overwritten: {},
-  acknowledge: {}
+  acknowledge: {},
+  queues: {},
+  dead: { queue: 'q' },
+  revive: { queue: 'q', ids: ['secret-key'] },
+  discard: { queue: 'q', ids: ['secret-key'] }
 }
 
 async function open (node: string, route: string, body: unknown, headers: object = { [TOKEN_HEADER]: TOKEN }, method = 'POST'): Promise<IncomingMessage> {
@@ -94,7 +98,9 @@ test('each change is logged, without token, keys or values', { timeout }, async 
     'remove failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
     'recover {"members":["a"]}',
     'recover failed {"code":"LEVEL_CHANGE_REFUSED","outcome":"aborted"}',
-    'acknowledge {"from":"127.0.0.1"}'
+    'acknowledge {"from":"127.0.0.1"}',
+    'revive {"queue":"q","jobs":1}',
+    'discard {"queue":"q","jobs":1}'
   ])
   t.deepEqual(new Set(logged.map(line => line.split(' ')[3])), changingRoutes)
   for (const path of ['', 'status.json', 'node.json']) t.notOk((await (await fetch(`http://${node}/${path}`)).text()).includes(TOKEN))

@@ -1,0 +1,111 @@
+/** Finds the queues of a database, and counts their jobs. */
+import type { Replicator } from '../../../index.ts'
+import { quoted } from '../../base/quoted.ts'
+import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import { countJobs, queueNames } from '../queue/inspect.ts'
+import { Storage } from '../queue/storage.ts'
+import type { Counts } from '../queue/types.ts'
+import { clientRootsOf } from '../serve/stats.ts'
+import { counted, duration } from './format.ts'
+import type { Remark } from './health.ts'
+import { advisory } from './health.ts'
+import type { Watched } from './self.ts'
+
+export interface QueueReport extends Counts {
+  readonly name: string
+  /** The names of the sublevel that its clients are confined to; empty in the whole database. */
+  readonly sublevel: readonly string[]
+}
+
+export interface QueueCounts {
+  readonly queues: readonly QueueReport[]
+  /** Why they could not be counted; empty if they were. */
+  readonly error: string
+}
+
+const QUEUES_MAX = 1000
+/** The alert rule has the same limit. */
+export const OVERDUE_MS = 15 * 60_000
+/** A scrape or page waits so long to learn whether there are queues, and then so long for their counts. */
+const [FIND_MS, COUNT_MS] = [250, 2000]
+/** A count that takes longer than this is reused for nine times as long, which bounds its load. */
+const SLOW_MS = 250
+const REUSE_MS_MAX = 60_000
+
+const none: QueueCounts = { queues: [], error: '' }
+const counters = new WeakMap<object, Counter>()
+
+/** The queues of the whole database, and of the sublevels that its clients are confined to. */
+export async function countQueues (replicator: Replicator, onFound = (): void => {}): Promise<QueueReport[]> {
+  const reports: QueueReport[] = []
+  for (const root of new Set(['', ...clientRootsOf(replicator)])) {
+    const sublevel = root.split('!').filter(name => name !== '')
+    for (const name of await queueNames(replicator.db, root, QUEUES_MAX - reports.length)) {
+      onFound()
+      reports.push({ name, sublevel, ...await countJobs(new Storage(replicator, name, root), false) })
+    }
+  }
+  return reports
+}
+
+/** Never rejects, nor waits for long: in an incident, the rest of the monitor matters more. */
+export async function queuesOf (watched: Watched): Promise<QueueCounts> {
+  if (kernelOf(watched) === null || !('transaction' in watched)) return none
+  const counter = counters.get(watched) ?? new Counter(watched as unknown as Replicator)
+  counters.set(watched, counter)
+  return await counter.read()
+}
+
+/** Runs one count at a time, for all scrapes and pages of a node. */
+class Counter {
+  readonly #replicator: Replicator
+  #running: Promise<QueueCounts> | null = null
+  #last = { counts: none, at: -Infinity, reuseMs: 0 }
+  /** Without queues, a monitor says nothing of them, not even that it could not look. */
+  #hasQueues = false
+
+  constructor (replicator: Replicator) {
+    this.#replicator = replicator
+  }
+
+  async read (): Promise<QueueCounts> {
+    const { status, role, consistency, readable } = this.#replicator.stats()
+    if (status !== 'ready' || !readable || role !== 'member' || consistency === 'eventual') return none
+    const ageMs = performance.now() - this.#last.at
+    if (ageMs < this.#last.reuseMs) return this.#last.counts
+    const running = this.#running ??= this.#count().finally(() => { this.#running = null })
+    const counts = await within(FIND_MS, running) ?? (this.#hasQueues ? await within(COUNT_MS, running) : none)
+    return counts ?? (ageMs < 5 * REUSE_MS_MAX ? this.#last.counts : { queues: [], error: 'it takes too long' })
+  }
+
+  async #count (): Promise<QueueCounts> {
+    const began = performance.now()
+    const counts = await countQueues(this.#replicator, () => { this.#hasQueues = true }).then(
+      queues => ({ queues, error: '' }),
+      ({ message }: Error) => this.#hasQueues ? { queues: [], error: message } : none
+    )
+    const at = performance.now()
+    const isReused = counts.queues.length > 0 && at - began > SLOW_MS
+    this.#last = { counts, at, reuseMs: isReused ? Math.min(REUSE_MS_MAX, 9 * (at - began)) : 0 }
+    return counts
+  }
+}
+
+async function within<Result> (ms: number, promise: Promise<Result>): Promise<Result | null> {
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<null>(resolve => { timer = setTimeout(resolve, ms, null) })
+  return await Promise.race([promise, late]).finally(() => { clearTimeout(timer) })
+}
+
+/** They concern the application, so they do not change the cluster's health. */
+export function remarksOnQueues ({ queues, error }: QueueCounts): Remark[] {
+  const tell = (found: readonly QueueReport[], what: string): Remark[] => {
+    const names = found.slice(0, 3).map(({ name, sublevel }) => quoted([...sublevel, name].join(' > '))).join(', ')
+    return found.length === 0 ? [] : [advisory(`${what} in ${counted(found.length, 'queue')}, such as ${names}`)]
+  }
+  return [
+    ...error === '' ? [] : [advisory(`The jobs of queues could not be counted: ${error}`)],
+    ...tell(queues.filter(({ oldestDueMs }) => oldestDueMs > OVERDUE_MS), `Jobs are over ${duration(OVERDUE_MS)} late`),
+    ...tell(queues.filter(({ dead }) => dead > 0), 'Jobs are dead')
+  ]
+}

@@ -1,0 +1,94 @@
+import { decimal, duration } from '../../../add-ons/monitor/format.ts'
+import type { QueueReport } from '../../../add-ons/monitor/queues.ts'
+import type { DeadJob } from '../../../add-ons/queue/types.ts'
+import { command, UsageError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { printableInLine, printableJson } from '../printable.ts'
+import { formatTable } from '../table.ts'
+import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { confirm, counted, yesOption } from './confirm.ts'
+
+/** So much of a payload is shown without `--json`. */
+const PAYLOAD_CHARS = 200
+
+export const queues = command({
+  summary: 'Counts the jobs of all queues; or lists, revives or deletes the dead jobs of one.',
+  notes: `${nodeHelp} The exit code is 1 if a job was skipped: it is not dead, or another job has its id now.`,
+  words: 'NODE [QUEUE] [ID…]',
+  options: {
+    revive: { what: 'give these dead jobs all their attempts again' },
+    delete: { what: 'delete these dead jobs' },
+    all: { what: 'all dead jobs of the queue, in place of ids, after it has asked' },
+    limit: { value: 'N', what: 'list at most so many dead jobs' },
+    sublevel: { value: 'NAME', many: true, what: "the sublevel that the queue's clients are confined to" },
+    ...yesOption,
+    ...nodeOptions
+  },
+  examples: [
+    ['queues db1:9000', 'waiting, running and dead jobs of each queue'],
+    ['queues db1:9000 hooks', 'the dead jobs of hooks, with their errors'],
+    ['queues db1:9000 hooks --revive --all', 'after the cause is fixed']
+  ],
+  async run ([node = '', queue, ...ids], options, output) {
+    const { revive, all, sublevel } = options
+    const fields = { queue, ...sublevel.length > 0 && { sublevel } }
+    if (!revive && !options.delete) {
+      if (all || ids.length > 0) throw new UsageError('Say what to do with them: --revive or --delete')
+      if (options.limit !== undefined && !/^[1-9]\d{0,14}$/.test(options.limit)) {
+        throw new UsageError('--limit takes a whole number from 1')
+      }
+      const client = await Client.of(node, options)
+      if (queue === undefined) await listQueues(client, output)
+      else await listDead(client, { ...fields, limit: options.limit && Number(options.limit) }, output)
+      return true
+    }
+    if (revive && options.delete) throw new UsageError('Give either --revive or --delete')
+    if (queue === undefined || (ids.length > 0) === all) throw new UsageError('Give a queue, and either ids or --all')
+    if (options.limit !== undefined) throw new UsageError('--limit is only for listing')
+    const client = await Client.forChange(node, options)
+    const plan = `This ${revive ? 'revives' : 'deletes'} all dead jobs of the queue ${printableInLine(queue)}, ` +
+      `in the cluster of ${client.label}`
+    if (all && !await confirm(output, plan, options.yes)) return false
+    const skipped: string[] = []
+    const request = { ...fields, ...all ? { all } : { ids: [...new Set(ids)] } }
+    const { changed } = await client.call(revive ? 'revive' : 'discard', request, line => skipped.push(line.skipped))
+    await output.tell({ changed, skipped }, [
+      `${revive ? 'Revived' : 'Deleted'} ${counted(changed, 'job')}`,
+      ...skipped.map(id => `Skipped ${printableInLine(id)}`)
+    ].join('\n'))
+    return skipped.length === 0
+  }
+})
+
+async function listQueues (client: Client, output: Output): Promise<void> {
+  const reports: QueueReport[] = []
+  await client.call('queues', {}, report => { reports.push(report) })
+  const rows = reports.map(({ name, sublevel, waiting, running, dead, oldestDueMs, isEstimate }) => [
+    printableInLine([...sublevel, name].join(' > ')),
+    ...[waiting, running, dead].map(count => decimal(count)),
+    oldestDueMs === 0 ? '' : duration(oldestDueMs),
+    isEstimate ? 'estimated' : ''
+  ])
+  if (output.isJson) for (const report of reports) await output.tell(report, '')
+  else if (reports.length === 0) await output.tell(null, 'There is no queue')
+  else await output.tell(null, formatTable(['queue', 'waiting', 'running', 'dead', 'oldest due', ''], rows, Infinity))
+}
+
+async function listDead (client: Client, request: object, output: Output): Promise<void> {
+  let count = 0
+  for await (const jobs of client.stream('dead', request)) {
+    for (const job of jobs) await output.tell(job, describe(job))
+    count += jobs.length
+  }
+  if (count === 0 && !output.isJson) await output.tell(null, 'No job is dead')
+}
+
+function describe ({ id, attempts, diedAt, error = '', payload = null }: DeadJob): string {
+  const json = printableJson(payload)
+  const when = new Date(diedAt ?? NaN).toJSON() as string | null
+  return [
+    `${printableInLine(id)}  after ${counted(attempts, 'attempt')}${when === null ? '' : `, at ${when}`}`,
+    `  error:   ${printableInLine(String(error))}`,
+    `  payload: ${json.length > PAYLOAD_CHARS ? `${json.slice(0, PAYLOAD_CHARS)}…` : json}`
+  ].join('\n')
+}
