@@ -6,6 +6,7 @@ export const seconds: Readonly<Record<string, number>> = {
   browser: 30,
   'browser/board': 120,
   cluster: 30,
+  'cluster/application': 8,
   'cluster/archive': 45,
   'cluster/autopilot': 45,
   'cluster/catch-up': 60,

@@ -129,7 +129,7 @@ export interface ManualPage {
   block (name: string): string
   /**
    * Runs that block with the variables of `scope`, and returns the value of the expression `result`. Its imports are
-   * dropped, so `scope` supplies their names too.
+   * dropped, so `scope` supplies their names too. So is the word `export`.
    */
   run<Result = unknown> (name: string, scope?: object, result?: string): Promise<Result>
 }
@@ -148,7 +148,7 @@ export function manual (path: string): ManualPage {
   }
 
   async function run<Result> (name: string, scope: object = {}, result = ''): Promise<Result> {
-    const body = `${block(name).replace(/^import .*/gm, '')}\nreturn ${result}`
+    const body = `${block(name).replace(/^import .*|^export /gm, '')}\nreturn ${result}`
     return await new AsyncFunction(...Object.keys(scope), `{\n${body}\n}`)(...Object.values(scope))
   }
 
