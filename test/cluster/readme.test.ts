@@ -46,6 +46,9 @@ async function until ({ replicator }: Machine, isDue: (stats: ReplicatorStats) =
   while (!isDue(replicator.stats())) await new Promise<void>((resolve) => { replicator.once('view', () => { resolve() }) })
 }
 
+/** The program for a node that joins, as the page's table has it. */
+const grow = (machine: Machine, options = {}) => run('start', machine, { options: { peers: ['db1:3000'], ...options } })
+
 async function assertAllWrite (t: Test, machines: readonly Machine[], key: string): Promise<void> {
   for (const { db, host } of machines) await db.put(`${key}-${host}`, host)
   const keys = machines.map(({ host }) => `${key}-${host}`)
@@ -109,7 +112,7 @@ test('docs/operations.md: start, grow, shrink, replace, remove, upgrade', { time
   await assertAllWrite(t, [db1, db2, db3], 'started')
 
   const db4 = machines.add('db4')
-  await run('grow', db4)
+  await grow(db4)
   await assertAllWrite(t, [db1, db2, db3, db4], 'grown')
 
   await run('shrink', db4)
@@ -118,7 +121,7 @@ test('docs/operations.md: start, grow, shrink, replace, remove, upgrade', { time
 
   db2.cut()
   const replacement = machines.add('db2')
-  await run('replace', replacement)
+  await grow(replacement, { replaces: 'db2' })
   await assertAllWrite(t, [db1, replacement, db3], 'replaced')
 
   db3.cut()
@@ -126,7 +129,7 @@ test('docs/operations.md: start, grow, shrink, replace, remove, upgrade', { time
   await assertAllWrite(t, [db1, replacement], 'removed')
 
   const another = machines.add('db5')
-  await run('grow', another)
+  await grow(another)
   const members = [db1, replacement, another]
   for (const machine of members) {
     await run('stop', machine)
@@ -194,7 +197,7 @@ test('docs/operations.md: when a majority is gone for good', { timeout }, async 
   const machines = await Machines.create(t, hosts)
   const all = hosts.map((host) => machines.machine(host)) as [Machine, Machine, ...Machine[]]
   await Promise.all(all.slice(0, 3).map((machine) => run('start', machine)))
-  for (const machine of all.slice(3)) await run('grow', machine)
+  for (const machine of all.slice(3)) await grow(machine)
   await all[4]!.db.put('x', '1')
 
   const [db1, db2, ...gone] = all
@@ -208,7 +211,7 @@ test('docs/operations.md: when a majority is gone for good', { timeout }, async 
   t.equal(await db1.db.get('x'), '1')
   t.notEqual(db1.replicator.stats().cluster, before)
   const late = machines.add('db6')
-  await run('grow', late)
+  await grow(late)
   await assertAllWrite(t, [db1, db2, late], 'grown')
 })
 
