@@ -62,8 +62,8 @@ async function project (t: Test) {
   const printed = ['3000', '3001', '3002', '3003', '9000', '9001', '9002', '9003', '8080']
   const ports = await freePorts(printed.length)
   const local = (text: string): string => text
-    .replaceAll('300$n', `$(echo 3001 3002 3003 | cut -d' ' -f$n)`)
-    .replaceAll('900$n', `$(echo 9001 9002 9003 | cut -d' ' -f$n)`)
+    .replaceAll('300$n', "$(echo 3001 3002 3003 | cut -d' ' -f$n)")
+    .replaceAll('900$n', "$(echo 9001 9002 9003 | cut -d' ' -f$n)")
     .replace(/\b([39]00[0-3]|8080)\b/g, port => String(ports[printed.indexOf(port)]))
 
   const bin = join(cwd, 'node_modules/.bin')
