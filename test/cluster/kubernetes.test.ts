@@ -144,8 +144,7 @@ test('the life of a cluster in Kubernetes', { timeout }, async (t) => {
   await until(() => refused.output.includes('disruption budget'))
   await refused.stop()
   t.deepEqual(othersUp.splice(0), [2, 1], 'with two broken pods, the script evicts none')
-  // kubectl waits for ever if a pod is replaced just before it begins to watch it. The script waits anyway.
-  await run(page.block('way-out').replace('db-1 db-2', `${broken().join(' ')} --wait=false`))
+  await run(page.block('way-out').replace('db-1 db-2', broken().join(' ')))
   t.deepEqual(images(), Array(3).fill('quorum-level:3'))
   await assertStep('the way out', 3, [1, 1, 2])
 
