@@ -46,7 +46,7 @@ async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Pr
       const fate = isHealthy || !isTroubled() ? 1 : random.next()
       if (fate < 0.02) await new Promise(() => {})
       const ms = random.chance(0.03) ? (isHealthy ? 7000 : 2000) : random.below(30)
-      await new Promise<void>(resolve => { process.setTimer(resolve, ms) })
+      if (payload.isQuick !== true) await new Promise<void>(resolve => { process.setTimer(resolve, ms) })
       if (fate < 0.07) throw new Error('planned')
       if (payload.isPlain === true) return
       return async tx => {
@@ -98,7 +98,7 @@ async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Pr
       const isBacklog = adder === 0 && i === 10
       const payloads = Array.from({ length: isBacklog ? 300 : 1 + random.below(3) }, (_, j) => {
         const isPlain = random.chance(isBacklog ? 0.95 : 0.3)
-        return { name: `${adder}/${i}/${j}`, isPlain, hasChild: !isPlain && random.chance(0.2) }
+        return { name: `${adder}/${i}/${j}`, isPlain, isQuick: isBacklog && j < 200, hasChild: !isPlain && random.chance(0.2) }
       })
       const [aborts, id, delayMs] = [!isBacklog && random.chance(0.1), random.chance(0.3), random.pick([0, 0, 700])]
       outcomes.set(`${adder}/${i}`, await db.transaction(async tx => {

@@ -3,7 +3,7 @@ import { toHex } from '../../wire/hex.ts'
 import type { Lease } from './leases.ts'
 import { leaseKey, returnJobs, runningPrefix } from './leases.ts'
 import type { Operation, Storage } from './storage.ts'
-import { BATCH_CHARS, charsOf, digitsOf, parseJob, parseObject, within } from './storage.ts'
+import { BATCH_CHARS, charsOf, digitsOf, parseJob, parseObject, timeOf, within } from './storage.ts'
 import type { Results } from './types.ts'
 
 export interface Policy {
@@ -78,8 +78,18 @@ export class Claims {
     return { key, operations }
   }
 
-  /** Ends jobs and claims others, in one transaction. */
-  async exchange (endings: readonly Ending[], dueKeys: readonly string[]): Promise<Exchanged> {
+  /** For a job that has not started. */
+  refund ({ key, text }: Claim): Ending {
+    const [job, operations] = [parseJob(key, text), [{ type: 'del', key }] as Operation[]]
+    this.#storage.requeue(operations, { ...job, attempts: job.attempts - 1 }, timeOf(job.dueKey ?? ''))
+    return { key, operations }
+  }
+
+  /**
+   * Ends jobs and claims others, in one transaction. Only `slots` of them start at once. A crash would cost the others
+   * an attempt that never began, so those must be first attempts, and not the last.
+   */
+  async exchange (endings: readonly Ending[], dueKeys: readonly string[], slots: number): Promise<Exchanged> {
     const [storage, first] = [this.#storage, this.#count]
     const wanted = dueKeys.length === 0 ? [] : [this.#leaseKey, ...dueKeys.map(key => storage.due + key)]
     this.#count += dueKeys.length
@@ -90,7 +100,7 @@ export class Claims {
         const ended = values.splice(0, endings.length).map(value => value !== undefined)
         const [lease, ...texts] = values
         const operations = endings.flatMap((ending, i) => ended[i] === true ? ending.operations : [])
-        const { claims, gone } = this.#claim(operations, dueKeys, texts, first)
+        const { claims, gone } = this.#claim(operations, dueKeys, texts, first, slots)
         // No job runs without a stored lease: that is how other workers find it.
         if (claims.length > 0 && parseObject(lease ?? 'null')?.misses !== 0) this.#putLease(operations)
         await storage.write(tx, operations)
@@ -150,7 +160,8 @@ export class Claims {
   }
 
   #claim (
-    operations: Operation[], dueKeys: readonly string[], texts: ReadonlyArray<string | undefined>, first: number
+    operations: Operation[], dueKeys: readonly string[], texts: ReadonlyArray<string | undefined>,
+    first: number, slots: number
   ): { claims: Claim[], gone: string[] } {
     const [storage, { attempts, keepDeadMs }] = [this.#storage, this.#policy]
     const [claims, gone] = [[] as Claim[], [] as string[]]
@@ -158,9 +169,10 @@ export class Claims {
     for (const [i, dueKey] of dueKeys.entries()) {
       const [found, { length }] = [texts[i], operations]
       if (found !== undefined && length > 0 && chars + found.length > BATCH_CHARS) break
+      const job = found === undefined ? undefined : parseJob(dueKey, found)
+      if (job !== undefined && claims.length >= slots && (job.attempts > 0 || attempts === 1)) break
       gone.push(dueKey)
-      if (found === undefined) continue
-      const job = parseJob(dueKey, found)
+      if (job === undefined) continue
       storage.delWaiting(operations, dueKey)
       if (job.attempts >= attempts) {
         storage.putDead(operations, { error: 'Its last lease has expired', ...job, dueKey }, keepDeadMs)

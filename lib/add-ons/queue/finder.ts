@@ -7,8 +7,9 @@ import { WALL_CHECK_MS } from './supervisor.ts'
 /** With more due jobs than this, and than twice its concurrency, a worker leaves the feed. */
 const BACKLOG_MIN = 256
 const RESERVED_MAX = 1000
-/** A reservation should last between this and four times as long. */
-const RESERVATION_MS = 400
+/** A reservation should last this long, judging by the previous one. */
+const RESERVATION_MS = 1000
+const GROWTH_MAX = 6
 /** The cursor returns to the head this often, for jobs that were reserved and not taken, or were committed late. */
 const CURSOR_MS = 10_000
 const [YIELD_MS_MIN, YIELD_MS_MAX] = [10, 400]
@@ -123,10 +124,8 @@ export class Finder {
       this.#onKeys()
       await this.#wanted.until(() => this.#isWanted, { signal })
       if (!isFull) return
-      const lastedMs = env.now() - since
-      if (lastedMs < RESERVATION_MS) size *= 2
-      else if (lastedMs > 4 * RESERVATION_MS) size = Math.ceil(size / 2)
-      size = Math.min(RESERVED_MAX, Math.max(size, this.#concurrency))
+      const fitting = Math.ceil(size * Math.min(GROWTH_MAX, RESERVATION_MS / (env.now() - since)))
+      size = Math.min(RESERVED_MAX, Math.max(fitting, this.#concurrency))
       this.#replace(await this.#reserve(size, signal))
       isFull = this.#keys.length === size
     }

@@ -22,7 +22,7 @@ export interface WorkSettings {
   readonly onError: (error: unknown, job?: Job) => void
 }
 
-/** A job that takes one of the worker's slots, from its claim until its ending has committed. */
+/** A job from its start until its ending has committed. */
 interface Attempt {
   readonly claim: Claim
   readonly job: Job
@@ -35,6 +35,10 @@ interface Attempt {
 }
 
 const BATCH_MAX = 256
+/** While handlers are quicker than a transaction, a worker claims so many more jobs for each slot. */
+const AHEAD_PER_SLOT = 3
+/** Those that have not started after this time go back. */
+const AHEAD_MS = 200
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [50, 1000]
 /** When the database closes, running jobs get this share of the time for which it waits. The rest gives them back. */
 const DRAIN_SHARE = 0.75
@@ -59,6 +63,12 @@ export class Worker {
   readonly #stopped = new AbortController()
   readonly #deadlines: Timer[] = []
   readonly #done: Promise<void>
+  /** Claimed ahead, and waiting for a slot. */
+  readonly #unstarted: Claim[] = []
+  #unstartedTimer: Timer | undefined
+  #claimsAhead = false
+  /** Of the handlers that have settled since the last transaction began. */
+  #slowestMs = 0
   #events = 0
   /** After a refused batch, so many transactions take one job each, which finds the job that is to blame. */
   #singles = 0
@@ -101,6 +111,7 @@ export class Worker {
   #closeWithin (ms: number): void {
     if (this.#stopped.signal.aborted) return
     this.#closing.abort()
+    this.#refund()
     if (ms !== Infinity) this.#deadlines.push(this.#env.setTimer(() => { this.#stop() }, ms))
     this.#wake()
   }
@@ -108,7 +119,7 @@ export class Worker {
   #stop (): void {
     this.#closing.abort()
     this.#stopped.abort()
-    for (const timer of this.#deadlines) timer.cancel()
+    for (const timer of [...this.#deadlines, this.#unstartedTimer]) timer?.cancel()
     for (const attempt of this.#attempts) if (attempt.isRunning) this.#abandon(attempt, 'Its worker has closed')
     this.#wake()
   }
@@ -120,7 +131,7 @@ export class Worker {
     void this.#repeat(closing, () => supervisor.run(closing))
     const renewing = this.#repeat(stopped, () => this.#keepLease(stopped))
     await this.#repeat(stopped, () => this.#step())
-    while (this.#endings.size > 0) await this.#exchange(this.#nextEndings(), [])
+    while (this.#endings.size > 0) await this.#exchange(this.#nextEndings(), [], 0)
     // A renewal that came later would store the lease again.
     await renewing
     await this.#claims.release()
@@ -154,9 +165,11 @@ export class Worker {
     if (claims.isInDoubt && !isClosing) return await this.#start(await claims.recover())
     const endings = this.#nextEndings()
     const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
-    const free = isClosing ? 0 : Math.min(room, this.#settings.concurrency - this.#attempts.size + endings.length)
+    const { concurrency } = this.#settings
+    const slots = isClosing ? 0 : concurrency - this.#attempts.size - this.#unstarted.length + endings.length
+    const free = slots > 0 ? Math.min(room, slots + (this.#claimsAhead ? AHEAD_PER_SLOT * concurrency : 0)) : 0
     const { keys = [], waitMs } = free > 0 ? this.#finder.next(free) : {}
-    if (endings.length + keys.length > 0) return await this.#exchange(endings, keys)
+    if (endings.length + keys.length > 0) return await this.#exchange(endings, keys, slots)
     if (this.#isReleaseDue && this.#attempts.size === 0) {
       this.#isReleaseDue = false
       return await claims.release()
@@ -175,15 +188,17 @@ export class Worker {
     return batch
   }
 
-  async #exchange (endings: Array<[Attempt, Ending]>, keys: string[]): Promise<void> {
-    const began = this.#env.now()
-    const exchanged = await this.#claims.exchange(endings.map(([, ending]) => ending), keys).catch((error: unknown) => {
+  async #exchange (endings: Array<[Attempt, Ending]>, keys: string[], slots: number): Promise<void> {
+    const [began, slowestMs] = [this.#env.now(), this.#slowestMs]
+    this.#slowestMs = 0
+    const exchanged = await this.#claims.exchange(endings.map(entry => entry[1]), keys, slots).catch(error => {
       for (const [attempt] of endings) attempt.mayHaveEnded = true
       if (isTransient(error)) throw error
       this.#onRefused(endings, keys, error)
     })
     if (exchanged === undefined) return await nextTurnOf(this.#env)
     if (this.#singles > 0) this.#singles--
+    if (endings.length > 0) this.#claimsAhead = slowestMs < Math.min(this.#env.now() - began, AHEAD_MS / 8)
     if (keys.length > 0) this.#finder.onClaimed(exchanged.gone, exchanged.wasRace, this.#env.now() - began)
     endings.forEach(([attempt], i) => { this.#onEnded(attempt, exchanged.ended[i] === true) })
     await this.#start(exchanged.claims)
@@ -207,9 +222,31 @@ export class Worker {
     this.#wake()
     if (claims.length === 0 || this.#closing.signal.aborted) return
     this.#isIdle = this.#isReleaseDue = false
-    for (const claim of claims) void this.#attempt(claim)
+    this.#unstarted.push(...claims)
+    this.#fillSlots()
+    this.#unstartedTimer?.cancel()
+    if (this.#unstarted.length > 0) this.#unstartedTimer = this.#env.setTimer(() => { this.#refund() }, AHEAD_MS)
     // Handlers that end at once share the next transaction.
     await nextTurnOf(this.#env)
+  }
+
+  /** A job that waits for the next transaction needs no slot. */
+  #fillSlots (): void {
+    while (!this.#closing.signal.aborted && this.#attempts.size - this.#endings.size < this.#settings.concurrency) {
+      const claim = this.#unstarted.shift()
+      if (claim === undefined) return
+      void this.#attempt(claim)
+    }
+  }
+
+  #refund (): void {
+    for (const claim of this.#unstarted.splice(0)) {
+      const job = parseJob(claim.key, claim.text)
+      const attempt = { claim, job, controller: new AbortController(), isRunning: false, mayHaveEnded: true }
+      this.#slowestMs = Infinity
+      this.#attempts.add(attempt)
+      this.#end(attempt, this.#claims.refund(claim))
+    }
   }
 
   async #attempt (claim: Claim): Promise<void> {
@@ -224,6 +261,7 @@ export class Worker {
         attempt.controller.abort(error)
       }, timeoutMs)
     }
+    const began = this.#env.now()
     let results: unknown
     try {
       results = await this.#handler(job, attempt.controller.signal)
@@ -232,6 +270,9 @@ export class Worker {
       return
     }
     if (!this.#settle(attempt)) return
+    this.#slowestMs = Math.max(this.#slowestMs, this.#env.now() - began)
+    // Its results take a transaction, during which it keeps its slot.
+    this.#claimsAhead &&= typeof results !== 'function'
     if (typeof results === 'function') await this.#complete(attempt, success, results as Results)
     else this.#end(attempt, success)
   }
@@ -261,6 +302,7 @@ export class Worker {
   }
 
   #fail (attempt: Attempt, error: unknown): void {
+    this.#slowestMs = Infinity
     this.#end(attempt, this.#claims.failure(attempt.claim, textOf(error), isPermanent(error)))
     this.#reportOf(attempt, error)
   }
@@ -268,6 +310,7 @@ export class Worker {
   #end (attempt: Attempt, ending: Ending): void {
     if (this.#stopped.signal.aborted) return
     this.#endings.set(attempt, ending)
+    this.#fillSlots()
     this.#wake()
   }
 
@@ -275,6 +318,7 @@ export class Worker {
     this.#endings.delete(attempt)
     this.#attempts.delete(attempt)
     if (!wasHeld && attempt.mayHaveEnded !== true) this.#onLost(attempt)
+    this.#fillSlots()
     this.#wake()
   }
 

@@ -105,6 +105,18 @@ for (const closed of ['worker', 'client', 'node']) {
   })
 }
 
+test('jobs that were claimed ahead neither exceed the concurrency nor wait behind a slow one', { timeout }, async (t) => {
+  const { open, until, pass } = await setUp()
+  const [x, y, started] = [open('x'), open('y'), [] as number[][]]
+  await until(x.db.transaction(tx => Promise.all(Array.from({ length: 8 }, (_, i) => x.jobs.add(i, { tx })))))
+  x.jobs.work(({ payload, attempts }) => started.push([payload, attempts]) === 3 && never)
+  await pass(100)
+  t.deepEqual([started.length, (await until(y.jobs.counts())).running], [3, 4])
+  y.jobs.work(({ payload, attempts }) => started.push([payload, attempts]))
+  await pass(500)
+  t.deepEqual(started.sort(), Array.from({ length: 8 }, (_, i) => [i, 1]))
+})
+
 test('a hundred idle queues write nothing, also after they have had jobs', { timeout }, async (t) => {
   const { open, until, pass, applied } = await setUp()
   const { db } = open('x')
