@@ -36,12 +36,15 @@ async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Pr
   const starts = new Map<string, number>()
   const skews = new Set<{ ms: number }>()
 
+  let onStart: (process: SimProcess) => void = () => {}
+
   function work (owner: QueueOwner, process: SimProcess): Worker {
     // A healthy worker must be able to find another node within its lease.
     const jobs = queue(owner, 'jobs', isHealthy ? { ...options, leaseMs: 6000 } : options)
     return jobs.work(async ({ payload, tick, attempts }: Job) => {
       const name = tick === undefined ? payload.name : `tick ${tick}`
       starts.set(name, (starts.get(name) ?? 0) + 1)
+      onStart(process)
       if (attempts > 1) seen.add('retry')
       const fate = isHealthy || !isTroubled() ? 1 : random.next()
       if (fate < 0.02) await new Promise(() => {})
@@ -111,19 +114,26 @@ async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Pr
 
   async function disturbWorkers (): Promise<void> {
     if (isHealthy) return
+    let faults = seed
     while (isTroubled()) {
-      await pause(random.below(1200))
-      const index = random.below(workers.length)
-      const [{ client, skew, worker }, fault] = [workers[index]!, random.pick(WORKER_FAULTS)]
+      await pause(random.below(600))
+      // A fault strikes a worker that has just started a job, if one does.
+      const index = await Promise.race([pause(1000).then(() => random.below(workers.length)), new Promise<number>(resolve => {
+        onStart = process => {
+          const index = workers.findIndex(({ client }) => client.process === process)
+          if (index !== -1) resolve(index)
+        }
+      })])
+      const [{ client, skew, worker }, fault] = [workers[index]!, WORKER_FAULTS[faults++ % WORKER_FAULTS.length]]
       world.say(`${client.name}: ${fault}`)
       if (fault === 'kill') client.process.kill()
       if (fault === 'close') void worker.close()
       if (fault === 'kill' || fault === 'close') workers[index] = spawn()
-      if (fault === 'cut off') sockets.cutOff(client, random.below(3500))
+      if (fault === 'cut off') sockets.cutOff(client, 1000 + random.below(4000))
       if (fault === 'clock') skew.ms = random.pick([-3_600_000, -2000, 2000, 3e10])
       if (fault !== 'freeze') continue
       client.process[random.pick(['pause', 'suspend'] as const)]()
-      world.schedule(random.below(3500), 'thaws', () => { client.process.resume() })
+      world.schedule(1000 + random.below(4000), 'thaws', () => { client.process.resume() })
     }
   }
 
