@@ -26,7 +26,6 @@ import { clientGate } from './gate.ts'
 import { ClientHandle } from './handle.ts'
 import { Increments } from './increments.ts'
 import { RemoteIterator } from './iterator.ts'
-import { ClientKernel, clientKernels } from './kernel.ts'
 import { Pipeline } from './pipeline.ts'
 import { Reads } from './reads.ts'
 import { ClientSchema } from './schema.ts'
@@ -100,13 +99,18 @@ export class Client<KDefault = string, VDefault = string>
       onCloseSettled: () => { this.#draining = null },
       onClosing: () => { this.#parts?.session.beginClosing() }
     }, warnTo(settings.logger)), limits)
-    const kernel = new ClientKernel({
-      db: this.#level, env: internals.env, settings, current: () => this.#parts, opened: () => this.#opened()
-    })
-    clientKernels.set(this, kernel)
     const connect = (): Promise<void> => this.ready()
     this.#schema = new ClientSchema(this.#level, () => this.#parts?.session.connector.connection?.schema, connect)
-    Object.defineProperty(this, HANDLE, { value: new ClientHandle(kernel, connect, this.#schema) })
+    const handle = new ClientHandle({
+      db: this.#level,
+      env: internals.env,
+      writeTimeoutMs: settings.timeoutMs,
+      schema: this.#schema,
+      connect,
+      current: () => this.#parts,
+      opened: () => this.#opened()
+    })
+    Object.defineProperty(this, HANDLE, { value: handle })
   }
 
   /** Like `replicator.schema`. It is 1 until a node has admitted this client, and with nodes of 0.5.0. */

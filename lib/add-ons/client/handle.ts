@@ -1,10 +1,30 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
+import { decoderOf } from '../../database/decoder.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Operation } from '../../wire/operations.ts'
+import { encodeOperations } from '../../wire/operations.ts'
 import type { Handle, Outage } from '../handle/handle.ts'
-import { isOfNode } from './errors.ts'
-import type { ClientKernel } from './kernel.ts'
+import { clientClosedError, isOfNode } from './errors.ts'
+import { follow } from './feed.ts'
+import type { Pipeline } from './pipeline.ts'
 import type { ClientSchema } from './schema.ts'
+import type { Session } from './session.ts'
+import type { RunState } from './state.ts'
+
+interface ClientHandleParts {
+  readonly db: AnyLevel
+  readonly env: Environment
+  readonly writeTimeoutMs: number
+  readonly schema: ClientSchema
+  connect (): Promise<void>
+  /** Those of the current opening of the database; null while it is not open. */
+  current (): { readonly session: Session } | null
+  /** The same, once the database has opened. Rejects if it is closed. */
+  opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
+}
 
 /** What lets locks, stores and `live()` take a client in place of a replicator. */
 export class ClientHandle implements Handle {
@@ -15,39 +35,49 @@ export class ClientHandle implements Handle {
   readonly db: AnyLevel
   readonly env: Environment
   readonly writeTimeoutMs: number
-  readonly hidden: Handle['hidden']
   readonly schema: ClientSchema
-  readonly #kernel: ClientKernel
-  readonly #connect: () => Promise<void>
+  /** Only the keys of `hiddenKey('locks', …)`, which must be ephemeral and empty. The node keeps each root apart. */
+  readonly hidden: Handle['hidden']
+  readonly #parts: ClientHandleParts
   #isProbing = false
 
-  constructor (kernel: ClientKernel, connect: () => Promise<void>, schema: ClientSchema) {
-    this.schema = schema
-    this.db = kernel.db
-    this.env = kernel.env
-    this.writeTimeoutMs = kernel.settings.timeoutMs
-    this.hidden = kernel.hidden
-    this.#kernel = kernel
-    this.#connect = connect
+  constructor (parts: ClientHandleParts) {
+    this.db = parts.db
+    this.env = parts.env
+    this.writeTimeoutMs = parts.writeTimeoutMs
+    this.schema = parts.schema
+    this.#parts = parts
+    this.hidden = {
+      // The node makes the cluster rise before the first transaction or write of a client.
+      exists: true,
+      write: operations => this.#write(operations),
+      writeIn (tx, operation) { Transaction.viewOf(tx).write([operation], 0, false) },
+      lastIn: lastLock,
+      leaseOf (key) {
+        const owner = parts.current()?.session.leases.leaseOf(key)
+        if (owner === undefined) throw clientClosedError()
+        return owner
+      }
+    }
   }
 
   get isClosed (): boolean { return this.db.status === 'closing' || this.db.status === 'closed' }
-  get position (): number { return this.#kernel.applied }
 
-  follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {
-    return this.#kernel.follow(range, signal)
-  }
+  /** The applied position of the node as of its last answer, so not before any state that this client has read. */
+  get position (): number { return this.#parts.current()?.session.connector.connection?.progress.applied ?? 0 }
 
-  /** A client dials only while a call waits. The caller is about to refuse one, so a probe waits in its place. */
+  /** Starts a background ping, because a client reconnects only while a call waits, and this call will be refused. */
   outage (minMs: number): Outage | null {
-    const { outage } = this.#kernel
-    if (outage === null || outage.ms < minMs) return null
+    const connector = this.#parts.current()?.session.connector
+    if (connector?.awayMs == null) return null
+    const { awayMs: ms, waitingFor } = connector
+    if (ms < minMs) return null
     if (!this.#isProbing) {
       this.#isProbing = true
-      // The next outage tells why the probe has failed.
-      void Promise.allSettled([this.#connect()]).then(() => { this.#isProbing = false })
+      // The next outage tells why the ping has failed.
+      void Promise.allSettled([this.#parts.connect()]).then(() => { this.#isProbing = false })
     }
-    return { ...outage, canRead: false, canTransact: false }
+    return { ms, waitingFor, canRead: false, canTransact: false }
   }
 
   /** A node that closes is away, too. */
@@ -58,4 +88,34 @@ export class ClientHandle implements Handle {
 
   /** The place of a dead client expires, whatever the options of the members are. */
   assertLocksPass (): void {}
+
+  /** Like `Kernel.follow()`, for the places of locks. On another node, it begins again with the state. */
+  follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {
+    const decoder = decoderOf<Uint8Array, Uint8Array>(this.db, this.db, { keyEncoding: 'view', valueEncoding: 'view' })
+    return follow({ begin: async () => ({ ...await this.#parts.opened(), decoder, range }), live: true, signal })
+  }
+
+  /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
+  async #write (operations: readonly Operation[]): Promise<void> {
+    const { session, pipeline } = await this.#parts.opened()
+    try {
+      await pipeline.write(encodeOperations(operations), '')
+    } catch (error) {
+      for (const { type, key } of operations) if (type === 'del') session.leases.abandon(key)
+      throw error
+    }
+  }
+}
+
+async function lastLock (tx: Transaction, [gte, end]: KeyRange): Promise<Uint8Array | undefined> {
+  const view = Transaction.viewOf(tx)
+  view.assertOpen()
+  const written = view.writes.between(gte, end).filter(({ type }) => type === 'put').at(-1)?.key
+  for (let lt = end; ;) {
+    const stored = await (view.snapshot as RunState).read((connection, state, deadline) =>
+      connection.call('lastLock', { state, range: { gte, lt } }, deadline))
+    if (stored === undefined || (written !== undefined && compareBytes(written, stored) >= 0)) return written
+    if (view.writes.get(stored) === undefined) return stored
+    lt = stored
+  }
 }

@@ -1,5 +1,6 @@
 import test from 'tape'
-import { clientKernelOf } from '../../../../lib/add-ons/client/kernel.ts'
+import type { Handle } from '../../../../lib/add-ons/handle/handle.ts'
+import { HANDLE } from '../../../../lib/add-ons/handle/handle.ts'
 import { hiddenKey } from '../../../../lib/replicator/kernel/hidden.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { errorCode, eventually } from '../../../support/toolkit.ts'
@@ -101,15 +102,15 @@ test('a feed gives the items of a node, and ends with its caller, its signal or 
 test('an add-on reaches the places of locks', { timeout }, async (t) => {
   const { client } = await servedCluster(t)
   const db = client()
-  const kernel = clientKernelOf(db)!
+  const handle = Reflect.get(db, HANDLE) as Handle
   const [key, end] = [hiddenKey('locks', 'name/1'), hiddenKey('locks', 'name/1\0')]
-  const last = (): Promise<Uint8Array | undefined> => db.transaction(tx => kernel.hidden.lastIn(tx, [hiddenKey('locks'), end]))
-  await db.transaction(tx => { kernel.hidden.writeIn(tx, { type: 'put', key, value: new Uint8Array(0), lasts: 'owned' }) })
+  const last = (): Promise<Uint8Array | undefined> => db.transaction(tx => handle.hidden.lastIn(tx, [hiddenKey('locks'), end]))
+  await db.transaction(tx => { handle.hidden.writeIn(tx, { type: 'put', key, value: new Uint8Array(0), lasts: 'owned' }) })
   t.deepEqual([...await last() ?? []], [...key])
   t.ok(db.ownedMs > 0)
-  const feed = kernel.follow([key, end])[Symbol.asyncIterator]()
+  const feed = handle.follow([key, end], new AbortController().signal)[Symbol.asyncIterator]()
   t.equal((await feed.next()).value.entries.length, 1)
-  await kernel.hidden.write([{ type: 'del', key }])
+  await handle.hidden.write([{ type: 'del', key }])
   t.equal((await feed.next()).value.changes[0].type, 'del')
   t.deepEqual([await last(), db.ownedMs], [undefined, 0])
   await feed.return?.()
