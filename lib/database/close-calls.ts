@@ -1,8 +1,8 @@
-import type { Gate } from './gate.ts'
+import type { WriteGate } from './gate.ts'
 import { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 
-type Closer = Pick<Gate, 'onCloseCalled' | 'onCloseSettled' | 'drained'>
+type Closer = Pick<WriteGate, 'onCloseCalled' | 'onCloseSettled' | 'drained'>
 
 /** Several sublevels of one database may be wrapped. */
 const watched = new WeakMap<PrivateLevel, { readonly gates: Set<Closer>, readonly properties: OwnProperties }>()

@@ -1,4 +1,4 @@
-import type { Gate } from './gate.ts'
+import type { StoreGate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 
 /** Marks the options of the replicator's own calls, which wait for no apply: an apply may be waiting for them. */
@@ -8,7 +8,7 @@ export const UNGATED = Symbol('ungated')
  * classic-level's `compactRange()` and `approximateSize()` go straight to its files, without a private method. They
  * have to find all acknowledged writes there, so they wait for deferred applies.
  */
-export function interceptFileMethods (level: object, properties: OwnProperties, gate: Gate): void {
+export function interceptFileMethods (level: object, properties: OwnProperties, gate: StoreGate): void {
   for (const name of ['compactRange', 'approximateSize']) {
     if (typeof Reflect.get(level, name) !== 'function') continue
     const original = properties.original(name)

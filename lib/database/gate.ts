@@ -20,11 +20,35 @@ export interface RangeLookup extends Pick<Lookup, 'confirmed'> {
   readonly operations: readonly Operation[]
 }
 
-/**
- * What stands between the intercepted database and the replication core. The wrapped database asks it
- * before each read and gives it each write.
- */
-export interface Gate {
+/** Gets the writes of an intercepted database, and may delay its `close()`. */
+export interface WriteGate {
+  /**
+   * Submits one write (see `encodeOperations`). Resolves when it has committed and is visible here. Rejects with a
+   * ReplicatorError that has an `outcome`. `key`: its `idempotencyKey`, empty if none. `level`: the first at which
+   * nodes can read it. `owns`: some of its keys are ephemeral.
+   */
+  write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void>
+  /** The same for a write that depends on what is stored: `fn` is the function of a transaction. */
+  transact (fn: (view: TransactionView) => Promise<void>, idempotencyKey: string | undefined): Promise<unknown>
+  /** The age of the log, by which keys expire. */
+  readonly age: number
+  /** A write was called with an option of this name, which means nothing here. May be called for each write. */
+  onUnknownOption (option: string): void
+  /** `close()` was called. Null if the database may close at once; else it stays open until the promise resolves. */
+  onCloseCalled (): Promise<unknown> | null
+  /** The same promise for a `close()` that waits; null if none does. */
+  readonly drained: Promise<unknown> | null
+  /** `close()` has settled. If it was refused, the database is still open. */
+  onCloseSettled (): void
+  /**
+   * The database begins to close. Before `onStoreClosing()`, it waits for its user's iterators and chained batches, and
+   * some of these for writes.
+   */
+  onClosing (): void
+}
+
+/** Decides when the storage of an intercepted database may be read, and is told when it opens and closes. */
+export interface StoreGate {
   /**
    * True if any read may be served at once: this node is readable and no write is pending. The fast path
    * of every read looks at nothing else.
@@ -38,18 +62,6 @@ export interface Gate {
   onSnapshot (): void
   /** Null if all visible writes are in the storage; else resolves when they are. */
   waitForStore (): Promise<unknown> | null
-  /**
-   * Submits one write (see `encodeOperations`). Resolves when it has committed and is visible here. Rejects with a
-   * ReplicatorError that has an `outcome`. `key`: its `idempotencyKey`, empty if none. `level`: the first at which
-   * nodes can read it. `owns`: some of its keys are ephemeral.
-   */
-  write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void>
-  /** The same for a write that depends on what is stored: `fn` is the function of a transaction. */
-  transact (fn: (view: TransactionView) => Promise<void>, idempotencyKey: string | undefined): Promise<unknown>
-  /** The age of the log, by which keys expire. */
-  readonly age: number
-  /** A write was called with an option of this name, which means nothing here. May be called for each write. */
-  onUnknownOption (option: string): void
   /** Null if the log cannot answer this read now: then it uses `waitForKeys()`. */
   lookUp (keys: readonly Uint8Array[]): Lookup | null
   /** The same for a range, which then uses `waitForRange()`. */
@@ -66,17 +78,9 @@ export interface Gate {
   onStoreOpen (): Promise<void>
   /** The database could not be opened. Its user hears of that when the promise resolves. */
   onStoreUnopened (error: unknown): Promise<void>
-  /** `close()` was called. Null if the database may close at once; else it stays open until the promise resolves. */
-  onCloseCalled (): Promise<unknown> | null
-  /** The same promise for a `close()` that waits; null if none does. */
-  readonly drained: Promise<unknown> | null
-  /** `close()` has settled. If it was refused, the database is still open. */
-  onCloseSettled (): void
-  /**
-   * The database begins to close. Before `onStoreClosing()`, it waits for its user's iterators and chained batches, and
-   * some of these for writes.
-   */
-  onClosing (): void
   /** The database is closing; its storage can be used until the promise resolves. */
   onStoreClosing (): Promise<void>
 }
+
+/** What stands between the intercepted database and the replication core. */
+export interface Gate extends WriteGate, StoreGate {}

@@ -1,4 +1,4 @@
-import type { Gate } from './gate.ts'
+import type { StoreGate } from './gate.ts'
 import type { Data, PrivateLevel, PrivateOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import { copyData, toBytes } from './formats.ts'
@@ -23,7 +23,7 @@ const exists: Own<boolean> = value => value !== null
 export function pointReads (
   db: PrivateLevel,
   original: PointApi,
-  gate: Gate,
+  gate: StoreGate,
   store: RawStore,
   unapplied: Unapplied,
   offset: number,

@@ -1,4 +1,4 @@
-import type { Gate } from './gate.ts'
+import type { WriteGate } from './gate.ts'
 import type { PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RangeReads } from './range-reads.ts'
 import type { View } from './ranges.ts'
@@ -7,7 +7,7 @@ import { OwnProperties } from './own-properties.ts'
 import { interceptWriteCalls } from './write-calls.ts'
 
 /** What each wrapped database has now, and which of those below it ask for that: they outlive a release. */
-const wrappers = new WeakMap<PrivateLevel, { readonly ranges: RangeReads, readonly gate: Gate }>()
+const wrappers = new WeakMap<PrivateLevel, { readonly ranges: RangeReads, readonly gate: WriteGate }>()
 const adoptedBy = new WeakMap<PrivateLevel, WeakSet<object>>()
 
 /**
@@ -18,7 +18,7 @@ const adoptedBy = new WeakMap<PrivateLevel, WeakSet<object>>()
 export function interceptSublevels (
   level: PrivateLevel,
   ranges: RangeReads,
-  gate: Gate,
+  gate: WriteGate,
   rootPrefix: Uint8Array
 ): { uninstall(): void } {
   wrappers.set(level, { ranges, gate })

@@ -10,7 +10,7 @@ import { conditionsIn } from './write-calls.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
 import { isSet, lastingOf, putOptions, writeOptions } from './write-options.ts'
 import type { Data, PrivateOperation } from './private-api.ts'
-import type { Gate } from './gate.ts'
+import type { WriteGate } from './gate.ts'
 import { assertEncoded, toBytes } from './formats.ts'
 import { isReserved } from '../store/keys.ts'
 import { stripPrefix } from './ranges.ts'
@@ -51,11 +51,11 @@ type CallOptions = WriteOptions & PutOptions & { readonly snapshot?: object | nu
 /** The write path: encodes what the private API was given, and hands it to the gate as one write. */
 export class Submission {
   readonly limits: WriteLimits
-  readonly #gate: Gate
+  readonly #gate: WriteGate
   readonly #keys: TransactedKeys
   readonly #prefixLength: number
 
-  constructor (gate: Gate, keys: TransactedKeys, prefixLength: number, limits: WriteLimits) {
+  constructor (gate: WriteGate, keys: TransactedKeys, prefixLength: number, limits: WriteLimits) {
     this.#keys = keys
     this.#gate = gate
     this.#prefixLength = prefixLength

@@ -1,6 +1,6 @@
 import type { Group } from '../core/model/entry.ts'
 import { operationsOf } from '../wire/operations.ts'
-import type { Gate } from './gate.ts'
+import type { StoreGate } from './gate.ts'
 import { Overlay } from './overlay.ts'
 import { ReadTracker } from './read-tracker.ts'
 import { stepOf, TransactionStep, TransactionView } from './transaction-view.ts'
@@ -16,12 +16,12 @@ interface SnapshotOption {
  * "Deferred applies". `getSync()` and snapshots cannot wait for an apply, and read these on top of the store.
  */
 export class Unapplied {
-  readonly #gate: Pick<Gate, 'unapplied' | 'onSnapshot'>
+  readonly #gate: Pick<StoreGate, 'unapplied' | 'onSnapshot'>
   readonly #pinned = new WeakMap<object, Overlay>()
   /** The overlay of `count` groups. It grows with later ones, unless a snapshot shares it. */
   #last: { readonly first: Group, readonly overlay: Overlay, count: number, isPinned: boolean } | null = null
 
-  constructor (gate: Pick<Gate, 'unapplied' | 'onSnapshot'>) {
+  constructor (gate: Pick<StoreGate, 'unapplied' | 'onSnapshot'>) {
     this.#gate = gate
   }
 

@@ -5,7 +5,7 @@ import type { Condition } from './conditions.ts'
 import { conditionOf, hasCondition } from './conditions.ts'
 import { cheapToSpread, extended } from './copy-options.ts'
 import { assertWithin, isWithin, namedIn } from './decoder.ts'
-import type { Gate } from './gate.ts'
+import type { WriteGate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 import { tooManyOperations } from './too-large.ts'
@@ -52,7 +52,7 @@ export function interceptWriteCalls (
   level: PrivateLevel,
   whole: PrivateLevel,
   properties: OwnProperties,
-  gateOf: () => Pick<Gate, 'onUnknownOption'> | undefined
+  gateOf: () => Pick<WriteGate, 'onUnknownOption'> | undefined
 ): void {
   const [put, del, batch, clear] = ['put', 'del', 'batch', 'clear'].map(name => properties.original(name)) as Originals
   const original: Methods = {
