@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { hostAndPort } from '../base/host-and-port.ts'
 import { challengeBytes, decodeAuth, decodeProof, encodeChallenge, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
 import {
@@ -260,5 +261,5 @@ const ignore: LinkHandler = {
 }
 
 function nameOf ({ id, address }: Identity): string {
-  return address === null ? id.slice(0, 8) : `${id.slice(0, 8)} at ${address.host}:${address.port}`
+  return address === null ? id.slice(0, 8) : `${id.slice(0, 8)} at ${hostAndPort(address)}`
 }

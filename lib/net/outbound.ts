@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { hostAndPort } from '../base/host-and-port.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, handshakeBytesMax } from '../wire/handshake.ts'
@@ -310,9 +311,7 @@ export class Outbound implements LinkHandler {
     this.#events.onOutcome(outcome)
   }
 
-  get #name (): string {
-    return `${this.#address.host}:${this.#address.port}`
-  }
+  get #name (): string { return hostAndPort(this.#address) }
 }
 
 const ignore: LinkHandler = {

@@ -2,6 +2,7 @@ import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { hostAndPort } from '../base/host-and-port.ts'
 import { instanceBytes, isAddress } from '../wire/handshake.ts'
 import { toHex } from '../wire/hex.ts'
 import type { ClientAcceptor } from './client-acceptor.ts'
@@ -88,14 +89,14 @@ export class StreamNetwork implements Network {
     }
     if (this.#closing !== null) return
 
-    const key = keyOf(address)
+    const key = hostAndPort(address)
     if (this.#addresses.has(key)) return
     this.#addresses.set(key, { address: { host: address.host, port: address.port }, dialler: null })
     this.#startDialler(key)
   }
 
   undial (address: Address): void {
-    const key = keyOf(address)
+    const key = hostAndPort(address)
     this.#addresses.get(key)?.dialler?.stop()
     this.#addresses.delete(key)
   }
@@ -182,10 +183,6 @@ export class StreamNetwork implements Network {
     this.#links.add(link)
     link.closed.then(() => { this.#links.delete(link) })
   }
-}
-
-function keyOf ({ host, port }: Address): string {
-  return `${host}:${port}`
 }
 
 function closedError (message = 'The replicator is closed'): ReplicatorError {

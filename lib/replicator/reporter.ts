@@ -2,6 +2,7 @@ import type { AnyLevel } from '../base/any-level.ts'
 import type { Context } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import type { ReplicatorError } from '../base/errors.ts'
+import { hostAndPort } from '../base/host-and-port.ts'
 import { quoted } from '../base/quoted.ts'
 import type { View } from '../core/model/view.ts'
 import type { NodeEvents } from '../node/node-events.ts'
@@ -89,7 +90,7 @@ export class Reporter {
   get connectionEvents (): Pick<NodeEvents, 'onConnect' | 'onDisconnect' | 'onReconnect' | 'onFail'> {
     return {
       onConnect: ({ host, port }) => {
-        this.#host.notices.reached(`${host}:${port}`)
+        this.#host.notices.reached(hostAndPort({ host, port }))
         this.emit('connect', host, port)
       },
       onDisconnect: ({ host, port }) => { this.emit('disconnect', host, port) },

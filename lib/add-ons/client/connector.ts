@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { hostAndPort } from '../../base/host-and-port.ts'
 import { abortable, Conditions, sleep, withSignal } from '../../base/wait.ts'
 import type { PeerName } from '../../config/options.ts'
 import type { Resolver } from '../../net/resolver.ts'
@@ -13,7 +14,6 @@ import type { Dialling } from './dial.ts'
 import { dial } from './dial.ts'
 import { clientClosedError, isOfNode } from './errors.ts'
 import type { ClientEvents } from './events.ts'
-import { nameOf } from './events.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 
 /** Refusals that waiting does not cure. */
@@ -146,7 +146,7 @@ export class Connector {
 
   /** The members that the last node has named, and that are no given peers. */
   get #others (): Address[] {
-    return this.connection?.members.filter(member => !this.#givenNames.has(nameOf(member))) ?? []
+    return this.connection?.members.filter(member => !this.#givenNames.has(hostAndPort(member))) ?? []
   }
 
   async #dialWhileWanted (loop: DialLoop): Promise<void> {
@@ -197,7 +197,7 @@ export class Connector {
   async #round (loop: DialLoop, patienceMs: number, signal: AbortSignal): Promise<void> {
     const failures = new Map<string, ReplicatorError>()
     const all = loop === this.#given ? await this.#peers(patienceMs, failures, signal) : this.#others
-    const addresses = new Map(this.#shuffled(all).map(each => [nameOf(each), each]))
+    const addresses = new Map(this.#shuffled(all).map(each => [hostAndPort(each), each]))
     const lastName = this.address ?? ''
     const last = addresses.get(lastName)
     if (last !== undefined && addresses.delete(lastName)) addresses.set(lastName, last)
@@ -227,7 +227,7 @@ export class Connector {
   async #dial (
     loop: DialLoop, address: Address, patienceMs: number, signal: AbortSignal
   ): Promise<ReplicatorError | null> {
-    const name = nameOf(address)
+    const name = hostAndPort(address)
     const { env, settings: hosts, settings: { tls: source } } = this
     const plain = this.settings.transport ?? loop.transports.get(name) ?? tcpTransport()
     loop.transports.set(name, plain)
@@ -252,7 +252,7 @@ export class Connector {
 
   #use (connection: Connection, address: Address): void {
     this.connection = connection
-    this.address = nameOf(address)
+    this.address = hostAndPort(address)
     this.#awaySince = null
     this.#hasFailedCall = false
     for (const { failures } of [this.#given, this.#learned]) failures.clear()
@@ -278,7 +278,7 @@ export class Connector {
         return []
       })))
     const peers = [...this.settings.peers, ...named.flat()]
-    if (!signal.aborted) this.#givenNames = new Set(peers.map(nameOf))
+    if (!signal.aborted) this.#givenNames = new Set(peers.map(hostAndPort))
     return peers
   }
 

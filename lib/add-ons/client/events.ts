@@ -1,6 +1,7 @@
 import { captureContext } from '../../base/context.ts'
 import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
+import { hostAndPort } from '../../base/host-and-port.ts'
 import { optionLimits } from '../../config/limits.ts'
 import type { Logger } from '../../config/options.ts'
 import { isLogger } from '../../config/read-options.ts'
@@ -45,11 +46,11 @@ export class ClientEvents {
   }
 
   onDial (address: Address): void {
-    if (this.#failures.has(nameOf(address))) this.#emit('reconnect', address.host, address.port)
+    if (this.#failures.has(hostAndPort(address))) this.#emit('reconnect', address.host, address.port)
   }
 
   onDialFailed (address: Address, error: ReplicatorError): void {
-    const count = (this.#failures.get(nameOf(address)) ?? 0) + 1
+    const count = (this.#failures.get(hostAndPort(address)) ?? 0) + 1
     this.#setFailures(address, count)
     this.onError(error)
     if (count % FAIL_AFTER === 0) this.#emit('fail', address.host, address.port)
@@ -57,8 +58,8 @@ export class ClientEvents {
 
   onConnect (address: Address): void {
     this.#setFailures(address, 0)
-    this.#notices?.reached(nameOf(address))
-    this.#log('info', 'connect', { address: nameOf(address) })
+    this.#notices?.reached(hostAndPort(address))
+    this.#log('info', 'connect', { address: hostAndPort(address) })
     this.#emit('connect', address.host, address.port)
     if (this.#isReady) return
     this.#isReady = true
@@ -69,7 +70,7 @@ export class ClientEvents {
 
   /** `failure`: the error of the calls that were waiting; null if there were none. */
   onDisconnect (address: Address, reason: string, failure: ReplicatorError | null): void {
-    this.#log(failure === null ? 'info' : 'warn', 'disconnect', { address: nameOf(address), reason })
+    this.#log(failure === null ? 'info' : 'warn', 'disconnect', { address: hostAndPort(address), reason })
     this.#emit('disconnect', address.host, address.port)
     if (failure !== null) this.onError(failure)
   }
@@ -90,7 +91,7 @@ export class ClientEvents {
 
   #setFailures (address: Address, count: number): void {
     if (this.#failures.size >= ADDRESSES_MAX) this.#failures.clear()
-    this.#failures.set(nameOf(address), count)
+    this.#failures.set(hostAndPort(address), count)
   }
 
   #log (level: 'info' | 'warn', event: string, details: object): void {
@@ -105,8 +106,4 @@ export class ClientEvents {
       this.#env.nextTurn(() => { throw error })
     }
   }
-}
-
-export function nameOf ({ host, port }: Address): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }

@@ -4,8 +4,8 @@ export function decimal (value: number): string {
 }
 
 /** `1 write`, `2 writes`. */
-export function counted (count: number, noun: string): string {
-  return `${decimal(count)} ${noun}${count === 1 ? '' : 's'}`
+export function counted (count: number, one: string, many = `${one}s`): string {
+  return `${decimal(count)} ${count === 1 ? one : many}`
 }
 
 export function duration (ms: number): string {

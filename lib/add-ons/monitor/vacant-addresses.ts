@@ -1,6 +1,7 @@
 /** A node dials each address in `peers` for ever, also one whose member has left. Such failures are listed once. */
 import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
 import { codes } from '../../base/errors.ts'
+import { hostAndPort } from '../../base/host-and-port.ts'
 import { missingMembers } from './absence.ts'
 import { knowsAllMembers } from './others.ts'
 import type { Told } from './words.ts'
@@ -16,7 +17,7 @@ export function foldVacant (
   events: readonly TraceEvent[], stats: ReplicatorStats
 ): { told: Told[], rest: readonly TraceEvent[] } {
   if (!knowsAllMembers(stats) || missingMembers(stats).length > 0) return { told: [], rest: events }
-  const occupied = new Set(stats.peers.map(({ address }) => address && `${address.host}:${address.port}`))
+  const occupied = new Set(stats.peers.map(({ address }) => address && hostAndPort(address)))
   const vacant = new Set<string>()
   let at = Infinity
   const rest = events.filter(event => {

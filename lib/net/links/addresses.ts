@@ -1,3 +1,4 @@
+import { hostAndPort } from '../../base/host-and-port.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { Environment } from '../../base/env.ts'
 import type { Address, Network, Session } from '../network.ts'
@@ -116,7 +117,7 @@ export class Addresses {
     const missing = distinct([...this.#configured, ...found]).slice(0, ADDRESSES_MAX).flatMap(address => {
       const { id, error } = this.#resultOf(address)
       if (id === this.#owner.id || (id !== null && this.#links.has(id)) || !this.#mayBeAwaited(id)) return []
-      return error === '' ? keyOf(address) : `${keyOf(address)} (${error})`
+      return error === '' ? hostAndPort(address) : `${hostAndPort(address)} (${error})`
     })
     return [...missing, ...this.#discovery.missing]
   }
@@ -334,6 +335,6 @@ function textOf (addresses: readonly Address[]): string {
 
 /** The first words that a message says about the address, else its code: there is room for no more in a list. */
 function reasonOf (error: Error, address: Address): string {
-  const [, details] = error.message.split(`${keyOf(address)}: `)
+  const [, details] = error.message.split(`${hostAndPort(address)}: `)
   return details?.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
 }

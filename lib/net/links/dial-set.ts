@@ -77,6 +77,7 @@ export function distinct (addresses: readonly Address[]): Address[] {
   return [...new Map(addresses.map(address => [keyOf(address), address])).values()]
 }
 
+/** Not `hostAndPort()`: checksums of these keys are stored. */
 export function keyOf ({ host, port }: Address): string {
   return `${host}:${port}`
 }

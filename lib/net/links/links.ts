@@ -1,4 +1,5 @@
 import createDebug from 'debug'
+import { hostAndPort } from '../../base/host-and-port.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import { SCRUB_LEVEL } from '../../core/model/level.ts'
 import type { Message } from '../../core/model/messages.ts'
@@ -117,7 +118,7 @@ export class Links implements NetworkHandler {
   labelOf (id: MemberId): string {
     const name = this.#owner.knownView === null ? '' : nameOf(this.#owner.knownView, id)
     const address = this.#addresses.addressOf(id)
-    const at = address === null ? '' : `${address.host}:${address.port}`
+    const at = address === null ? '' : hostAndPort(address)
     return name !== '' && at !== '' ? `${name} (${at})` : name || at || id
   }
 
@@ -306,7 +307,7 @@ export class Links implements NetworkHandler {
 
   onError (error: Error, address: Address | null): void {
     if (address !== null) this.#addresses.onError(address, error)
-    debug('%s %s', address === null ? '' : `${address.host}:${address.port}`, error.message)
+    debug('%s %s', address === null ? '' : hostAndPort(address), error.message)
     this.#events.onError(this.#admission.explain(error))
   }
 

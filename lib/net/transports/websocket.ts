@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream'
+import { hostAndPort } from '../../base/host-and-port.ts'
 import { checked, optional, optionsOf } from '../../base/options.ts'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
@@ -89,6 +90,5 @@ function decode (data: unknown): unknown {
 }
 
 function defaultUrl (port: number, host: string): string {
-  // An IPv6 address, unless it is written as in a URL already.
-  return `ws://${/^[^[].*:/.test(host) ? `[${host}]` : host}:${port}`
+  return `ws://${hostAndPort({ host, port })}`
 }

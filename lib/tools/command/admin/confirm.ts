@@ -1,4 +1,3 @@
-import { decimal } from '../../../add-ons/monitor/format.ts'
 import { AdminError, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 
@@ -12,11 +11,6 @@ export async function confirm (output: Output, plan: string, yes: boolean): Prom
   if (await output.ask('Go on?')) return true
   output.note('Nothing was changed')
   return false
-}
-
-/** `1 key`, `1,200 keys`. */
-export function counted (count: number, one: string, many = `${one}s`): string {
-  return `${decimal(count)} ${count === 1 ? one : many}`
 }
 
 /** The error of a command whose first `count` changes were made. `done` says so: `'it wrote 5,000 entries'`. */

@@ -1,8 +1,9 @@
+import { counted } from '../../../add-ons/monitor/format.ts'
 import type { Given } from '../command.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
-import { afterPart, confirm, counted, yesOption } from './confirm.ts'
+import { afterPart, confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, Encoding, keyOptions, Keys, rangeFields, shortened } from './keys.ts'
 

@@ -1,4 +1,4 @@
-import { decimal, duration } from '../../../add-ons/monitor/format.ts'
+import { counted, decimal, duration } from '../../../add-ons/monitor/format.ts'
 import type { QueueReport } from '../../../add-ons/monitor/queues.ts'
 import type { DeadJob } from '../../../add-ons/queue/types.ts'
 import { command, UsageError } from '../command.ts'
@@ -6,7 +6,7 @@ import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { formatTable } from '../table.ts'
 import { Client, nodeHelp, nodeOptions } from './client.ts'
-import { confirm, counted, yesOption } from './confirm.ts'
+import { confirm, yesOption } from './confirm.ts'
 
 /** So much of a payload is shown without `--json`. */
 const PAYLOAD_CHARS = 200

@@ -1,6 +1,7 @@
+import { counted } from '../../../add-ons/monitor/format.ts'
 import { command, UsageError } from '../command.ts'
 import { Client, nodeHelp, nodeOptions } from './client.ts'
-import { confirm, counted, yesOption } from './confirm.ts'
+import { confirm, yesOption } from './confirm.ts'
 import { labelOf, stateOf, votersOf } from './members.ts'
 
 export const remove = command({

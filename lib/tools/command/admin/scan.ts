@@ -1,7 +1,7 @@
 import type { Entry } from '../../../add-ons/monitor/admin/protocol.ts'
+import { counted } from '../../../add-ons/monitor/format.ts'
 import { command, wholeNumberOf } from '../command.ts'
 import { printableJson } from '../printable.ts'
-import { counted } from './confirm.ts'
 import { boundOptions, Encoding, keyOptions, Keys, valueOption } from './keys.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
