@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { attemptError } from '../base/failed-attempt.ts'
 import { hostAndPort } from '../base/host-and-port.ts'
 import { challengeBytes, decodeAuth, decodeProof, encodeChallenge, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
@@ -91,8 +92,9 @@ export class Inbound implements LinkHandler {
     // A health check leaves by itself. If it was a node after all, that side reports the failure.
     if (this.#clients !== null || (this.link.isHealthCheck && error.code !== codes.timeout)) return
     const from = this.#peer === null ? '' : ` from ${nameOf(this.#peer)}`
-    const message = `Cannot accept a connection${from}: ${error.message}`
-    this.#context.report(new ReplicatorError(error.code, message, { cause: error.cause }), this.#peer?.address ?? null)
+    const address = this.#peer?.address ?? null
+    const attempt = { target: address === null ? '' : hostAndPort(address), reason: error.message, isInbound: true }
+    this.#context.report(attemptError(error.code, `Cannot accept a connection${from}`, attempt, error.cause), address)
   }
 
   #onAuth (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {

@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { dialError } from '../base/failed-attempt.ts'
 import { hostAndPort } from '../base/host-and-port.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
@@ -291,10 +292,7 @@ export class Outbound implements LinkHandler {
   }
 
   #fail (code: ErrorCode, reason: string, cause?: unknown): void {
-    this.#finish({
-      type: 'failed',
-      error: new ReplicatorError(code, `Cannot connect to ${this.#name}: ${reason}`, { cause })
-    })
+    this.#finish({ type: 'failed', error: dialError(code, this.#name, reason, cause) })
   }
 
   #finish (outcome: Outcome): void {

@@ -1,5 +1,5 @@
 import type { Settings } from '../config/options.ts'
-import { damageRemedy } from '../store/store-error.ts'
+import { damageRemedy, replaceAdvice } from '../store/store-error.ts'
 
 type NodeKind = Pick<Settings, 'role' | 'autopilot' | 'consistency'>
 
@@ -17,7 +17,7 @@ export function fitRemedy (error: unknown, settings: NodeKind): void {
 }
 
 function remedyFor ({ role, autopilot, consistency }: NodeKind): string {
-  if (role === 'witness') return damageRemedy.replace('gets a copy from', 'votes again with')
+  if (role === 'witness') return `${replaceAdvice}: then it votes again with the others`
   if (role === 'member' && autopilot === null && consistency !== 'eventual') return damageRemedy
   return 'Delete the database of this node, and start it again: then it gets a copy from the others' +
     (consistency === 'eventual' ? ', without the writes that it had not sent' : '')

@@ -1,4 +1,5 @@
 import createDebug from 'debug'
+import { failedAttempts } from '../base/failed-attempt.ts'
 import type { MemberId } from '../core/model/entry.ts'
 import type { LeaseState } from '../core/members/heartbeats.ts'
 import type { SlowCause } from '../core/members/slowness.ts'
@@ -26,8 +27,8 @@ export interface TraceShapes {
   stop: { why: 'closed' | 'failed' }
   /** Why. The same as `stats().failure`. */
   failed: { code: ErrorCode, message: string }
-  /** What was emitted as `error`, or would have been: attempts to connect that failed, for the most part. */
-  error: { code: string, message: string } & Repeated
+  /** What was emitted as `error`, or would have been. `target`: the `host:port` or name that could not be reached. */
+  error: { code: string, message: string, target?: string } & Repeated
   /** `failAfter` attempts to reach this address have failed in a row. */
   fail: { address: Address }
 
@@ -172,7 +173,9 @@ export class Trace {
 
   error (error: Error): void {
     const code = 'code' in error && typeof error.code === 'string' ? error.code : ''
-    this.repeat(`error ${code} ${error.message}`, 'error', { code, message: error.message })
+    const attempt = failedAttempts.get(error)
+    const where = attempt === undefined || attempt.isInbound === true ? {} : { target: attempt.target }
+    this.repeat(`error ${code} ${error.message}`, 'error', { code, message: error.message, ...where })
   }
 
   /** The node stops taking part: the error carries the events before it. */

@@ -2,6 +2,7 @@ import type { Context } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import type { ErrorCode } from '../base/errors.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { failedAttempts } from '../base/failed-attempt.ts'
 import { quoted } from '../base/quoted.ts'
 import type { Logger } from '../config/options.ts'
 import type { TraceEvent, TraceName } from '../node/trace.ts'
@@ -44,8 +45,8 @@ export class Notices {
   readonly #context: Context
   readonly #warnings = new Set<string>()
   readonly #errors = new Set<string>()
-  /** Errors that may be over soon: when each came first, and last. */
-  readonly #passing = new Map<string, { readonly first: number, readonly last: number }>()
+  /** Errors that may be over soon: when each came first, and last, and which address it concerns. */
+  readonly #passing = new Map<string, { readonly first: number, readonly last: number, readonly target?: string }>()
 
   /** `name`: that of the node, where there are several in a process. `context`: where the logger runs. */
   constructor (
@@ -70,7 +71,7 @@ export class Notices {
   /** An error for which there is no listener. */
   error (error: Error): void {
     const isKnown = error instanceof ReplicatorError
-    if (isKnown && passing.includes(error.code) && !this.#lasts(error.message)) return
+    if (isKnown && passing.includes(error.code) && !this.#lasts(error)) return
     const code = isKnown ? ` (${error.code})` : ''
     this.#once(
       'error',
@@ -96,16 +97,16 @@ export class Notices {
 
   /** A peer at this address is connected: its errors are over. */
   reached (address: string): void {
-    for (const text of this.#passing.keys()) if (text.includes(address)) this.#passing.delete(text)
+    for (const [text, { target }] of this.#passing) if (target === address) this.#passing.delete(text)
   }
 
   /** It has come again and again, for long enough. */
-  #lasts (text: string): boolean {
+  #lasts (error: Error): boolean {
     const now = this.#env.now()
-    const known = this.#passing.get(text)
+    const known = this.#passing.get(error.message)
     const first = known === undefined || now - known.last > GAP_MS ? now : known.first
     if (this.#passing.size >= TEXTS_MAX) this.#passing.clear()
-    this.#passing.set(text, { first, last: now })
+    this.#passing.set(error.message, { ...failedAttempts.get(error), first, last: now })
     return now - first >= PATIENCE_MS
   }
 

@@ -17,10 +17,11 @@ export function storeError (what: string, cause: unknown, stops = true): Replica
   )
 }
 
+export const replaceAdvice =
+  "Delete the database of this node, and start it with its own name or id as the option 'replaces'"
+
 /** The advice for a node whose log or state is damaged. */
-export const damageRemedy =
-  "Delete the database of this node, and start it with its own name or id as the option 'replaces': " +
-  'then it gets a copy from the others'
+export const damageRemedy = `${replaceAdvice}: then it gets a copy from the others`
 
 /** A record of the log turned out to be damaged while the node was running. */
 export function damageError (cause: Error): ReplicatorError {

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { dialError } from '../../base/failed-attempt.ts'
 import { hostAndPort } from '../../base/host-and-port.ts'
 import { abortable, Conditions, sleep, withSignal } from '../../base/wait.ts'
 import type { PeerName } from '../../config/options.ts'
@@ -244,8 +245,7 @@ export class Connector {
     } catch (error) {
       if (signal.aborted) return null
       const cause = error as ReplicatorError
-      const message = `Cannot connect to ${name}: ${cause.message}`
-      this.#events.onDialFailed(address, new ReplicatorError(cause.code, message, { cause }))
+      this.#events.onDialFailed(address, dialError(cause.code, name, cause.message, cause))
       return cause
     }
   }

@@ -6,9 +6,6 @@ import { missingMembers } from './absence.ts'
 import { knowsAllMembers } from './others.ts'
 import type { Told } from './words.ts'
 
-/** As `net/outbound.ts` and `net/links/discovery.ts` word it. */
-const failedAttempt = /^Cannot (?:connect to|find the peers behind) (\S+): /
-
 /**
  * Replaces the failed attempts to reach other addresses than those of the peers by one event, at the time of the first.
  * While a member is missing, any address may be its own, so all stay. So do refusals, as by another cluster.
@@ -22,9 +19,8 @@ export function foldVacant (
   let at = Infinity
   const rest = events.filter(event => {
     if (event.event !== 'error' || (event.code !== codes.connectionLost && event.code !== codes.timeout)) return true
-    const [, address] = failedAttempt.exec(event.message) ?? []
-    if (address === undefined || occupied.has(address)) return true
-    vacant.add(address)
+    if (event.target === undefined || occupied.has(event.target)) return true
+    vacant.add(event.target)
     at = Math.min(at, event.at)
     return false
   })

@@ -1,3 +1,4 @@
+import { failedAttempts } from '../../base/failed-attempt.ts'
 import { hostAndPort } from '../../base/host-and-port.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { Environment } from '../../base/env.ts'
@@ -204,7 +205,7 @@ export class Addresses {
 
   onError (address: Address, error: Error): void {
     if (this.#dialled?.some(other => sameAddress(other, address)) !== true) return
-    this.#note(address, { error: reasonOf(error, address) })
+    this.#note(address, { error: reasonOf(error) })
     if (this.#dns.some(other => sameAddress(other, address))) this.#discovery.refresh()
   }
 
@@ -333,8 +334,7 @@ function textOf (addresses: readonly Address[]): string {
   return addresses.map(keyOf).sort().join(' ')
 }
 
-/** The first words that a message says about the address, else its code: there is room for no more in a list. */
-function reasonOf (error: Error, address: Address): string {
-  const [, details] = error.message.split(`${hostAndPort(address)}: `)
-  return details?.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
+/** The first words of the reason for a failed attempt, else the error's code: there is room for no more in a list. */
+function reasonOf (error: Error): string {
+  return failedAttempts.get(error)?.reason.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
 }

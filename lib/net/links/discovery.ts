@@ -1,5 +1,6 @@
 import type { Environment, Timer } from '../../base/env.ts'
-import { codes, ReplicatorError } from '../../base/errors.ts'
+import { codes } from '../../base/errors.ts'
+import { attemptError } from '../../base/failed-attempt.ts'
 import { isAddress } from '../../wire/handshake.ts'
 import type { PeerName } from '../../config/options.ts'
 import type { Address } from '../network.ts'
@@ -144,13 +145,9 @@ export class Discovery {
       source.error = error instanceof Error ? explainFailure(error) : String(error)
       this.#noteAnswer(source, denialCodes.includes((error as { code?: unknown } | null)?.code))
       if (!this.#stopped) {
-        this.#events.onError(
-          new ReplicatorError(
-            codes.connectionLost,
-            `Cannot find the peers behind ${textOf(source.name)}: ${source.error}`,
-            { cause: error }
-          )
-        )
+        const attempt = { target: textOf(source.name), reason: source.error }
+        const what = `Cannot find the peers behind ${attempt.target}`
+        this.#events.onError(attemptError(codes.connectionLost, what, attempt, error))
       }
       return false
     }

@@ -235,6 +235,12 @@ export class Autopilot implements Restarter {
     })
   }
 
+  /** A sentence to append to the message of a full disk, if set-aside data take room; else empty. */
+  get fullDiskAdvice (): string {
+    const path = this.#volume.kept?.('damaged')
+    return path == null ? '' : `. The damaged data in ${path} take room: move them elsewhere, or delete them`
+  }
+
   /** What the core has done. */
   onEffect (node: Node, { action, member }: AutopilotEffect): void {
     if (action === 'expel') return this.remember(node)
@@ -271,8 +277,7 @@ export class Autopilot implements Restarter {
 
   /** Damaged data are evidence, so only a person deletes them for their room. */
   #nameDamagedData<Failure extends Error> (error: Failure): Failure {
-    const path = isFullDisk(error) ? this.#volume.kept?.('damaged') : null
-    if (path != null) error.message += `. The damaged data in ${path} take room: move them elsewhere, or delete them`
+    if (isFullDisk(error)) error.message += this.fullDiskAdvice
     return error
   }
 

@@ -28,6 +28,7 @@ const SPARE_DESCRIPTORS = 32
 
 /** Autopilot, as this needs it. */
 interface StoreReplacer extends Restarter {
+  readonly fullDiskAdvice: string
   remember (node: Node): void
   restart (run: RestartableRun, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null
 }
@@ -102,7 +103,8 @@ export class ShortageRestarter implements Restarter {
     const { node } = run
     const cause = rootCause(error)
     const reason = isFull
-      ? `the disk is full, and this node restarts when there is room (${cause.message})${notesOf(error)}`
+      ? `the disk is full, and this node restarts when there is room (${cause.message})` +
+        (autopilot?.fullDiskAdvice ?? '')
       : `this node restarts when a shortage of the system has passed (${cause.message})`
     // A start that fails again belongs to the same shortage.
     if (this.#replaced === null || node.core !== null) {
@@ -224,11 +226,6 @@ function assertSpareDescriptors (): void {
 }
 
 function isPassing (error: unknown): boolean { return isShortage(error) || isFullDisk(error) }
-
-/** What autopilot has added to the error of a full disk: the set-aside data that take room. */
-function notesOf (error: Error): string {
-  return /\. The damaged data in .*/.exec(error.message)?.[0] ?? ''
-}
 
 function rootCause (error: Error): Error {
   return error.cause instanceof Error ? rootCause(error.cause) : error

@@ -5,6 +5,7 @@ import { Replicator } from '../../../index.ts'
 import type { Address, ReplicatorOptions } from '../../../index.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import { ReplicatorError } from '../../../lib/base/errors.ts'
+import { dialError } from '../../../lib/base/failed-attempt.ts'
 import { Notices } from '../../../lib/replicator/notices.ts'
 import { allReady, createMember, next, Switchboard } from './trio.ts'
 
@@ -92,7 +93,7 @@ test('tells at once, and once, what is wrong; of what may be over soon only that
   const lines = capture(t)
   let now = 0
   const notices = new Notices('', null, { ...realEnvironment, now: () => now })
-  const away = new ReplicatorError('LEVEL_CONNECTION_LOST', 'no b:1')
+  const away = dialError('LEVEL_CONNECTION_LOST', 'b:1', 'refused', undefined)
   const told = (errors: readonly Error[]): string[] => {
     lines.length = 0
     for (const error of errors) notices.error(error)
@@ -103,7 +104,8 @@ test('tells at once, and once, what is wrong; of what may be over soon only that
   now = 4999
   t.deepEqual(told([away]), [], 'it may be starting')
   now = 5000
-  t.deepEqual(told([away, away, mismatch]), ['quorum-level: no b:1 (LEVEL_CONNECTION_LOST)'])
+  notices.reached('b:10')
+  t.deepEqual(told([away, away, mismatch]), ['quorum-level: Cannot connect to b:1: refused (LEVEL_CONNECTION_LOST)'])
   notices.forgive()
   t.deepEqual(told([away, mismatch]), ['quorum-level: another cluster (LEVEL_CLUSTER_MISMATCH)'], 'all was well')
   now += 5000
@@ -112,7 +114,7 @@ test('tells at once, and once, what is wrong; of what may be over soon only that
   now += 40_000
   t.deepEqual(told([away]), [], 'that was long ago')
   now += 20_000
-  t.deepEqual(told([away]), ['quorum-level: no b:1 (LEVEL_CONNECTION_LOST)'])
+  t.deepEqual(told([away]), ['quorum-level: Cannot connect to b:1: refused (LEVEL_CONNECTION_LOST)'])
 })
 
 test('tells of a peer that stays away, again after all was well; not of one that starts or ends', { timeout: 2 * timeout }, async (t) => {

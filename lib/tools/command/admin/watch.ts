@@ -1,6 +1,7 @@
 import { codes } from '../../../base/errors.ts'
 import type { Written } from '../../../add-ons/monitor/admin/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
+import { decodePlace } from '../../../replicator/feeds/place.ts'
 import { command, UsageError, wholeNumberOf } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { Client, nodeHelp, nodeOptions } from './client.ts'
@@ -56,16 +57,22 @@ export const watch = command({
         position = lines.at(-1)?.position
       }
     } catch (error) {
-      const isResumable = position !== undefined && !isFinal(error)
-      if (isResumable) output.note(printableInLine(`To resume, on any node, add --since ${position}`))
+      if (position !== undefined && isResumable(position, error)) {
+        output.note(printableInLine(`To resume, on any node, add --since ${position}`))
+      }
       throw error
     }
     return true
   }
 })
 
-/** The position itself is what the node refuses. */
-function isFinal (error: unknown): boolean {
-  const { code, message } = error as { code?: unknown, message: string }
-  return code === codes.archiveGap || message.includes('--since')
+/** Whether a node may take this position, although the watch has ended with `error`. */
+function isResumable (position: string, error: unknown): boolean {
+  try {
+    // Only its form matters, not the range that it belongs to.
+    decodePlace(position, [new Uint8Array(0), new Uint8Array(0)])
+  } catch {
+    return false
+  }
+  return (error as { code?: unknown }).code !== codes.archiveGap
 }

@@ -133,12 +133,13 @@ test('silence is a warning without evidence that no member is there', t => {
 
 test('only failed attempts that concern no member are folded', t => {
   const events = [
-    ['LEVEL_CONNECTION_LOST', 'Cannot connect to old:1: ECONNREFUSED'],
-    ['LEVEL_TIMEOUT', 'Cannot connect to old:1: no answer'],
-    ['LEVEL_CONNECTION_LOST', 'Cannot find the peers behind blue:1: ENOTFOUND'],
-    ['LEVEL_CONNECTION_LOST', 'Cannot connect to b:1: ECONNREFUSED'],
-    ['LEVEL_CLUSTER_MISMATCH', 'Cannot connect to old:1: it belongs to another cluster']
-  ].map(([code, message], i) => ({ event: 'error', at: i + 1, code, message, count: 9, last: 100 }) as TraceEvent)
+    ['LEVEL_CONNECTION_LOST', 'old:1'],
+    ['LEVEL_TIMEOUT', 'old:1'],
+    ['LEVEL_CONNECTION_LOST', 'blue:1'],
+    ['LEVEL_CONNECTION_LOST', 'b:1'],
+    ['LEVEL_CLUSTER_MISMATCH', 'old:1'],
+    ['LEVEL_CONNECTION_LOST', undefined]
+  ].map(([code, target], i) => ({ event: 'error', at: i + 1, code, message: '', target, count: 9, last: 100 }) as TraceEvent)
   t.deepEqual(foldVacant(events, statsWith()), {
     told: [{ at: 1, text: 'Attempts to reach blue:1, old:1 have failed, but no member is missing now' }], rest: events.slice(3)
   })

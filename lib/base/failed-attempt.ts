@@ -1,0 +1,23 @@
+import type { ErrorCode } from './errors.ts'
+import { ReplicatorError } from './errors.ts'
+
+/** The parts of the message of a connection error. */
+export interface FailedAttempt {
+  /** The `host:port` of the other side, or the name that was looked up; empty if unknown. */
+  readonly target: string
+  readonly reason: string
+  readonly isInbound?: boolean
+}
+
+/** Not properties of the errors, which programs print and compare. */
+export const failedAttempts = new WeakMap<Error, FailedAttempt>()
+
+export function attemptError (code: ErrorCode, what: string, attempt: FailedAttempt, cause: unknown): ReplicatorError {
+  const error = new ReplicatorError(code, `${what}: ${attempt.reason}`, { cause })
+  failedAttempts.set(error, attempt)
+  return error
+}
+
+export function dialError (code: ErrorCode, target: string, reason: string, cause: unknown): ReplicatorError {
+  return attemptError(code, `Cannot connect to ${target}`, { target, reason }, cause)
+}
