@@ -73,7 +73,7 @@ abstract class WaitQueue<Item> {
   }
 }
 
-/** Waits for arbitrary conditions. Each `check()` evaluates all of them, so use `Positions` where there are many. */
+/** Waits for arbitrary conditions. Each `check()` evaluates all of them: for many, use `PositionWaits`. */
 export class Conditions extends WaitQueue<() => boolean> {
   /** Resolves with true once `condition` holds, now or at a `check()`. Rejects with what it throws. */
   async until (condition: () => boolean, options: WaitOptions = {}): Promise<boolean> {
@@ -93,7 +93,7 @@ export class Conditions extends WaitQueue<() => boolean> {
 }
 
 /** Waits for a number that rises, such as a log position. `advance()` touches only the waits that are due. */
-export class Positions<Item = void> extends WaitQueue<Item> {
+export class PositionWaits<Item = void> extends WaitQueue<Item> {
   /** By position. Waits that have ended early stay here until they are the majority. */
   #sorted: Array<Waiter<Item>> = []
 

@@ -20,7 +20,7 @@ import type { Unapplied } from './unapplied.ts'
 import { stepOver } from './unapplied.ts'
 import { Overlay } from './overlay.ts'
 import type { Operation } from '../wire/operations.ts'
-import { Draft } from './submission.ts'
+import { WriteDraft } from './submission.ts'
 import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-options.ts'
 
 export type Kind = '_iterator' | '_keys' | '_values'
@@ -134,7 +134,7 @@ export class RangeReads {
     let bytes = 0
 
     const submit = async () => {
-      const writer = new Draft(batch.length)
+      const writer = new WriteDraft(batch.length)
       for (const { key } of batch) writer.add(key, null)
       await this.#submission.submit(writer)
       progress.deleted += batch.length

@@ -2,7 +2,7 @@ import { AbstractChainedBatch } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import type { Data, PrivateLevel, PrivateOperation } from './private-api.ts'
 import type { Submission } from './submission.ts'
-import { Draft } from './submission.ts'
+import { WriteDraft } from './submission.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
 import { lastingOf } from './write-options.ts'
 
@@ -15,7 +15,7 @@ type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown, unknown> {
   readonly #submission: Submission
   /** Null when nothing can come of it any more. */
-  #writer: Draft | null = new Draft()
+  #writer: WriteDraft | null = new WriteDraft()
   #error: unknown = null
 
   constructor (db: PrivateLevel, submission: Submission) {
@@ -33,7 +33,7 @@ export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown,
   }
 
   _clear (): void {
-    this.#writer = new Draft()
+    this.#writer = new WriteDraft()
     this.#error = null
   }
 

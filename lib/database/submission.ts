@@ -28,16 +28,16 @@ export interface WriteLimits {
 }
 
 /** A write that is being put together. */
-export class Draft extends OperationsWriter {
+export class WriteDraft extends OperationsWriter {
   /** The operations with a condition; null if there are none. */
   conditional: Array<{ index: number, isAbsent: boolean, ifValue: unknown, name: Data }> | null = null
   /** The indexes of the puts with `keepTtl`; null if there are none. */
   keeping: number[] | null = null
 
   /** The same write, with this default for how long its puts last. This draft must not be used afterwards. */
-  lasting (lasts: Lasting | undefined): Draft {
+  lasting (lasts: Lasting | undefined): WriteDraft {
     if (lasts === undefined) return this
-    const draft = Object.assign(new Draft(), { conditional: this.conditional, keeping: this.keeping })
+    const draft = Object.assign(new WriteDraft(), { conditional: this.conditional, keeping: this.keeping })
     for (const op of operationsOf(this.finish())) {
       if (op.type === 'put') draft.add(op.key, op.value, op.lasts ?? lasts)
       else draft.add(op.key, null)
@@ -71,7 +71,7 @@ export class Submission {
     // There is at least one operation. The last serves as a size estimate; the writer grows if that is too low.
     const { key, value } = operations[length - 1] as PrivateOperation
     const bytes = (key?.length ?? 0) + (value?.length ?? 0)
-    const writer = new Draft(length, Math.min(bytes, this.limits.writeBytesMax / length))
+    const writer = new WriteDraft(length, Math.min(bytes, this.limits.writeBytesMax / length))
     for (const op of operations) this.add(writer, op, options, length === 1)
     return this.submit(writer, options)
   }
@@ -90,7 +90,7 @@ export class Submission {
    * Adds an operation to a write. Throws as soon as one breaks a limit, so that a doomed write is not kept in memory.
    * `call` holds the options that the operation may inherit. `isOnly`: they apply to no other operation.
    */
-  add (writer: Draft, operation: PrivateOperation, call: CallOptions = noOptions, isOnly = false): void {
+  add (writer: WriteDraft, operation: PrivateOperation, call: CallOptions = noOptions, isOnly = false): void {
     const { type, key: given, value, sublevel, ttlMs, ephemeral, keepTtl, idempotencyKey, db } = operation
     if (idempotencyKey !== undefined && idempotencyKey !== call.idempotencyKey) {
       this.#gate.onUnknownOption('idempotencyKey')
@@ -136,7 +136,7 @@ export class Submission {
   }
 
   /** Submits one write. Throws at once if it breaks a limit; then nothing is submitted. */
-  submit (writer: Draft, options: CallOptions = noOptions): Promise<void> {
+  submit (writer: WriteDraft, options: CallOptions = noOptions): Promise<void> {
     const { level, owns } = writer
     const body = writer.finish()
     const step = stepOf(options)
@@ -154,7 +154,7 @@ export class Submission {
   }
 
   /** The function that evaluates the write's conditions; null if the write does not depend on stored data. */
-  #resolver ({ conditional, keeping }: Draft, body: Uint8Array, options: CallOptions): Resolve | null {
+  #resolver ({ conditional, keeping }: WriteDraft, body: Uint8Array, options: CallOptions): Resolve | null {
     const operations = [...operationsOf(body)]
     const checks = (conditional ?? []).flatMap(({ index, isAbsent, ifValue, name }): Array<[Uint8Array, Condition]> => {
       const given = conditionsIn(options)?.get(index)

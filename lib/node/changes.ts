@@ -30,7 +30,7 @@ interface Removal {
 }
 
 /** Changes of the members that are called for here: what was asked, until it is done, denied, or has taken too long. */
-export class Changes {
+export class MemberChanges {
   /** Callers that want this node to leave: one may have given up before the others. */
   #leavers = 0
   /** It is not needed any more. */

@@ -8,7 +8,7 @@ import type { Images } from './image-host.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { Ending } from './rejection.ts'
 import type { Requests } from './requests.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 import type { Tracer } from './tracer.ts'
 import type { Verdicts } from './verdicts.ts'
 
@@ -29,12 +29,12 @@ export class Effects {
   /** What is being applied. */
   applying: readonly Group[] = []
   readonly #host: EffectsHost
-  readonly #standing: Standing
+  readonly #standing: NodeStanding
   readonly #links: Links
   readonly #verdicts: Verdicts
   readonly #tracer: Tracer
 
-  constructor (host: EffectsHost, standing: Standing, links: Links, verdicts: Verdicts, tracer: Tracer) {
+  constructor (host: EffectsHost, standing: NodeStanding, links: Links, verdicts: Verdicts, tracer: Tracer) {
     this.#host = host
     this.#standing = standing
     this.#links = links

@@ -6,13 +6,13 @@ import type { Store } from '../store/store.ts'
 import { corruptionIn, damageError, storeError } from '../store/store-error.ts'
 import type { Pace, StoreGuard, TableCheck } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 
 /** One step of a log check reads about this much. */
 const LOG_BYTES = 128 * 1024
 
 interface IntegrityHost {
-  readonly standing: Standing
+  readonly standing: NodeStanding
   readonly stopped: boolean
   readonly stopError: ReplicatorError
   fail (error: ReplicatorError): void

@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
 import type { Input } from '../core/model/effects.ts'
-import type { Positions } from '../base/wait.ts'
+import type { PositionWaits } from '../base/wait.ts'
 
 interface LearnerReadsHost {
   readonly core: Core | null
@@ -13,13 +13,13 @@ interface LearnerReadsHost {
  */
 export class LearnerReads<Read extends { readonly number: number }> {
   readonly #host: LearnerReadsHost
-  readonly #queue: Positions<Read>
+  readonly #queue: PositionWaits<Read>
   /** The number of the last read, of the last that the core was told of, and of the last that it has confirmed. */
   #called = 0
   #told = 0
   #confirmed = 0
 
-  constructor (host: LearnerReadsHost, queue: Positions<Read>) {
+  constructor (host: LearnerReadsHost, queue: PositionWaits<Read>) {
     this.#host = host
     this.#queue = queue
   }

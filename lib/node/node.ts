@@ -23,7 +23,7 @@ import { storeError } from '../store/store-error.ts'
 import type { Store } from '../store/store.ts'
 import type { Trace } from './trace.ts'
 import { toHex } from '../wire/hex.ts'
-import { Changes } from './changes.ts'
+import { MemberChanges } from './changes.ts'
 import { beginsWithout, coreConfig } from './core-config.ts'
 import { BUSY_STORE, describePause, describeWaiting, REPAIRING } from './describe.ts'
 import { Disk } from './disk.ts'
@@ -39,7 +39,7 @@ import { fitRemedy } from './remedy.ts'
 import { Requests } from './requests.ts'
 import { scrubHostOf } from './scrub-host.ts'
 import { Seeding } from './seeding.ts'
-import { Standing } from './standing.ts'
+import { NodeStanding } from './standing.ts'
 import { Steps } from './steps.ts'
 import { Ticker } from './ticker.ts'
 import type { DiskPace } from './tracer.ts'
@@ -63,9 +63,9 @@ export class Node {
   readonly #life: NodeLife
 
   /** Who it is, and what it may do now. */
-  readonly standing: Standing
+  readonly standing: NodeStanding
   readonly requests: Requests
-  readonly changes: Changes
+  readonly changes: MemberChanges
   readonly session: OwnerSession
   readonly integrity: Integrity
   readonly scrubber: Scrubber
@@ -119,7 +119,7 @@ export class Node {
     this.#events = events
     this.#life = life
     this.#settling = new Conditions(env, () => { this.onWaiting() })
-    this.standing = new Standing(settings, env)
+    this.standing = new NodeStanding(settings, env)
     this.session = new OwnerSession(env, () => this.standing.ownedMs, () => { this.#armTimer() })
     this.integrity = new Integrity(this, store, directory?.guard)
     this.#tracer = new Tracer(trace)
@@ -173,7 +173,7 @@ export class Node {
       if (ready) events.onReady()
       else events.onNotReady()
     }, ms => { trace.record('resume', { ms }) })
-    this.changes = new Changes(this, env, 3 * settings.writeTimeoutMs, input => {
+    this.changes = new MemberChanges(this, env, 3 * settings.writeTimeoutMs, input => {
       this.input(input)
     })
     const verdicts = new Verdicts(this, settings, error => {

@@ -1,16 +1,16 @@
 import type { Environment } from '../base/env.ts'
-import { Positions } from '../base/wait.ts'
+import { PositionWaits } from '../base/wait.ts'
 
 /** Tells callers that rely on this node's own keys when these may be gone. */
 export class OwnerSession {
   /** All are due as soon as this node owns its keys. */
-  readonly waiting: Positions
+  readonly waiting: PositionWaits
   readonly #ownedMs: () => number
   #controller: AbortController | null = null
 
   constructor (env: Environment, ownedMs: () => number, onWaiting: () => void) {
     this.#ownedMs = ownedMs
-    this.waiting = new Positions(env, onWaiting)
+    this.waiting = new PositionWaits(env, onWaiting)
   }
 
   /** Resolves when this node surely owns its keys, with a signal that aborts when that may be over. */

@@ -1,5 +1,5 @@
 import type { Environment } from '../base/env.ts'
-import { nextTurnOf, Positions } from '../base/wait.ts'
+import { nextTurnOf, PositionWaits } from '../base/wait.ts'
 import type { Core } from '../core/core.ts'
 import { Operations } from '../core/model/operations.ts'
 import type { Lookup, RangeLookup } from '../database/gate.ts'
@@ -22,7 +22,7 @@ interface PendingReadsHost {
  * `spec/protocol.md`, "Reads".
  */
 export class PendingReads {
-  readonly queue: Positions
+  readonly queue: PositionWaits
   readonly #host: PendingReadsHost
   readonly #env: Environment
   readonly #options: { readonly timeoutMs: number }
@@ -36,7 +36,7 @@ export class PendingReads {
     this.#env = env
     this.#options = { timeoutMs }
     this.#lateError = lateError
-    this.queue = new Positions(env, () => { host.onWaiting() })
+    this.queue = new PositionWaits(env, () => { host.onWaiting() })
   }
 
   /** `core` has to be readable. Null if the read has to wait for an apply instead. */

@@ -2,7 +2,7 @@ import type { Core } from '../core/core.ts'
 import type { Input } from '../core/model/effects.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { Positions } from '../base/wait.ts'
+import { PositionWaits } from '../base/wait.ts'
 import { fixedLimits } from '../config/limits.ts'
 import { LearnerReads } from './learner-reads.ts'
 
@@ -27,7 +27,7 @@ const UNKNOWN = Infinity
 
 /** Reads that wait until this node is readable, and then until the writes to their keys are applied. */
 export class Reads {
-  readonly queue: Positions<Read>
+  readonly queue: PositionWaits<Read>
   readonly #host: ReadsHost
   readonly #learner: LearnerReads<Read>
   readonly #env: Environment
@@ -40,7 +40,7 @@ export class Reads {
     this.#host = host
     this.#env = env
     this.#options = { timeoutMs }
-    this.queue = new Positions(env, () => { host.onWaiting() })
+    this.queue = new PositionWaits(env, () => { host.onWaiting() })
     this.#learner = new LearnerReads(host, this.queue)
   }
 

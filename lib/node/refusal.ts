@@ -8,14 +8,14 @@ import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { nextTurnOf } from '../base/wait.ts'
 import type { Settings } from '../config/options.ts'
 import { witnessError } from './changes.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 
 export interface Refusing {
   readonly failure: ReplicatorError | null
   readonly stopping: boolean
   /** Why it takes no writes; null if it does. */
   readonly refusal: CloseReason | null
-  readonly standing: Pick<Standing, 'isWitness'>
+  readonly standing: Pick<NodeStanding, 'isWitness'>
 }
 
 /** Why this node takes no such write at all; null if it does. */

@@ -6,7 +6,7 @@ import type { ReadSet } from '../core/model/read-set.ts'
 import { NO_LINE, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { Conditions, nextTurnOf, Positions } from '../base/wait.ts'
+import { Conditions, nextTurnOf, PositionWaits } from '../base/wait.ts'
 import type { Lookup, RangeLookup } from '../database/gate.ts'
 import type { Settings } from '../config/options.ts'
 import type { ByteRange } from '../store/keys.ts'
@@ -22,7 +22,7 @@ import { ReadBarrier } from './read-barrier.ts'
 import { Reads } from './reads.ts'
 import type { Refusing } from './refusal.ts'
 import { fullError, refusalOf, refuse, unreachableError } from './refusal.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 
 /** The shortest time for which an owner must be silent before its ephemeral keys are deleted. */
 const SESSION_MS_MIN = 10_000
@@ -32,7 +32,7 @@ const ASK_MS = 50
 const COMPARED_KEYS_MAX = 16
 
 interface RequestHost extends Refusing {
-  readonly standing: Standing
+  readonly standing: NodeStanding
   readonly core: Core | null
   readonly waitingFor: string
   /** The error for calls that arrive while the node stops. */
@@ -56,9 +56,9 @@ export class Requests {
   readonly #pendingReads: PendingReads
   readonly #barrier: ReadBarrier
   /** Callers of `outcome()`, by log position. */
-  readonly #asking: Positions
+  readonly #asking: PositionWaits
   /** Callers of `sync()` on an observer, by their numbers. */
-  readonly #syncs: Positions
+  readonly #syncs: PositionWaits
   #lastSync = 0
   readonly #conditions: Conditions
   readonly #host: RequestHost
@@ -73,8 +73,8 @@ export class Requests {
     this.reads = new Reads(host, env, settings.readTimeoutMs)
     this.#pendingReads = new PendingReads(host, env, settings.readTimeoutMs, () => this.reads.lateError())
     this.#barrier = new ReadBarrier(number => { host.input({ type: 'issued', number }) })
-    this.#asking = new Positions(env)
-    this.#syncs = new Positions(env, () => { host.onWaiting() })
+    this.#asking = new PositionWaits(env)
+    this.#syncs = new PositionWaits(env, () => { host.onWaiting() })
     this.#conditions = new Conditions(env, () => { host.onWaiting() })
   }
 

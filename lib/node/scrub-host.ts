@@ -5,10 +5,10 @@ import type { ScrubHost } from './scrub/host.ts'
 import type { Disk } from './disk.ts'
 import type { Integrity } from './integrity.ts'
 import type { NodeEvents } from './node-events.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 
 interface ScrubbedNode {
-  readonly standing: Standing
+  readonly standing: NodeStanding
   readonly integrity: Integrity
   input (input: Input): void
   fail (error: ReplicatorError): void

@@ -13,7 +13,7 @@ import type { Disk } from './disk.ts'
  * Who a node is, and what it may do now: by its settings, its disk and its core. Before it has read its disk, it has no
  * id yet, and may do nothing.
  */
-export class Standing implements LinkOwner {
+export class NodeStanding implements LinkOwner {
   disk: Disk | null = null
   core: Core | null = null
   /** A state that was read at or before this position may have had entries that a scrub has repaired since. */

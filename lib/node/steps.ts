@@ -6,7 +6,7 @@ import type { Links } from '../net/links/links.ts'
 import type { Effects } from './effects.ts'
 import type { Ending } from './rejection.ts'
 import type { Requests } from './requests.ts'
-import type { Standing } from './standing.ts'
+import type { NodeStanding } from './standing.ts'
 import type { Tracer } from './tracer.ts'
 
 interface StepsHost extends Ending {
@@ -25,7 +25,7 @@ interface StepsHost extends Ending {
  */
 export class Steps {
   readonly #host: StepsHost
-  readonly #standing: Standing
+  readonly #standing: NodeStanding
   readonly #env: Environment
   readonly #effects: Effects
   readonly #links: Links
@@ -39,7 +39,7 @@ export class Steps {
 
   constructor (
     host: StepsHost,
-    standing: Standing,
+    standing: NodeStanding,
     env: Environment,
     effects: Effects,
     links: Links,

@@ -4,7 +4,7 @@ import type { Effect } from '../core/model/effects.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Settings } from '../config/options.ts'
 import { damageRemedy } from '../store/store-error.ts'
-import type { Changes } from './changes.ts'
+import type { MemberChanges } from './changes.ts'
 import { conflictError, deniedError, reachedError, removedError } from './changes.ts'
 import { beginsWithout } from './core-config.ts'
 
@@ -12,7 +12,7 @@ export type Verdict = Effect & { type: 'autopilot' | 'diverged' | 'conflict' | '
 
 interface VerdictHost {
   readonly core: Core | null
-  readonly changes: Changes
+  readonly changes: MemberChanges
   /** This node cannot go on. */
   fail (error: ReplicatorError): void
   /** Another node has seen more of this one than it knows itself. */

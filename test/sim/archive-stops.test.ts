@@ -8,7 +8,7 @@ import { archive, branches, restore, verify } from '../../lib/add-ons/archive/in
 import type { ArchiveFile } from '../../lib/add-ons/archive/names.ts'
 import { nameFile, readName } from '../../lib/add-ons/archive/names.ts'
 import { covers } from '../../lib/add-ons/archive/plan.ts'
-import { seal } from '../../lib/add-ons/archive/seal.ts'
+import { seal } from '../../lib/add-ons/folders/seal.ts'
 import { Spool } from '../../lib/add-ons/archive/spool.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random, SimCluster } from '../../lib/tools/sim/index.ts'

@@ -26,6 +26,13 @@ test('no file has markers, tabs or spaces at the end of a line', { timeout }, as
   }
 })
 
+test('no two classes of the library have the same name, but for the stand-ins for browsers', { timeout }, async (t) => {
+  const names = listFiles('lib').filter(path => !path.startsWith('lib/browser/'))
+    .flatMap(path => readFileSync(path, 'utf8').match(/(?<=^(export )?(abstract )?class )\w+/gm) ?? [])
+  t.ok(names.length > 0, 'there are classes')
+  t.deepEqual(names.filter((name, i) => names.indexOf(name) !== i), [])
+})
+
 test('no line of the library is too wide to be read', { timeout }, async (t) => {
   for (const path of listFiles('lib')) {
     for (const [index, line] of readFileSync(path, 'utf8').split('\n').entries()) {

@@ -13,7 +13,7 @@ const layers = [
   ...within('', ['tools/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
   ...within('replicator/', ['erasure/', 'autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
   ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
-  ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'client/', 'members/', 'model/']),
+  ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'origin/', 'members/', 'model/']),
   'lib/base/'
 ]
 

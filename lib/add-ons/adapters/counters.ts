@@ -1,4 +1,4 @@
-import type { Table } from './table.ts'
+import type { AdapterTable } from './table.ts'
 import { toTtl } from './table.ts'
 
 export interface Count {
@@ -22,12 +22,12 @@ interface Batch {
 }
 
 /** The counters of a rate limiter. They change in transactions, so no two hits in a window get the same count. */
-export class Counters {
-  readonly #table: Table
+export class HitCounters {
+  readonly #table: AdapterTable
   /** The last batch of each key that has one under way. */
   readonly #batches = new Map<string, Batch>()
 
-  constructor (table: Table) {
+  constructor (table: AdapterTable) {
     table.assertStrong('a limit would not hold across nodes')
     this.#table = table
   }

@@ -1,4 +1,4 @@
-import type { Count, Counters } from './counters.ts'
+import type { Count, HitCounters } from './counters.ts'
 
 type Callback = (error: Error | null, result?: { current: number, ttl: number }) => void
 
@@ -22,7 +22,7 @@ interface Limiter {
 }
 
 /** The plugin constructs its store itself, so it takes a class. */
-export function fastifyStoreOf (counters: Counters): FastifyStoreClass {
+export function fastifyStoreOf (counters: HitCounters): FastifyStoreClass {
   return class Store implements FastifyStore {
     readonly #limiter: Limiter
     readonly #prefix: string

@@ -2,7 +2,7 @@ import { EventEmitter } from 'events'
 import { optional, optionsOf } from '../../base/options.ts'
 import { Namespace } from './keyv-namespace.ts'
 import type { Backend, StoreOptions } from './table.ts'
-import { failFastAfterMs, Table, tableName, toTtl } from './table.ts'
+import { failFastAfterMs, AdapterTable, tableName, toTtl } from './table.ts'
 import { inOrder } from './write-order.ts'
 
 export interface KeyvStoreOptions extends StoreOptions {
@@ -16,12 +16,12 @@ const readOptions = optionsOf<KeyvStoreOptions>()({ name: optional(tableName, 'k
 export class KeyvStore extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for the dialects on its list. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' }
-  readonly #table: Table
+  readonly #table: AdapterTable
   readonly #namespace = new Namespace()
 
   constructor (replicator: Backend, options: KeyvStoreOptions = {}) {
     super()
-    this.#table = new Table(replicator, readOptions(options))
+    this.#table = new AdapterTable(replicator, readOptions(options))
   }
 
   get namespace (): string | undefined { return this.#namespace.name }

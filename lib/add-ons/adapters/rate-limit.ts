@@ -1,11 +1,11 @@
 import { optional, optionsOf } from '../../base/options.ts'
 import { FAIL_FAST_AFTER_MS } from './availability.ts'
 import type { Count } from './counters.ts'
-import { Counters } from './counters.ts'
+import { HitCounters } from './counters.ts'
 import type { FastifyStoreClass } from './fastify-rate-limit.ts'
 import { fastifyStoreOf } from './fastify-rate-limit.ts'
 import type { Backend, StoreOptions } from './table.ts'
-import { duration, failFastAfterMs, Table, tableName } from './table.ts'
+import { duration, failFastAfterMs, AdapterTable, tableName } from './table.ts'
 
 export type { FastifyStoreClass }
 
@@ -33,7 +33,7 @@ const readOptions = optionsOf<RateLimitStoreOptions>()({
  * @example await fastify.register(rateLimit, { max: 100, store: fastifyStore(replicator) })
  */
 export function fastifyStore (replicator: Backend, options: RateLimitStoreOptions = {}): FastifyStoreClass {
-  return fastifyStoreOf(new Counters(new Table(replicator, readOptions(options))))
+  return fastifyStoreOf(new HitCounters(new AdapterTable(replicator, readOptions(options))))
 }
 
 /**
@@ -44,14 +44,14 @@ export class RateLimitStore {
   readonly localKeys = false
   /** Tells express-rate-limit which stores share their counts. */
   readonly prefix: string
-  readonly #table: Table
-  readonly #counters: Counters
+  readonly #table: AdapterTable
+  readonly #counters: HitCounters
   #windowMs: number | undefined
 
   constructor (replicator: Backend, options: RateLimitStoreOptions = {}) {
     const settings = readOptions(options)
-    this.#table = new Table(replicator, settings)
-    this.#counters = new Counters(this.#table)
+    this.#table = new AdapterTable(replicator, settings)
+    this.#counters = new HitCounters(this.#table)
     this.prefix = `!${settings.name}!`
   }
 

@@ -2,7 +2,7 @@ import { EventEmitter } from 'events'
 import type { AnyLevel, Transaction } from '../../../index.ts'
 import { number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import type { Backend, StoreOptions } from './table.ts'
-import { duration, failFastAfterMs, Table, tableName, toTtl } from './table.ts'
+import { duration, failFastAfterMs, AdapterTable, tableName, toTtl } from './table.ts'
 
 export interface SessionStoreOptions extends StoreOptions {
   /** The module express-session, whose classes a store has to use. Not for @fastify/session. */
@@ -44,7 +44,7 @@ const readOptions = optionsOf<SessionStoreOptions>()({
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
   readonly #replicator: Backend
-  readonly #table: Table
+  readonly #table: AdapterTable
   readonly #express: ExpressMethods | undefined
   readonly #ttlMs: number
   readonly #touchAfterMs: number
@@ -55,7 +55,7 @@ export class SessionStore extends EventEmitter {
   constructor (replicator: Backend, options: SessionStoreOptions = {}) {
     super()
     const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
-    this.#table = new Table(replicator, settings)
+    this.#table = new AdapterTable(replicator, settings)
     this.#table.assertStrong('a logout would not hold on the others')
     this.#replicator = replicator
     this.#express = session?.Store?.prototype

@@ -37,7 +37,7 @@ export const tableName = checked(
 export const duration = optional(number({ min: 1 }))
 
 /** The sublevel in which an adapter keeps its strings. */
-export class Table {
+export class AdapterTable {
   readonly availability: Availability
   readonly handle: Handle
   readonly #replicator: Backend

@@ -1,4 +1,4 @@
-import type { Key } from './seal.ts'
+import type { Key } from '../folders/seal.ts'
 
 export interface ArchiveOptions {
   /** Encrypts the files: 32 bytes, or 64 hex digits. Only with it can they be restored. */

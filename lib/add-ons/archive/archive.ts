@@ -9,14 +9,14 @@ import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { assertName } from '../lock/name.ts'
 import type { ArchiveOptions, ArchiveStats } from './archive-options.ts'
 import { putCheckpoint } from './checkpoint.ts'
-import type { Folder } from './folder.ts'
-import { folderOf } from './folder.ts'
-import { Uploader } from './uploader.ts'
+import type { Folder } from '../folders/folder.ts'
+import { folderOf } from '../folders/folder.ts'
+import { ArchiveUploader } from './uploader.ts'
 import { pruneBeside } from './prune.ts'
 import { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
 import { Rounds } from './rounds.ts'
-import { readKey } from './seal.ts'
+import { readKey } from '../folders/seal.ts'
 
 /** How long `close()` waits for a node that is still starting. */
 const START_MS = 2000
@@ -38,7 +38,7 @@ export class Archive {
   readonly #replicator: Replicated
   readonly #kernel: Kernel
   readonly #folder: Folder
-  readonly #uploader: Uploader
+  readonly #uploader: ArchiveUploader
   readonly #rounds: Rounds
   readonly #closing = new AbortController()
   /** Resolves, once the archive has ended for good, with why it lacks writes; null if it does not. */
@@ -56,7 +56,7 @@ export class Archive {
       throw new TypeError("The argument 'folder' must have a toString() that names it, the same on all nodes")
     }
     const secret = readKey(key)
-    this.#uploader = new Uploader(this.#folder, secret, env ?? this.#kernel.env, onError)
+    this.#uploader = new ArchiveUploader(this.#folder, secret, env ?? this.#kernel.env, onError)
     this.#rounds = new Rounds(replicator, this.#folder, new Reader(this.#folder, secret), this.#uploader, {
       delayMs,
       stateEveryMs,

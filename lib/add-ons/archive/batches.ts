@@ -13,7 +13,7 @@ interface Writable<Operation> {
 }
 
 /** Writes operations in their order, many at once. */
-export class Batches<Operation = Operations[number]> {
+export class BatchWriter<Operation = Operations[number]> {
   readonly #db: Writable<Operation>
   #operations: Operation[] = []
   #size = 0

@@ -2,7 +2,7 @@ import { HIDDEN, isHidden, isOwnedBy } from '../../store/keys.ts'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { checkOperations, encodeOperations, operationsOf } from '../../wire/operations.ts'
-import { damagedError, HIDDEN_FORMAT } from './seal.ts'
+import { damagedError, HIDDEN_FORMAT } from '../folders/seal.ts'
 
 /** What a file says of itself beside its name. A reader ignores fields that it does not know. */
 export interface Head {

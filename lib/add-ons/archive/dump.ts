@@ -2,7 +2,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { assertOptions, flag, optionsOf } from '../../base/options.ts'
 import { isReserved } from '../../store/keys.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
-import { Batches } from './batches.ts'
+import { BatchWriter } from './batches.ts'
 import type { Pieces } from './entries.ts'
 import { readEntries, ttlOf } from './entries.ts'
 import { keepsTtls, ttlReaderOf } from './ttls.ts'
@@ -106,7 +106,7 @@ export async function load (db: AnyLevel, text: Pieces, options?: LoadOptions): 
   const { ttl = false } = readTtlOption({ ttl: options?.ttl })
   if (ttl && !keepsTtls(db)) throw new TypeError("The option 'ttl' needs a replicated database, or a client")
   let count = 0
-  const batches = new Batches(db)
+  const batches = new BatchWriter(db)
   for await (const entry of readEntries(text)) {
     const [key, value] = [Buffer.from(entry.key), Buffer.from(entry.value)]
     const put = { type: 'put', key, value, ...bytes, ...ttl && ttlOf(entry) } as const

@@ -1,13 +1,13 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { History } from './catalog.ts'
 import { Catalog, isIn } from './catalog.ts'
-import type { Folder } from './folder.ts'
-import type { Uploader } from './uploader.ts'
+import type { Folder } from '../folders/folder.ts'
+import type { ArchiveUploader } from './uploader.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import { OtherClusters } from './other-clusters.ts'
 import type { Reader } from './reader.ts'
 import { isUnread, UNREAD_MAX } from './reader.ts'
-import { unlessDamaged } from './seal.ts'
+import { unlessDamaged } from '../folders/seal.ts'
 
 /** The end of what can be restored: a snapshot, and logs without a gap, lead to `last`. */
 export interface Place {
@@ -20,7 +20,7 @@ export interface Place {
 export class Inventory {
   readonly #folder: Folder
   readonly #reader: Reader
-  readonly #uploader: Uploader
+  readonly #uploader: ArchiveUploader
   /** By name. `next`: it was written or read here, so it is whole, and the log goes on from there. */
   readonly #files = new Map<string, { readonly file: ArchiveFile, next: string | undefined }>()
   /** The time of the first part of that snapshot. */
@@ -39,7 +39,7 @@ export class Inventory {
   origins: Point[] = []
   readonly #others: OtherClusters
 
-  constructor (folder: Folder, reader: Reader, uploader: Uploader) {
+  constructor (folder: Folder, reader: Reader, uploader: ArchiveUploader) {
     this.#folder = folder
     this.#reader = reader
     this.#uploader = uploader

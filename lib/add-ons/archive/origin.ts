@@ -1,6 +1,6 @@
 // A restored database has a log of its own, so its archive is a new history. An `origin` file ties it to the old one.
 import type { History } from './catalog.ts'
-import type { Folder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
 import type { Point } from './names.ts'
 
 /** Only in memory: a key in the database would show among the data of the application. */

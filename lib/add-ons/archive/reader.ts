@@ -2,10 +2,10 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Catalog } from './catalog.ts'
 import type { Content } from './content.ts'
 import { readContent } from './content.ts'
-import type { Folder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
 import { withImpliedLinks } from './implied-links.ts'
 import type { ArchiveFile } from './names.ts'
-import { damagedError, formatOf, isEncrypted, KeyError, unseal } from './seal.ts'
+import { damagedError, formatOf, isEncrypted, KeyError, unseal } from '../folders/seal.ts'
 
 /** So many files are read at once. */
 const AHEAD = 4

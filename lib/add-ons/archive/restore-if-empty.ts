@@ -1,15 +1,15 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Catalog } from './catalog.ts'
 import { ContentWriter } from './content.ts'
-import type { Folder } from './folder.ts'
-import { DirectoryFolder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
+import { DirectoryFolder } from '../folders/folder.ts'
 import { randomId } from './uploader.ts'
 import { nameFile } from './names.ts'
 import { originsOf } from './origin.ts'
 import type { Restored, RestoreOptions } from './restore.ts'
 import { readRestoreOptions, restore } from './restore.ts'
-import { readKey, seal } from './seal.ts'
-import { Source } from './source.ts'
+import { readKey, seal } from '../folders/seal.ts'
+import { RestoreSource } from './source.ts'
 import { Target } from './target.ts'
 import { timelinesOf } from './timelines.ts'
 
@@ -22,7 +22,7 @@ const MOUNTED = 'ARCHIVE'
  */
 export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored | null> {
   readRestoreOptions(options)
-  const { folder } = new Source(options)
+  const { folder } = new RestoreSource(options)
   if (await new Target(options.into).isInUse()) return null
   const names = await folder.list()
   const catalog = await Catalog.of(names)

@@ -4,14 +4,14 @@ import { isHidden } from '../../store/keys.ts'
 import { isArchiveKey } from '../../store/own-keys.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { Operations } from './batches.ts'
-import { Batches } from './batches.ts'
+import { BatchWriter } from './batches.ts'
 import type { ArchiveFile } from './names.ts'
 import type { RangeTarget, Running } from './range-target.ts'
 import { rangeTargetOf } from './range-target.ts'
 import type { Restored } from './restore.ts'
 import { restoredBy } from './restore.ts'
 import type { Checked, SourceOptions } from './source.ts'
-import { Source, sourceOptions } from './source.ts'
+import { RestoreSource, sourceOptions } from './source.ts'
 import { age, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
@@ -80,12 +80,12 @@ const COMPARED = 128
 export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
   const { into, overwrite, dryRun, memoryBytes } = readOptions(options)
   const span = spanOf(into.db as AnyLevel, options)
-  return await restoreSpan(new Source(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
+  return await restoreSpan(new RestoreSource(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
 }
 
 /** `restoreRange()`, once its options are checked. */
 export async function restoreSpan (
-  source: Source, span: Span, into: RangeTarget, options: SpanOptions
+  source: RestoreSource, span: Span, into: RangeTarget, options: SpanOptions
 ): Promise<RestoredRange> {
   const { overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES, onFile, onCompared } = options
   const catalog = await source.reader.catalog()
@@ -93,7 +93,7 @@ export async function restoreSpan (
   const checked = await source.check(catalog, wish, onFile)
 
   const counts = { missing: 0, changed: 0, same: 0, written: 0 }
-  const batches = new Batches<Operations[number]>({
+  const batches = new BatchWriter<Operations[number]>({
     async batch (operations) {
       const written = dryRun ? operations.length : await into.write(operations, overwrite)
       counts.written += written
@@ -120,7 +120,7 @@ export async function restoreSpan (
  * cluster, so each pass replays the files for as many of the next keys as fit into memory.
  */
 async function * entriesIn (
-  source: Source, checked: Checked, span: Span, now: number, memoryBytes: number
+  source: RestoreSource, checked: Checked, span: Span, now: number, memoryBytes: number
 ): AsyncGenerator<Put[]> {
   /** For each file that was read, the lowest and highest key of the span that it has; null if none. */
   const rests = new Map<ArchiveFile, readonly [string, string] | null>()

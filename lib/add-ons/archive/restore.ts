@@ -5,7 +5,7 @@ import { noteOrigin } from './origin.ts'
 import { PlainRecords } from './plain-records.ts'
 import { filesOf } from './plan.ts'
 import type { Checked, SourceOptions } from './source.ts'
-import { Source, sourceOptions } from './source.ts'
+import { RestoreSource, sourceOptions } from './source.ts'
 import type { Replicated } from './target.ts'
 import { Target } from './target.ts'
 import { replacedBy } from './timelines.ts'
@@ -45,7 +45,7 @@ export async function restore (options: RestoreOptions): Promise<Restored> {
 /** `restore()`. `recordsFile` gets what a plain database cannot hold. */
 export async function restoreWith (options: RestoreOptions, recordsFile: RestoredFileWriter | null): Promise<Restored> {
   const { to, branch, onProgress = () => {} } = readRestoreOptions(options)
-  const source = new Source(options)
+  const source = new RestoreSource(options)
   const target = new Target(options.into)
   const asked = JSON.stringify([to ?? null, branch ?? null])
   const before = await target.begin(asked)

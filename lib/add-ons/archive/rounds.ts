@@ -1,11 +1,11 @@
 import { codes } from '../../base/errors.ts'
-import { Conditions, onAbort, Positions, retry } from '../../base/wait.ts'
+import { Conditions, onAbort, PositionWaits, retry } from '../../base/wait.ts'
 import type { ArchiveStats } from './archive-options.ts'
 import type { History } from './catalog.ts'
 import { dropOldCheckpoints } from './checkpoint.ts'
-import type { Folder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
 import { Inventory } from './inventory.ts'
-import type { Uploader } from './uploader.ts'
+import type { ArchiveUploader } from './uploader.ts'
 import { ATTEMPTS } from './uploader.ts'
 import type { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
@@ -32,14 +32,14 @@ const UPLOAD_MS = 10_000
  */
 export class Rounds {
   readonly #replicator: Replicated
-  readonly #uploader: Uploader
+  readonly #uploader: ArchiveUploader
   readonly #schedule: Schedule
   readonly #inventory: Inventory
   readonly #writer: Writer
   readonly #turn: Turn
   readonly #changed: Conditions
   /** The calls of `flush()`, by their numbers. */
-  readonly #flushes: Positions
+  readonly #flushes: PositionWaits
   #asked = 0
   /** The folder was seen to have all writes up to `number` (-1: nothing); later ones were made after `time`. */
   #safe: { readonly number: number, readonly time: number }
@@ -56,13 +56,13 @@ export class Rounds {
   /** What was applied when the archive was told to close. */
   #closedAt: number | null = null
 
-  constructor (replicator: Replicated, folder: Folder, reader: Reader, uploader: Uploader, schedule: Schedule) {
+  constructor (replicator: Replicated, folder: Folder, reader: Reader, uploader: ArchiveUploader, schedule: Schedule) {
     this.#replicator = replicator
     this.#uploader = uploader
     this.#schedule = schedule
     this.#changed = new Conditions(uploader.timers)
     const wake = (): void => { this.#changed.check() }
-    this.#flushes = new Positions(uploader.timers, wake)
+    this.#flushes = new PositionWaits(uploader.timers, wake)
     this.#inventory = new Inventory(folder, reader, uploader)
     this.#writer = new Writer(replicator, folder, uploader, this.#inventory, wake)
     this.#turn = new Turn(replicator, folder.toString(), error => { error ? uploader.report(error) : wake() })

@@ -8,15 +8,15 @@ import { checkpointOf } from './checkpoint.ts'
 import type { Wish } from './choice.ts'
 import { assertAgreed, choose, timelinesNamed } from './choice.ts'
 import type { Write } from './content.ts'
-import type { Folder } from './folder.ts'
-import { folderOf } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
+import { folderOf } from '../folders/folder.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import type { Plan } from './plan.ts'
 import { filesOf } from './plan.ts'
 import type { Opened } from './reader.ts'
 import { Fault, Reader, UNREAD_MAX } from './reader.ts'
-import type { Key } from './seal.ts'
-import { damagedError, HIDDEN_FORMAT, readKey } from './seal.ts'
+import type { Key } from '../folders/seal.ts'
+import { damagedError, HIDDEN_FORMAT, readKey } from '../folders/seal.ts'
 import { readTime } from './time.ts'
 
 /** Which moment of which archive. */
@@ -64,7 +64,7 @@ export interface Checked {
 type OnFile = (count: number, of: number) => void
 
 /** The archive that a restore reads. */
-export class Source {
+export class RestoreSource {
   readonly folder: Folder
   readonly reader: Reader
   readonly #to: SourceOptions['to']

@@ -8,7 +8,7 @@ import { isArchiveKey } from '../../store/own-keys.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { operationBytes } from '../../wire/operations.ts'
 import type { Operations } from './batches.ts'
-import { Batches } from './batches.ts'
+import { BatchWriter } from './batches.ts'
 import type { Write } from './content.ts'
 import type { Point } from './names.ts'
 import type { OwnKeys } from './own-keys.ts'
@@ -139,9 +139,9 @@ export class Target {
 
   async write (writes: readonly Write[], progress: Progress): Promise<void> {
     if (this.#replicator !== null) await this.#remember(writes, progress.time)
-    const batches = new Batches<Operations[number]>(this.#db)
+    const batches = new BatchWriter<Operations[number]>(this.#db)
     const space = this.#replicator === null ? null : this.#space
-    const exchanges = space && new Batches<Operation>({ batch: operations => space.write(operations) })
+    const exchanges = space && new BatchWriter<Operation>({ batch: operations => space.write(operations) })
     for (const { time, operations } of writes) {
       for (const operation of operations) {
         const { key } = operation

@@ -3,10 +3,10 @@ import type { Environment } from '../../base/env.ts'
 import { ErrorReporter } from '../../base/error-reporter.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, backgroundTimers, retry, sleep, withSignal } from '../../base/wait.ts'
-import type { Folder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
 import type { ArchiveFile, Unnamed } from './names.ts'
 import { nameFile } from './names.ts'
-import { seal } from './seal.ts'
+import { seal } from '../folders/seal.ts'
 
 const RETRY_MS = 1000
 const RETRY_MS_MAX = 60_000
@@ -16,7 +16,7 @@ export const ATTEMPTS = 3
 const LAST_TRY_MS = 10_000
 
 /** Stores files, and keeps count of what fails. In all methods, `ending` aborts when the archive begins to end. */
-export class Uploader {
+export class ArchiveUploader {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
   readonly env: Environment

@@ -5,9 +5,9 @@ import { backfill, BACKFILL_BYTES } from './backfill.ts'
 import type { History } from './catalog.ts'
 import type { Head } from './content.ts'
 import { ContentWriter } from './content.ts'
-import type { Folder } from './folder.ts'
+import type { Folder } from '../folders/folder.ts'
 import type { Inventory, Place } from './inventory.ts'
-import type { Uploader } from './uploader.ts'
+import type { ArchiveUploader } from './uploader.ts'
 import { ATTEMPTS, randomId } from './uploader.ts'
 import type { Point, Unnamed } from './names.ts'
 import { forgetOrigin, originsOf } from './origin.ts'
@@ -25,11 +25,11 @@ interface Cursor {
   isLate: boolean
 }
 
-/** Stores what the inventory lacks: logs, snapshots and links. In all methods, `ending` is as for an `Uploader`. */
+/** Stores what the inventory lacks: logs, snapshots and links. `ending` is always as for an `ArchiveUploader`. */
 export class Writer {
   readonly #replicator: Replicated
   readonly #folder: Folder
-  readonly #uploader: Uploader
+  readonly #uploader: ArchiveUploader
   readonly #inventory: Inventory
   readonly #onLate: () => void
   readonly reach = new Reach()
@@ -38,7 +38,9 @@ export class Writer {
   #isUnfinished = false
 
   /** `onLate`: `isLate` has become true. */
-  constructor (replicator: Replicated, folder: Folder, uploader: Uploader, inventory: Inventory, onLate: () => void) {
+  constructor (
+    replicator: Replicated, folder: Folder, uploader: ArchiveUploader, inventory: Inventory, onLate: () => void
+  ) {
     this.#replicator = replicator
     this.#folder = folder
     this.#uploader = uploader

@@ -27,7 +27,7 @@ import { ClientHandle } from './handle.ts'
 import { Increments } from './increments.ts'
 import { RemoteIterator } from './iterator.ts'
 import { Pipeline } from './pipeline.ts'
-import { Reads } from './reads.ts'
+import { RemoteReads } from './reads.ts'
 import { ClientSchema } from './schema.ts'
 import { Session } from './session.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
@@ -35,7 +35,7 @@ import type { HeldState } from './state.ts'
 import { readState, RemoteSnapshot } from './state.ts'
 import type { Trace } from './tracing.ts'
 import { tracer } from './tracing.ts'
-import { Transactions } from './transactions.ts'
+import { RemoteTransactions } from './transactions.ts'
 
 const manifest = {
   encodings: { buffer: true, view: true, utf8: true },
@@ -58,9 +58,9 @@ const readTaskOptions = optionsOf<TaskOptions>()({ readOnly: flag })
 /** The parts of one opening of the database. */
 interface Parts {
   readonly session: Session
-  readonly reads: Reads
+  readonly reads: RemoteReads
   readonly pipeline: Pipeline
-  readonly transactions: Transactions
+  readonly transactions: RemoteTransactions
   readonly increments: Increments
 }
 
@@ -203,8 +203,8 @@ export class Client<KDefault = string, VDefault = string>
     this.#parts = {
       session,
       pipeline,
-      reads: new Reads(session, () => new RemoteSnapshot(session, { owner: unowned })),
-      transactions: new Transactions(this.#level, session, pipeline),
+      reads: new RemoteReads(session, () => new RemoteSnapshot(session, { owner: unowned })),
+      transactions: new RemoteTransactions(this.#level, session, pipeline),
       increments: new Increments(this.#level, session, pipeline)
     }
   }

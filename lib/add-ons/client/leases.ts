@@ -49,7 +49,7 @@ export interface Sending extends Instant {
 }
 
 /** The ephemeral keys of a client. They have a TTL, which it renews on whichever node it is connected to. */
-export class Leases {
+export class ClientLeases {
   readonly #env: Environment
   readonly #connector: Connector
   readonly #tickets: Tickets
@@ -88,7 +88,7 @@ export class Leases {
   owning (): Promise<AbortSignal> { return this.#owning(() => this.#term) }
 
   /** The same two for the place of one lock. */
-  leaseOf (key: Uint8Array): Pick<Leases, 'ownedMs' | 'owning'> {
+  leaseOf (key: Uint8Array): Pick<ClientLeases, 'ownedMs' | 'owning'> {
     const name = toHex(key)
     const termOf = (): Term | undefined => this.#places.get(name)
     return { get ownedMs () { return termOf()?.leftMs ?? 0 }, owning: () => this.#owning(termOf) }

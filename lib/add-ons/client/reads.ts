@@ -18,7 +18,7 @@ interface Gathering {
 export type TakeSnapshot = () => HeldState & { close (): Promise<void> }
 
 /** The point reads of a client. Keys are bytes that the caller does not change. */
-export class Reads {
+export class RemoteReads {
   readonly #session: Session
   readonly #takeSnapshot: TakeSnapshot
   #gathering: Gathering | null = null

@@ -5,7 +5,7 @@ import { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
 import { withTimeoutsAfterIo } from './environment.ts'
 import type { ClientEvents } from './events.ts'
-import { Leases } from './leases.ts'
+import { ClientLeases } from './leases.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 import { Tickets } from './tickets.ts'
 import type { Trace } from './tracing.ts'
@@ -15,7 +15,7 @@ export class Session {
   readonly env: Environment
   readonly connector: Connector
   readonly tickets: Tickets
-  readonly leases: Leases
+  readonly leases: ClientLeases
   readonly tasks: Tasks
   readonly trace: Trace
   readonly #closing = new AbortController()
@@ -28,7 +28,7 @@ export class Session {
     this.trace = trace
     this.connector = new Connector(settings, { ...internals, env: this.env }, events)
     this.tickets = new Tickets(this.connector)
-    this.leases = new Leases(this.connector, this.tickets)
+    this.leases = new ClientLeases(this.connector, this.tickets)
     this.tasks = new Tasks(this.env)
     this.#changed = new Conditions(this.env)
   }

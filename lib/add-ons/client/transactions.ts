@@ -6,7 +6,7 @@ import { WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Call } from '../../replicator/transactions/call.ts'
 import type { Ending } from '../../replicator/transactions/run.ts'
-import { Run } from '../../replicator/transactions/run.ts'
+import { TransactionRun } from '../../replicator/transactions/run.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Verdict } from '../../wire/client-messages.ts'
 import { encodeOperations } from '../../wire/operations.ts'
@@ -37,13 +37,13 @@ const READS_AHEAD_MAX = 128
 const repeated: Ending = { value: undefined }
 
 /**
- * Runs the functions of transactions here, with the same `Run` as on a node. The node holds the snapshot and the read
- * set, and says when a function has to run again. See `spec/client.md`, "Transactions".
+ * Runs the functions of transactions here, in a `TransactionRun` as on a node. The node holds the snapshot and the
+ * read set, and says when a function has to run again. See `spec/client.md`, "Transactions".
  */
-export class Transactions {
+export class RemoteTransactions {
   readonly #session: Session
   readonly #pipeline: Pipeline
-  readonly #host: ConstructorParameters<typeof Run>[1]
+  readonly #host: ConstructorParameters<typeof TransactionRun>[1]
   /** The first runs that have committed since one has not. */
   #calmCommits = CALM_COMMITS
   /** Those that are not answered. */
@@ -93,7 +93,7 @@ export class Transactions {
     const { call, connection, handle } = conversation
     const { idempotencyKey, deadline } = call
     const { connector } = this.#session
-    let run: Run | undefined
+    let run: TransactionRun | undefined
     try {
       const timeoutMs = connector.timeLeft(deadline)
       const begun = connection.call('begin', { handle, timeoutMs, idempotencyKey }, deadline)
@@ -103,13 +103,13 @@ export class Transactions {
       for (let isFirst = true; ; isFirst = false) {
         const state = new RunState(connection, handle, deadline, conversation.ahead)
         conversation.ahead = null
-        run = new Run(call, this.#host, { snapshot: state }, null)
+        run = new TransactionRun(call, this.#host, { snapshot: state }, null)
         await run.done
         await call.within(begun)
         if (state.failure !== null) throw state.failure
         const is = await this.#end(conversation, run, state, isFirst)
         conversation.isOver = is === 'done' || is === 'repeated'
-        if (is === 'done') return await run.settle(run.result).then(() => (run as Run).result)
+        if (is === 'done') return await run.settle(run.result).then(() => (run as TransactionRun).result)
         run.discard()
         if (is !== 'again') return is === 'repeated' ? repeated : null
         call.conflicts++
@@ -131,7 +131,7 @@ export class Transactions {
 
   /** Tells the node that the function has ended, and resolves with the verdict. */
   async #end (
-    conversation: Conversation, run: Run, state: RunState, isFirst: boolean
+    conversation: Conversation, run: TransactionRun, state: RunState, isFirst: boolean
   ): Promise<Verdict['is'] | 'void'> {
     const { call, slot, connection, handle } = conversation
     const { tickets, leases } = this.#session

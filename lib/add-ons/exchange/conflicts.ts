@@ -1,6 +1,6 @@
 import type { Decoder } from '../../database/decoder.ts'
 import type { Slot } from './draft.ts'
-import { Draft, findValue, needed } from './draft.ts'
+import { StepDraft, findValue, needed } from './draft.ts'
 import { after } from './model/records.ts'
 import type { Version } from './model/row.ts'
 import { compareVersions, distinct, isDeletion, isLive } from './model/row.ts'
@@ -26,7 +26,7 @@ export async function * conflictsOf<K, V> (
   for (let from: Uint8Array | null = head.lists.conflicts.count === 0 ? null : scope.range[0]; from !== null;) {
     const start: Uint8Array = from
     const page = await site.steps.read(async snapshot => {
-      const draft = new Draft(snapshot, scope, { ...head }, { writer: '', counter: 0 })
+      const draft = new StepDraft(snapshot, scope, { ...head }, { writer: '', counter: 0 })
       let bytes = 0
       const slots = (await draft.load(await listedFrom(draft, 'conflicts', start, PAGE_KEYS))).filter(({ row }, i) => {
         for (const version of row.versions) bytes += version.bytes
@@ -51,7 +51,7 @@ export async function * conflictsOf<K, V> (
 
 /** Writes the key if its conflict still has these versions, and resolves with whether it had. */
 export async function resolveConflict (
-  draft: Draft, key: Uint8Array, listed: Conflict<unknown, unknown>['versions'], value: Uint8Array | null
+  draft: StepDraft, key: Uint8Array, listed: Conflict<unknown, unknown>['versions'], value: Uint8Array | null
 ): Promise<boolean> {
   const slot = await draft.loadOne(key)
   await draft.loadValues([slot])

@@ -4,7 +4,7 @@ import { IMPORT_KEY } from '../../replicator/feeds/imports.ts'
 import { ByteWriter, compareBytes } from '../../wire/bytes.ts'
 import { OperationsWriter } from '../../wire/operations.ts'
 import type { Head } from './model/head.ts'
-import type { Keys } from './model/records.ts'
+import type { RecordKeys } from './model/records.ts'
 import { after, decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
 import type { Author, Row, Version, Visible } from './model/row.ts'
 import { afterShow, afterWrite, distinctTime, finderOf, isDeletable, isLive, NO_ROW } from './model/row.ts'
@@ -32,7 +32,7 @@ const COST_SMALL = 2 ** 20
 const NOTHING = new Uint8Array(0)
 
 /** What one step has read, and is going to write. */
-export class Draft {
+export class StepDraft {
   readonly snapshot: RawSnapshot
   readonly scope: Scope
   /** A copy, which the step changes. */
@@ -48,7 +48,7 @@ export class Draft {
   readonly joined = new Set<Slot>()
   /** Those that it has loaded, by `nameOf()` their keys. */
   readonly slots = new Map<string, Slot>()
-  readonly #keys: Keys
+  readonly #keys: RecordKeys
   readonly #shown = new Map<Slot, Visible>()
   /** Those in which a version has become shown, or that the step writes for the program. */
   readonly #guarded = new Set<Slot>()

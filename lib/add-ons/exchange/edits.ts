@@ -1,11 +1,11 @@
 /** Writes that an exchange makes for the program. Each gets its version in the step that writes it. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Draft } from './draft.ts'
+import type { StepDraft } from './draft.ts'
 import type { Scope } from './scope.ts'
 
 /** Runs in a step, perhaps several times. It changes the draft only after all that may throw. */
-export type Edit<Result> = (draft: Draft) => Promise<Result>
+export type Edit<Result> = (draft: StepDraft) => Promise<Result>
 
 interface Performer {
   perform<Result> (task: Edit<Result | null>): Promise<Result>

@@ -2,7 +2,7 @@
 import { assert } from '../../base/errors.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Outgoing } from './courier.ts'
-import type { Draft } from './draft.ts'
+import type { StepDraft } from './draft.ts'
 import { findValue, needed } from './draft.ts'
 import type { Header, Item, Remainder } from './model/delta.ts'
 import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
@@ -179,10 +179,10 @@ export async function spooled (source: Outgoing): Promise<Outgoing> {
 /** What the last step has added to a whole head, if that is little: live writes are sent without reading the store. */
 export interface Latest {
   readonly before: Vector
-  readonly draft: Draft
+  readonly draft: StepDraft
 }
 
-export function latestOf (before: Head, draft: Draft): Latest | null {
+export function latestOf (before: Head, draft: StepDraft): Latest | null {
   const isSmall = draft.slots.size <= LATEST_KEYS && draft.hasRoom(0, PIECE_BYTES)
   return isSmall && isWhole(before) && isWhole(draft.head) ? { before: before.vector, draft } : null
 }

@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Kernel, RangeWatch } from '../../replicator/kernel/kernel.ts'
 import { ARCHIVE_SUBLEVEL } from '../../store/own-keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Draft } from './draft.ts'
+import type { StepDraft } from './draft.ts'
 import { needed } from './draft.ts'
 import { isSameRange } from './model/admission.ts'
 import type { Base, Head } from './model/head.ts'
@@ -81,7 +81,7 @@ export class Heads {
 }
 
 /** Two exchanges of one key would each take the imports of the other for nothing, and lose them. */
-export async function register (draft: Draft): Promise<void> {
+export async function register (draft: StepDraft): Promise<void> {
   const { snapshot, scope: { keys, name, range } } = draft
   for (let from = keys.registry[0], isEnd = false; !isEnd;) {
     const found = await snapshot.entries([from, keys.registry[1]], Infinity)

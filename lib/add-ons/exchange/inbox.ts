@@ -1,7 +1,7 @@
 /** The part of a step that imports. It runs only when every local write has its version. */
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Receipt } from './courier.ts'
-import type { Draft, Slot } from './draft.ts'
+import type { StepDraft, Slot } from './draft.ts'
 import { nameOf, needed } from './draft.ts'
 import type { Header, Item, Piece, Remainder } from './model/delta.ts'
 import { canContinue, damagedError, decodePiece, encodeHeader, isFull } from './model/delta.ts'
@@ -29,7 +29,7 @@ const NOTHING = new Uint8Array(0)
  * the delta continues an interrupted one.
  */
 export async function takePiece (
-  draft: Draft, header: Header, piece: Piece, bytes: Uint8Array, remainder?: Remainder
+  draft: StepDraft, header: Header, piece: Piece, bytes: Uint8Array, remainder?: Remainder
 ): Promise<Receipt | null> {
   const { head } = draft
   if (covers(head.vector, header.vector)) {
@@ -46,7 +46,7 @@ export async function takePiece (
 }
 
 async function storePiece (
-  draft: Draft, header: Header, { number, isLast, items }: Piece, bytes: Uint8Array, remainder?: Remainder
+  draft: StepDraft, header: Header, { number, isLast, items }: Piece, bytes: Uint8Array, remainder?: Remainder
 ): Promise<Receipt | null> {
   const { head, snapshot, author: { now }, scope: { keys, range } } = draft
   const own = head.inbox?.id === header.id ? head.inbox : null
@@ -83,7 +83,7 @@ async function storePiece (
 }
 
 /** Moves a parked delta of one segment back to an empty inbox. Returns how many of its pieces the inbox has then. */
-export async function restoreInbox (draft: Draft, id: string): Promise<number> {
+export async function restoreInbox (draft: StepDraft, id: string): Promise<number> {
   const { head, snapshot, author: { now }, scope: { keys } } = draft
   const entry = head.parked?.find(entry => entry.id === id)
   if (entry !== undefined && head.inbox === null) {
@@ -99,7 +99,7 @@ export async function restoreInbox (draft: Draft, id: string): Promise<number> {
 }
 
 /** The interrupted delta that this one continues; null if that has gone, or has got further meanwhile. */
-function continuedBy ({ head }: Draft, header: Header, remainder: Remainder): Parked | null {
+function continuedBy ({ head }: StepDraft, header: Header, remainder: Remainder): Parked | null {
   const { since, id, end } = remainder
   if (!canContinue(remainder, header) || !covers(since, header.since) || !covers(header.since, since)) {
     throw damagedError('it does not continue the delta that was asked for')
@@ -108,7 +108,7 @@ function continuedBy ({ head }: Draft, header: Header, remainder: Remainder): Pa
 }
 
 /** Empties the inbox for a new delta or segment, and returns the number for its first piece. */
-async function makeRoom (draft: Draft, header: Header, continued: Parked | null): Promise<number> {
+async function makeRoom (draft: StepDraft, header: Header, continued: Parked | null): Promise<number> {
   const { head } = draft
   if (continued === null) await dropSuperseded(draft, header)
   else unpark(head, continued)
@@ -119,7 +119,7 @@ async function makeRoom (draft: Draft, header: Header, continued: Parked | null)
 }
 
 /** Applies the next items of a delta that has arrived whole. The last step raises the vector. */
-export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<Inbox['next']>): Promise<void> {
+export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNullable<Inbox['next']>): Promise<void> {
   const { head, snapshot, scope: { keys, range } } = draft
   const header = await headerAt(snapshot, keys, head, next.piece)
   const piece = decodePiece(needed((await snapshot.getMany([keys.piece(next.piece)]))[0]))
@@ -157,7 +157,7 @@ export async function applyInbox (draft: Draft, inbox: Inbox, next: NonNullable<
   raise(draft, header)
 }
 
-async function join (draft: Draft, { vector, since }: Header, items: readonly Item[]): Promise<void> {
+async function join (draft: StepDraft, { vector, since }: Header, items: readonly Item[]): Promise<void> {
   // A first delta is in key order.
   const slots = await draft.load(items.map(({ key }) => key), since.size === 0)
   items.forEach(({ dots, write }, i) => {
@@ -168,7 +168,7 @@ async function join (draft: Draft, { vector, since }: Header, items: readonly It
   })
 }
 
-function raise (draft: Draft, { vector, horizon }: Header): void {
+function raise (draft: StepDraft, { vector, horizon }: Header): void {
   const { head } = draft
   head.vector = union(head.vector, vector)
   // Also from a delta that is not full: its rows may have taken away tombstones that the sender has collected.
@@ -176,6 +176,6 @@ function raise (draft: Draft, { vector, horizon }: Header): void {
   draft.isDirty = true
 }
 
-function costOfItem (draft: Draft, { key, write }: Item): number {
+function costOfItem (draft: StepDraft, { key, write }: Item): number {
   return draft.costOf(key, write?.value?.length ?? 0)
 }

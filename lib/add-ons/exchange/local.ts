@@ -7,7 +7,7 @@ import { toHex } from '../../wire/hex.ts'
 import type { Lasting } from '../../wire/operations.ts'
 import type { DataChecks } from './data-checks.ts'
 import { UncheckedError } from './data-checks.ts'
-import type { Draft, Slot } from './draft.ts'
+import type { StepDraft, Slot } from './draft.ts'
 import { nameOf } from './draft.ts'
 import { beginAudit, isSuspect } from './model/head.ts'
 import { after } from './model/records.ts'
@@ -21,7 +21,9 @@ export interface Unfinished {
 }
 
 /** Resolves with true if every local write up to the step's snapshot has its version now. */
-export async function versionLocalWrites (draft: Draft, unfinished: Unfinished, checks: DataChecks): Promise<boolean> {
+export async function versionLocalWrites (
+  draft: StepDraft, unfinished: Unfinished, checks: DataChecks
+): Promise<boolean> {
   const { head } = draft
   if (!await followLog(draft, unfinished)) return false
   if (head.scan !== null && !checks.mayRescan) throw new UncheckedError()
@@ -32,7 +34,7 @@ export async function versionLocalWrites (draft: Draft, unfinished: Unfinished, 
   return true
 }
 
-async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean> {
+async function followLog (draft: StepDraft, unfinished: Unfinished): Promise<boolean> {
   const { head, snapshot, scope: { range } } = draft
   try {
     if (!snapshot.knows(head.place)) throw new GapError()
@@ -66,7 +68,7 @@ async function followLog (draft: Draft, unfinished: Unfinished): Promise<boolean
 }
 
 /** As many as fit, in whole groups unless the first is too large. If these are not all, moves the place behind them. */
-async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ taken: LocalGroup[], isEnd: boolean }> {
+async function takeWrites (draft: StepDraft, unfinished: Unfinished): Promise<{ taken: LocalGroup[], isEnd: boolean }> {
   const { head, snapshot } = draft
   const { line, first, done } = head.place
   const known = unfinished.group?.first === first && unfinished.group.line === line ? unfinished.group : null
@@ -97,7 +99,7 @@ async function takeWrites (draft: Draft, unfinished: Unfinished): Promise<{ take
 }
 
 /** Compares the next keys with their rows. */
-async function compare (draft: Draft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
+async function compare (draft: StepDraft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
   let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
@@ -132,7 +134,7 @@ function putOf (value: Uint8Array, lasts: Lasting | undefined, now: number): Loc
 }
 
 /** `logTime`: 0 for adopted data. */
-function write (draft: Draft, slot: Slot, put: LocalPut | null, logTime: number): void {
+function write (draft: StepDraft, slot: Slot, put: LocalPut | null, logTime: number): void {
   // Before its adoption, a key has no row, and another site may have adopted it.
   if (put === null && !isDeletable(slot.row) && draft.head.scan === null) return
   const { audit } = draft.head
@@ -148,6 +150,6 @@ function write (draft: Draft, slot: Slot, put: LocalPut | null, logTime: number)
   draft.update(slot, row, put === null ? undefined : { dot: row.versions.at(-1) as Version, value: put.value })
 }
 
-function expire (draft: Draft, slot: Slot): void {
+function expire (draft: StepDraft, slot: Slot): void {
   if (slot.row.shown !== null) draft.update(slot, afterExpiry(slot.row, draft.author))
 }

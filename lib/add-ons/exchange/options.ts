@@ -14,7 +14,7 @@ import { compareBytes } from '../../wire/bytes.ts'
 import type { Direction } from './courier.ts'
 import type { FolderOptions } from './folder/index.ts'
 import { NAME_BYTES_MAX, PIECE_ITEMS } from './model/delta.ts'
-import { Keys } from './model/records.ts'
+import { RecordKeys } from './model/records.ts'
 import type { Scope } from './scope.ts'
 import { PREFIX } from './steps.ts'
 import type { StreamOptions } from './stream/index.ts'
@@ -125,7 +125,7 @@ export function readScope<K, V> (
     get schema () { return { current: kernel.schema, oldest: settings.schema.oldest } },
     get canPark () { return kernel.hidden.level >= PARKING_LEVEL },
     range,
-    keys: new Keys(PREFIX, name),
+    keys: new RecordKeys(PREFIX, name),
     env: kernel.env,
     keepMs,
     leaseMs,

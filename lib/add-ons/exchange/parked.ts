@@ -3,12 +3,12 @@
  * is a segment with a header of its own. See `spec/exchange.md`, "Continuing a delta".
  */
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
-import type { Draft } from './draft.ts'
+import type { StepDraft } from './draft.ts'
 import { needed } from './draft.ts'
 import type { Header, Remainder } from './model/delta.ts'
 import { decodeHeader, decodePiece, isFull } from './model/delta.ts'
 import type { Head, Inbox, Parked } from './model/head.ts'
-import type { Keys } from './model/records.ts'
+import type { RecordKeys } from './model/records.ts'
 import { NUMBER_MAX } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers } from './model/vector.ts'
@@ -43,7 +43,9 @@ export function interruptedIn ({ inbox, parked = [] }: Head): Parked[] {
 }
 
 /** The header with which a piece has come. */
-export async function headerAt (snapshot: RawSnapshot, keys: Keys, { inbox }: Head, piece: number): Promise<Header> {
+export async function headerAt (
+  snapshot: RawSnapshot, keys: RecordKeys, { inbox }: Head, piece: number
+): Promise<Header> {
   const first = inbox?.first ?? 0
   const bytes = inbox !== null && startOf(piece) === startOf(first) && piece >= first
     ? (await snapshot.getMany([keys.inbox]))[0]
@@ -53,7 +55,7 @@ export async function headerAt (snapshot: RawSnapshot, keys: Keys, { inbox }: He
 
 /** What is missing of the latest interrupted delta that a sender with this vector has all of; null if there is none. */
 export async function remainderFor (
-  snapshot: RawSnapshot, keys: Keys, head: Head, sender: Vector
+  snapshot: RawSnapshot, keys: RecordKeys, head: Head, sender: Vector
 ): Promise<Remainder | null> {
   for (const { id, phase, end } of interruptedIn(head)) {
     const { vector: needs } = await headerAt(snapshot, keys, head, end - 1)
@@ -71,7 +73,7 @@ export async function remainderFor (
 }
 
 /** Empties the inbox of a delta that is still arriving, and keeps its pieces if the site's level allows that. */
-export async function parkInbox (draft: Draft): Promise<void> {
+export async function parkInbox (draft: StepDraft): Promise<void> {
   const { head, snapshot, scope: { keys, canPark } } = draft
   if (head.inbox === null) return
   if (!canPark && head.inbox.first === undefined) return dropInbox(draft)
@@ -84,19 +86,19 @@ export async function parkInbox (draft: Draft): Promise<void> {
 }
 
 /** Deletes the delta that is still arriving in the inbox. */
-export function dropInbox (draft: Draft): void {
+export function dropInbox (draft: StepDraft): void {
   if (draft.head.inbox !== null) deletePieces(draft, asParked(draft.head.inbox), draft.head.inbox.first !== undefined)
   draft.store(draft.scope.keys.inbox, null)
   draft.head.inbox = null
 }
 
-export function dropParked (draft: Draft, entry: Parked): void {
+export function dropParked (draft: StepDraft, entry: Parked): void {
   deletePieces(draft, entry, true)
   unpark(draft.head, entry)
 }
 
 /** Deletes the interrupted deltas that hold nothing beyond this one. */
-export async function dropSuperseded (draft: Draft, { vector }: Header): Promise<void> {
+export async function dropSuperseded (draft: StepDraft, { vector }: Header): Promise<void> {
   const { head, snapshot, scope: { keys } } = draft
   const isSuperseded = async ({ end }: Parked): Promise<boolean> =>
     covers(vector, (await headerAt(snapshot, keys, head, end - 1)).vector)
@@ -108,7 +110,7 @@ export function unpark (head: Head, { id }: Pick<Parked, 'id'>): void {
   head.parked = (head.parked ?? []).filter(other => other.id !== id)
 }
 
-function deletePieces (draft: Draft, { end }: Parked, hasSegments: boolean): void {
+function deletePieces (draft: StepDraft, { end }: Parked, hasSegments: boolean): void {
   const { keys } = draft.scope
   for (let piece = startOf(end); piece < end; piece++) {
     draft.store(keys.piece(piece), null)

@@ -1,6 +1,6 @@
 /** The part of a step that recovers from a rollback. See `spec/exchange.md`, "Rollbacks". */
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import type { Draft, Slot } from './draft.ts'
+import type { StepDraft, Slot } from './draft.ts'
 import { decodeValue } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { sameDot, union } from './model/vector.ts'
@@ -25,7 +25,7 @@ export function reusedBy ({ id, confirmed, counter, isShared }: Writer): Reused 
  * Gives the next versions with such dots new ones. The last step takes the dots out of the vector, so that the site
  * asks for the versions that others have under them. Returns what is left to do.
  */
-export async function replaceDots (draft: Draft, reused: Reused): Promise<Reused | null> {
+export async function replaceDots (draft: StepDraft, reused: Reused): Promise<Reused | null> {
   const { head, snapshot, author, scope: { keys, batchKeys } } = draft
   const { writer, confirmed, last } = reused
   // A reset has come in between.

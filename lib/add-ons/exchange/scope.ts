@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/env.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import type { Keys } from './model/records.ts'
+import type { RecordKeys } from './model/records.ts'
 
 /** What one exchange is, on one node. */
 export interface Scope {
@@ -8,7 +8,7 @@ export interface Scope {
   /** The default is known only once the node has a cluster. */
   readonly site: string
   readonly range: KeyRange
-  readonly keys: Keys
+  readonly keys: RecordKeys
   readonly env: Environment
   readonly keepMs: number
   readonly leaseMs: number

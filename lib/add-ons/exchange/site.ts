@@ -6,7 +6,7 @@ import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
 import { DataChecks, UncheckedError } from './data-checks.ts'
-import type { Draft } from './draft.ts'
+import type { StepDraft } from './draft.ts'
 import { EditQueue } from './edits.ts'
 import { Export, exportLatest } from './export.ts'
 import { applyInbox, restoreInbox, takePiece } from './inbox.ts'
@@ -26,7 +26,7 @@ import type { Reused } from './rollback.ts'
 import { replaceDots, reusedBy, rollbackError, unsentWarning } from './rollback.ts'
 import type { Scope } from './scope.ts'
 import type { Work } from './steps.ts'
-import { newHead, Steps } from './steps.ts'
+import { newHead, SiteSteps } from './steps.ts'
 import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
 import { onSent } from './writer.ts'
 
@@ -36,7 +36,7 @@ const CONFLICTS_MAX = 3
 const ITEM_BYTES = 24
 
 /** Called when the step has nothing more urgent to do. Null: it has no room, so try another. */
-type Task<Result> = (draft: Draft, attempt: number) => Promise<Result | null>
+type Task<Result> = (draft: StepDraft, attempt: number) => Promise<Result | null>
 
 export interface SiteListener {
   onHead (head: Head): void
@@ -45,7 +45,7 @@ export interface SiteListener {
 
 /** One exchange on one node, while its database is open: decides what each step does. */
 export class Site implements Replica {
-  readonly steps: Steps
+  readonly steps: SiteSteps
   readonly edits: EditQueue = new EditQueue(this)
   revision = 0
   /** The newest that this node has seen. */
@@ -71,7 +71,7 @@ export class Site implements Replica {
     this.#signal = signal
     this.#changed = new Conditions(scope.env)
     this.#checks = new DataChecks(kernel, scope, signal)
-    this.steps = new Steps(kernel, scope, signal, {
+    this.steps = new SiteSteps(kernel, scope, signal, {
       onHead: head => {
         this.head = head
         if (head.scan === null) this.#checks.mayRescan = false
@@ -290,7 +290,7 @@ export class Site implements Replica {
 
   #isSettled (head: Head): boolean { return isWhole(head) && this.#reused.length === 0 }
 
-  async #runChecked (work: Work): Promise<Draft> {
+  async #runChecked (work: Work): Promise<StepDraft> {
     for (;;) {
       try {
         return await this.steps.run(work)
@@ -301,7 +301,7 @@ export class Site implements Replica {
     }
   }
 
-  async #wipe (draft: Draft): Promise<'erase' | undefined> {
+  async #wipe (draft: StepDraft): Promise<'erase' | undefined> {
     if (!await wipe(draft)) return undefined
     if (draft.head.wiping === 'purge') return 'erase'
     Object.assign(draft.head, newHead(draft.snapshot, this.#scope))

@@ -6,7 +6,7 @@ import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { compareBytes, WireError } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Outgoing } from './courier.ts'
-import { Draft } from './draft.ts'
+import { StepDraft } from './draft.ts'
 import type { Latest } from './export.ts'
 import { latestOf, spooled } from './export.ts'
 import type { Stored } from './heads.ts'
@@ -29,7 +29,7 @@ const PAUSE_MS_MAX = 50
 const NOT_DRAWN = -1
 
 /** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
-export type Work = (draft: Draft, attempt: number) => Promise<'erase' | undefined>
+export type Work = (draft: StepDraft, attempt: number) => Promise<'erase' | undefined>
 
 export interface StepEvents {
   /** A step has ended with this head. */
@@ -42,7 +42,7 @@ export interface StepEvents {
  * Runs the one kind of transaction that changes an exchange. Each reads and writes the head, so steps exclude each
  * other on all nodes of the site, without a lock. On this node they run one after the other.
  */
-export class Steps {
+export class SiteSteps {
   readonly heads: Heads
   latest: Latest | null = null
   writer: Writer
@@ -83,11 +83,11 @@ export class Steps {
   }
 
   /** One step, which runs again after a conflict. `wiping`: it begins that, whatever head is stored. */
-  run (work: Work, wiping: Head['wiping'] = null): Promise<Draft> {
+  run (work: Work, wiping: Head['wiping'] = null): Promise<StepDraft> {
     return this.alone(async () => {
       for (let attempt = 0; ; attempt++) {
         this.#signal.throwIfAborted()
-        const once = (): Promise<Draft | 'writer' | null> =>
+        const once = (): Promise<StepDraft | 'writer' | null> =>
           this.read(async snapshot => await this.#attempt(snapshot, work, attempt, wiping))
         let draft = await once()
         for (; draft === 'writer'; draft = await once()) await this.#resumeWriter()
@@ -167,14 +167,14 @@ export class Steps {
   /** Null after a conflict. `'writer'`: it has the first dots of this run, so the writer has to be chosen before. */
   async #attempt (
     snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']
-  ): Promise<Draft | 'writer' | null> {
+  ): Promise<StepDraft | 'writer' | null> {
     const { env, keys } = this.#scope
     const began = env.now()
     const stored = wiping === null ? await this.heads.at(snapshot) : await this.#purging(snapshot, wiping)
     const head = stored === null ? await this.#firstHead(snapshot, wiping) : withClockOf(snapshot, stored.head)
     this.#checkWriter(head)
     const last = { writer: this.writer.id, counter: this.writer.counter }
-    const draft = new Draft(snapshot, this.#scope, head, last)
+    const draft = new StepDraft(snapshot, this.#scope, head, last)
     // There is nothing left to purge.
     if (wiping === 'purge' && head.wiping === null) return draft
     const isErased = await work(draft, attempt) === 'erase'

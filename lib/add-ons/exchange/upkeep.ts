@@ -1,7 +1,7 @@
 /** The parts of a step that no courier asks for: collection, renewal, showing what was left, and deleting the state. */
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Draft, Slot } from './draft.ts'
+import type { StepDraft, Slot } from './draft.ts'
 import { findValue, needed } from './draft.ts'
 import { IDLE_MS } from './inbox.ts'
 import type { Head } from './model/head.ts'
@@ -26,7 +26,7 @@ export function nextDue ({ lists, inbox, parked = [] }: Head, scope: Scope): num
   return Math.min(...times, ...parked.map(({ at }) => at + PARKED_MS), inbox === null ? Infinity : inbox.at + IDLE_MS)
 }
 
-export async function doWhatIsDue (draft: Draft): Promise<void> {
+export async function doWhatIsDue (draft: StepDraft): Promise<void> {
   const { head, author } = draft
   if (head.inbox !== null && head.inbox.at + IDLE_MS <= author.now) await parkInbox(draft)
   for (const entry of head.parked ?? []) if (entry.at + PARKED_MS <= author.now) dropParked(draft, entry)
@@ -52,7 +52,7 @@ export async function doWhatIsDue (draft: Draft): Promise<void> {
 }
 
 /** The first rows of a list that are due, as many as fit. */
-async function takeDue (draft: Draft, list: Timed): Promise<Slot[]> {
+async function takeDue (draft: StepDraft, list: Timed): Promise<Slot[]> {
   const { head, snapshot, scope, scope: { keys, batchKeys } } = draft
   const { count, first } = head.lists[list]
   const dueBy = draft.author.now - waitOf(list, scope)
@@ -75,14 +75,14 @@ async function takeDue (draft: Draft, list: Timed): Promise<Slot[]> {
 
 /** The keys of a list without times, from a key on. */
 export async function listedFrom (
-  { snapshot, scope: { keys } }: Pick<Draft, 'snapshot' | 'scope'>, list: List, from: Uint8Array, limit: number
+  { snapshot, scope: { keys } }: Pick<StepDraft, 'snapshot' | 'scope'>, list: List, from: Uint8Array, limit: number
 ): Promise<Uint8Array[]> {
   const { entries } = await snapshot.entries([keys.listed(list, 0, from), keys.listed(list, 1)], limit)
   return entries.map(([record]) => keys.readListed(record).key)
 }
 
 /** Deletes the next keys: for a reset those of the data, then those of the state. Resolves with true at the end. */
-export async function wipe (draft: Draft): Promise<boolean> {
+export async function wipe (draft: StepDraft): Promise<boolean> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const from = head.scan?.from ?? range[0]
   const isData = head.wiping === 'reset' && compareBytes(from, range[1]) < 0

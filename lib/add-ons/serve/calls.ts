@@ -8,7 +8,7 @@ import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
 import { Conversation } from './conversation.ts'
 import { Cursor, ENTRY_BYTES, PIECE_BYTES } from './cursor.ts'
 import { Feed } from './feed.ts'
-import type { Handle, HandleOwner } from './handles.ts'
+import type { HeldResource, HandleOwner } from './handles.ts'
 import { Handles } from './handles.ts'
 import type { Host } from './host.ts'
 import { asBytes } from './host.ts'
@@ -36,7 +36,7 @@ const LOCKS = hiddenRange('locks')
 const [READ_KEY_BYTES, READ_RANGE_BYTES] = [128, 2048]
 const PRESENT = new Uint8Array(0)
 
-class HeldSnapshot implements Handle {
+class HeldSnapshot implements HeldResource {
   readonly opened: Promise<AbstractSnapshot>
 
   constructor (opened: Promise<AbstractSnapshot>) {

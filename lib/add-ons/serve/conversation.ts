@@ -3,7 +3,7 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, Verdict, Yielded } from '../../wire/client-messages.ts'
 import { nothingYielded } from '../../wire/client-messages.ts'
-import type { Handle } from './handles.ts'
+import type { HeldResource } from './handles.ts'
 import type { Host } from './host.ts'
 import type { Writes } from './writes.ts'
 
@@ -20,7 +20,7 @@ const thrown = new Error("The client's function has thrown")
  * The node's side of a client's transaction. It is an ordinary transaction of the node, which holds the snapshot and
  * the read set, and queues with the others after a conflict. Its function ends when the client calls `end`.
  */
-export class Conversation implements Handle {
+export class Conversation implements HeldResource {
   readonly #writes: Writes
   readonly #controller = new AbortController()
   /** Resolves when the function runs (again), or when the transaction has ended. */

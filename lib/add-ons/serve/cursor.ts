@@ -2,7 +2,7 @@ import type { AbstractIterator } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
-import type { Handle } from './handles.ts'
+import type { HeldResource } from './handles.ts'
 import { lostError } from './handles.ts'
 import type { Rights } from './rights.ts'
 import type { SizeEstimator } from './value-sizes.ts'
@@ -20,7 +20,7 @@ const FIRST_ENTRIES = 16
 const EMPTY = new Uint8Array(0)
 
 /** The node's side of a client's iterator. */
-export class Cursor implements Handle {
+export class Cursor implements HeldResource {
   readonly #iterator: AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefined>
   readonly #rights: Rights
   readonly #sizes: SizeEstimator

@@ -5,7 +5,7 @@ import { compareBytes, WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, FeedItem } from '../../wire/client-messages.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { PIECE_BYTES } from './cursor.ts'
-import type { Handle } from './handles.ts'
+import type { HeldResource } from './handles.ts'
 import { lostError } from './handles.ts'
 import type { Host } from './host.ts'
 import { asBytes } from './host.ts'
@@ -21,7 +21,7 @@ const ANSWER_BYTES = 4 * 2 ** 20
 const EXPANSION = 32
 
 /** The node's side of a client's `changes()`. It reads only during a pull, and within the client's read budget. */
-export class Feed implements Handle, Pacer {
+export class Feed implements HeldResource, Pacer {
   isBusy = false
   buffered = 0
   /** The estimated bytes of what it has read, and not given in the last pull. */

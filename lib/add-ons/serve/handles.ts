@@ -3,7 +3,7 @@ import { fixedLimits } from '../../config/limits.ts'
 import { WireError } from '../../wire/bytes.ts'
 
 /** What a node holds for a client between two calls: a snapshot, an iterator, a feed or a transaction. */
-export interface Handle {
+export interface HeldResource {
   /** A call waits on it, so it is not idle. */
   readonly isBusy?: boolean
   close (): Promise<unknown>
@@ -28,7 +28,7 @@ export interface HandleOwner {
 }
 
 interface Entry {
-  readonly handle: Handle
+  readonly handle: HeldResource
   readonly pool: Pool
   /** What it takes while it holds no data. */
   readonly baseBytes: number
@@ -55,7 +55,7 @@ export class Handles {
   get size (): number { return this.#open.size }
 
   /** Calls `open` only if there is room. `argumentBytes`: what the handle keeps of its call. */
-  add<Kind extends Handle> (id: number, open: () => Kind, pool: Pool = 'states', argumentBytes = 0): Kind {
+  add<Kind extends HeldResource> (id: number, open: () => Kind, pool: Pool = 'states', argumentBytes = 0): Kind {
     if (this.#isEnded) throw lostError()
     if (id === 0 || this.#open.has(id)) throw new WireError('a handle is in use')
     const { max, handleBytes, what } = pools[pool]
@@ -73,7 +73,9 @@ export class Handles {
   }
 
   /** Throws LEVEL_SNAPSHOT_LOST unless the handle is open, and of one of these kinds. */
-  get<Kinds extends Array<new (...args: any[]) => Handle>> (id: number, ...kinds: Kinds): InstanceType<Kinds[number]> {
+  get<Kinds extends Array<new (...args: any[]) => HeldResource>> (
+    id: number, ...kinds: Kinds
+  ): InstanceType<Kinds[number]> {
     const entry = this.#open.get(id)
     if (entry === undefined || !kinds.some(kind => entry.handle instanceof kind)) throw lostError()
     entry.usedAt = this.#now()

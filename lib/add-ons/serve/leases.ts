@@ -35,7 +35,7 @@ interface Inspection {
 }
 
 /** The ephemeral keys of one connection. See `spec/client.md`, "Ephemeral keys". */
-export class Leases {
+export class ConnectionLeases {
   readonly #host: Host
   readonly #rights: Rights
   readonly #receipts: Receipts

@@ -11,7 +11,7 @@ import type { ArgsOf, ResultOf, Ticket, Yielded } from '../../wire/client-messag
 import { nothingYielded } from '../../wire/client-messages.ts'
 import { encodeOperations, OPERATIONS_MAX, TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
-import { Leases } from './leases.ts'
+import { ConnectionLeases } from './leases.ts'
 import { Receipts } from './receipts.ts'
 import type { Rights } from './rights.ts'
 
@@ -21,7 +21,7 @@ const CONFLICT_PAUSE_MS_MAX = 20
 
 /** Carries out the writes of one connection, each with its receipt. */
 export class Writes {
-  readonly leases: Leases
+  readonly leases: ConnectionLeases
   readonly #host: Host
   readonly #rights: Rights
   readonly #receipts: Receipts
@@ -34,7 +34,7 @@ export class Writes {
     this.#host = host
     this.#rights = rights
     this.#receipts = new Receipts(host, rights.root, clientId)
-    this.leases = new Leases(host, rights, this.#receipts, signal, leaseMs)
+    this.leases = new ConnectionLeases(host, rights, this.#receipts, signal, leaseMs)
     this.#signal = signal
     this.#mark = host.serving.mark()
   }

@@ -5,7 +5,7 @@ import { liveEntries } from './entries.ts'
 import type { Entry, Index } from './keys.ts'
 import { entriesOf, isRowKey, keyOfRow, parseRow, unindexableField } from './keys.ts'
 import { STEP_SIZE } from './steps.ts'
-import type { Storage } from './storage.ts'
+import type { TableStorage } from './storage.ts'
 import { entryAt, rowAt } from './storage.ts'
 import type { Duplicate } from './types.ts'
 
@@ -34,11 +34,11 @@ export interface Backfilled {
   readonly tooLong: string[]
 }
 
-export async function lastKeyOf (storage: Storage): Promise<string | undefined> {
+export async function lastKeyOf (storage: TableStorage): Promise<string | undefined> {
   return (await storage.keys(undefined, 'rows', { reverse: true, limit: 1 }).all())[0]
 }
 
-export async function backfill (storage: Storage, tx: Transaction, job: Backfill): Promise<Backfilled> {
+export async function backfill (storage: TableStorage, tx: Transaction, job: Backfill): Promise<Backfilled> {
   const { indexes, after, until, limit, mode } = job
   const result: Backfilled = { last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [], tooLong: [] }
   if (until === undefined) return result

@@ -9,8 +9,8 @@ import { indexNamed } from './definitions.ts'
 import { TableError } from './errors.ts'
 import type { Index } from './keys.ts'
 import { entryPrefix, rangeOf } from './keys.ts'
-import { Steps } from './steps.ts'
-import type { Storage } from './storage.ts'
+import { TableSteps } from './steps.ts'
+import type { TableStorage } from './storage.ts'
 import { DEFINITIONS, entryAt, progressAt } from './storage.ts'
 import type { Duplicate, ReadyOptions } from './types.ts'
 import { tooLong } from './writer.ts'
@@ -35,8 +35,8 @@ interface Outcome {
 }
 
 /** The caller has read the definition of `index`, so each write from now on maintains it. */
-export async function build (storage: Storage, index: Index, { signal, onProgress }: ReadyOptions): Promise<void> {
-  const steps = new Steps(storage, signal)
+export async function build (storage: TableStorage, index: Index, { signal, onProgress }: ReadyOptions): Promise<void> {
+  const steps = new TableSteps(storage, signal)
   const until = await lastKeyOf(storage)
   for (let seen: StoredProgress | undefined; ;) {
     const { state, progress } = await steps.run((tx, limit) => buildStep(storage, tx, { index, until, limit, seen }))
@@ -59,7 +59,7 @@ interface BuildStep {
   readonly seen: StoredProgress | undefined
 }
 
-async function buildStep (storage: Storage, tx: Transaction, step: BuildStep): Promise<Outcome> {
+async function buildStep (storage: TableStorage, tx: Transaction, step: BuildStep): Promise<Outcome> {
   const { index, until, limit, seen } = step
   const [head, text] = await storage.read(tx, [DEFINITIONS, progressAt(index.id)])
   const [definitions, before] = [storage.definitionsOf(head), parseProgress(text)]
@@ -83,7 +83,7 @@ async function buildStep (storage: Storage, tx: Transaction, step: BuildStep): P
 
 /** Goes on through the table to name more than the first duplicates. The stored progress stays before those. */
 async function findDuplicates (
-  storage: Storage, steps: Steps, index: Index, after: string | undefined, until: string | undefined
+  storage: TableStorage, steps: TableSteps, index: Index, after: string | undefined, until: string | undefined
 ): Promise<Duplicate[]> {
   const duplicates: Duplicate[] = []
   do {
@@ -97,7 +97,7 @@ async function findDuplicates (
   return duplicates
 }
 
-function duplicatesError (storage: Storage, { name }: Index, duplicates: Duplicate[]): TableError {
+function duplicatesError (storage: TableStorage, { name }: Index, duplicates: Duplicate[]): TableError {
   const examples = duplicates.slice(0, 3).map(({ keys, values }) =>
     `the rows ${keys.map(nameOf).join(' and ')} both have ${values.map(nameOf).join(', ')}`)
   const message = `The unique index ${quoted(name)} of the table ${storage.name} cannot be built: ` +
@@ -105,13 +105,13 @@ function duplicatesError (storage: Storage, { name }: Index, duplicates: Duplica
   return new TableError(codes.condition, message, { index: name, duplicates })
 }
 
-function droppedError (storage: Storage, { name }: Index): TableError {
+function droppedError (storage: TableStorage, { name }: Index): TableError {
   const message = `The index ${quoted(name)} of the table ${storage.name} was dropped during its build`
   return new TableError(codes.indexNotReady, message, { index: name })
 }
 
 /** Removes the definition, after which no write and no query uses the index. False if there is none. */
-export function undefine (storage: Storage, name: string, signal: AbortSignal | undefined): Promise<boolean> {
+export function undefine (storage: TableStorage, name: string, signal: AbortSignal | undefined): Promise<boolean> {
   return storage.transaction(async tx => {
     const definitions = await storage.readDefinitions(tx)
     const index = indexNamed(definitions, name)
@@ -126,8 +126,8 @@ export function undefine (storage: Storage, name: string, signal: AbortSignal | 
 }
 
 /** Deletes the entries of all dropped indexes. */
-export async function deleteDropped (storage: Storage, signal: AbortSignal | undefined): Promise<void> {
-  const steps = new Steps(storage, signal)
+export async function deleteDropped (storage: TableStorage, signal: AbortSignal | undefined): Promise<void> {
+  const steps = new TableSteps(storage, signal)
   for (const id of (await storage.readDefinitions())?.dropped ?? []) {
     const range = rangeOf(entryPrefix(id))
     for (let gte: string | undefined = range.gte; gte !== undefined;) {

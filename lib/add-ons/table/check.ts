@@ -4,14 +4,16 @@ import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
 import { liveEntries } from './entries.ts'
 import type { Index } from './keys.ts'
 import { entryPrefix, rangeOf } from './keys.ts'
-import { Steps } from './steps.ts'
-import type { Storage } from './storage.ts'
+import { TableSteps } from './steps.ts'
+import type { TableStorage } from './storage.ts'
 import { entryAt } from './storage.ts'
 import type { CheckReport } from './types.ts'
 
-export async function check (storage: Storage, repair: boolean, signal: AbortSignal | undefined): Promise<CheckReport> {
+export async function check (
+  storage: TableStorage, repair: boolean, signal: AbortSignal | undefined
+): Promise<CheckReport> {
   const report: CheckReport = { rows: 0, missing: 0, stale: 0, duplicates: [], invalid: [] }
-  const steps = new Steps(storage, signal)
+  const steps = new TableSteps(storage, signal)
   for (const index of (await storage.readDefinitions())?.indexes ?? []) {
     report.stale += await checkEntries(storage, steps, index, repair)
   }
@@ -32,12 +34,12 @@ export async function check (storage: Storage, repair: boolean, signal: AbortSig
 }
 
 /** An index that is being built lacks entries by right. */
-async function checkedIndexes (storage: Storage, tx: Transaction): Promise<Index[]> {
+async function checkedIndexes (storage: TableStorage, tx: Transaction): Promise<Index[]> {
   return (await storage.readDefinitions(tx))?.indexes.filter(({ ready }) => ready) ?? []
 }
 
 /** Returns the number of stale entries. Like a build, it ends at what was the last key when it began. */
-async function checkEntries (storage: Storage, steps: Steps, index: Index, repair: boolean): Promise<number> {
+async function checkEntries (storage: TableStorage, steps: TableSteps, index: Index, repair: boolean): Promise<number> {
   const range = rangeOf(entryPrefix(index.id))
   const [lte] = await storage.keys(undefined, 'meta', { ...range, reverse: true, limit: 1 }).all()
   if (lte === undefined) return 0

@@ -2,7 +2,7 @@
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Index } from './keys.ts'
 import { entriesOf, parseRow } from './keys.ts'
-import type { Storage } from './storage.ts'
+import type { TableStorage } from './storage.ts'
 import { rowAt } from './storage.ts'
 
 /** A stored entry: its key, and its value, which is the key of its row. */
@@ -10,7 +10,7 @@ export type StoredEntry = readonly [entry: string, key: string]
 
 /** The keys of those entries whose row is there and still has them. All others are stale, and count as absent. */
 export async function liveEntries (
-  storage: Storage, tx: Transaction, indexes: readonly Index[], entries: readonly StoredEntry[]
+  storage: TableStorage, tx: Transaction, indexes: readonly Index[], entries: readonly StoredEntry[]
 ): Promise<{ live: Set<string>, size: number }> {
   const keys = [...new Set(entries.map(([, key]) => key))]
   const texts = await storage.read(tx, keys.map(rowAt))

@@ -1,7 +1,7 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { declarationOf } from './definitions.ts'
 import type { TableOwner } from './storage.ts'
-import { Storage } from './storage.ts'
+import { TableStorage } from './storage.ts'
 import { Table } from './table.ts'
 import type { IndexOptions, KeyFields, Stored, TableOptions } from './types.ts'
 
@@ -24,5 +24,5 @@ export function table<
 > (
   owner: TableOwner, where: string | AnyLevel, options: TableOptions<Input, Output, Fields, Indexes> = {}
 ): Table<Stored<Output>, Input, Fields, Indexes> {
-  return new Table(new Storage(owner, where, declarationOf(options)))
+  return new Table(new TableStorage(owner, where, declarationOf(options)))
 }

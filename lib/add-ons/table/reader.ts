@@ -7,7 +7,7 @@ import { TableError } from './errors.ts'
 import type { Index, Row } from './keys.ts'
 import { entriesOf, entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
 import type { QueryRange } from './query.ts'
-import type { KeyRange, Storage } from './storage.ts'
+import type { KeyRange, TableStorage } from './storage.ts'
 import { DEFINITIONS, rowAt } from './storage.ts'
 
 /** The least number of entries that is read after stale ones have left a page short. */
@@ -29,12 +29,12 @@ interface Piece {
 }
 
 /** Runs queries. It returns a row only if the row, as it was read, has the entry that led to it. */
-export class Reader {
-  readonly #storage: Storage
+export class RowReader {
+  readonly #storage: TableStorage
   /** As last read outside of a transaction, so they were committed. */
   #committed: Definitions | undefined
 
-  constructor (storage: Storage) {
+  constructor (storage: TableStorage) {
     this.#storage = storage
   }
 

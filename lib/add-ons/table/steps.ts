@@ -1,7 +1,7 @@
 import { codes } from '../../base/errors.ts'
 import { backoff, retry, sleep } from '../../base/wait.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Storage } from './storage.ts'
+import type { TableStorage } from './storage.ts'
 
 const [FIRST_KEYS, KEYS_MAX] = [16, 512]
 /** About how many characters a step may read, and how many it may write. An observer writes at most 1 MiB. */
@@ -15,13 +15,13 @@ const transient = new Set<unknown>([
 ])
 
 /** Runs a job over a whole table as small transactions, with pauses that leave most of the time to other writers. */
-export class Steps {
-  readonly #storage: Storage
+export class TableSteps {
+  readonly #storage: TableStorage
   readonly #signal: AbortSignal | undefined
   #keys = FIRST_KEYS
   #pauseMs = 0
 
-  constructor (storage: Storage, signal: AbortSignal | undefined) {
+  constructor (storage: TableStorage, signal: AbortSignal | undefined) {
     this.#storage = storage
     this.#signal = signal
   }

@@ -37,7 +37,7 @@ export const DEFINITIONS: Address = ['meta', 'definitions']
 const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
 
 /** Reads and writes the two sublevels of a table. A read without a transaction reads the current state. */
-export class Storage {
+export class TableStorage {
   readonly handle: Handle
   readonly declared: Declaration
   /** For messages. */

@@ -11,8 +11,8 @@ import { hasAll } from './definitions.ts'
 import { invalidKey } from './errors.ts'
 import { isRowKey, keyOfRow, rangeOf } from './keys.ts'
 import { encodeGivenKey, QueryRange } from './query.ts'
-import { Reader } from './reader.ts'
-import type { Storage } from './storage.ts'
+import { RowReader } from './reader.ts'
+import type { TableStorage } from './storage.ts'
 import { progressAt } from './storage.ts'
 import type {
   CheckOptions, CheckReport, CountQuery, DelOptions, FieldsOf, IndexStatus, Key, KeyPrefix, Page, PutOptions, Query,
@@ -20,7 +20,7 @@ import type {
 } from './types.ts'
 import { validRow } from './validation.ts'
 import type { WriteCall } from './writer.ts'
-import { Writer } from './writer.ts'
+import { RowWriter } from './writer.ts'
 
 const [PAGE_ROWS, PAGE_ROWS_MAX, ITERATE_ROWS] = [100, 10_000, 100]
 
@@ -48,14 +48,14 @@ type IndexName<Indexes> = (keyof Indexes & string) | 'primary'
 
 /** JSON rows in a sublevel, with indexes that change in the same transaction. `table()` makes one. */
 export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
-  readonly #storage: Storage
-  readonly #writer: Writer
-  readonly #reader: Reader
+  readonly #storage: TableStorage
+  readonly #writer: RowWriter
+  readonly #reader: RowReader
 
-  constructor (storage: Storage) {
+  constructor (storage: TableStorage) {
     this.#storage = storage
-    this.#writer = new Writer(storage)
-    this.#reader = new Reader(storage)
+    this.#writer = new RowWriter(storage)
+    this.#reader = new RowReader(storage)
   }
 
   /** The sublevel of the rows, for `changes()` and `live()`. A write to it does not update the indexes. */

@@ -10,7 +10,7 @@ import { liveEntries } from './entries.ts'
 import { invalidRow, TableError } from './errors.ts'
 import type { Entry, Index, Row } from './keys.ts'
 import { entriesOf, ENTRY_LENGTH_MAX, isRowKey, keyOfRow, parseRow } from './keys.ts'
-import type { Storage } from './storage.ts'
+import type { TableStorage } from './storage.ts'
 import { DEFINITIONS, entryAt, rowAt } from './storage.ts'
 import { assertSettled, keepUnknownFields, validRow } from './validation.ts'
 
@@ -36,12 +36,12 @@ type Serialize = <Result>(name: string, step: () => Promise<Result>) => Promise<
 const queues = new WeakMap<Transaction, Map<string, Promise<unknown>>>()
 
 /** Changes a row and its entries. It follows the stored definitions, so it maintains indexes that it does not know. */
-export class Writer {
+export class RowWriter {
   /** This program has seen its indexes stored. If one is absent after that, it was dropped, and no write adds it. */
   isDefined = false
-  readonly #storage: Storage
+  readonly #storage: TableStorage
 
-  constructor (storage: Storage) {
+  constructor (storage: TableStorage) {
     this.#storage = storage
   }
 

@@ -8,7 +8,7 @@ import type { Host } from '../model/host.ts'
 import { noLineage } from '../model/lineage.ts'
 import type { Log } from '../log/log.ts'
 import type { Pace } from '../members/pace.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 import type { Unconfirmed } from '../model/unconfirmed.ts'
 import type { View } from '../model/view.ts'
 

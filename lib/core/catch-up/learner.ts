@@ -9,7 +9,7 @@ import type { OwnViews } from '../members/own-views.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Standing } from './standing.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 
 type LearnerParts = Readonly<{
   ownViews: OwnViews

@@ -6,7 +6,7 @@ import type { Message } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Standing } from './standing.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 import type { View } from '../model/view.ts'
 
 type ObserverParts = Readonly<{

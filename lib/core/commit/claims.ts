@@ -29,7 +29,7 @@ export interface Claimant {
  * The queue of contended transactions across nodes: no transaction may write what an older claim covers. This only
  * causes conflicts, so nothing but progress rests on it. See `spec/protocol.md`, "Contention".
  */
-export class Claims {
+export class KeyClaims {
   #claims: Claim[] = []
   #ranks = 0
 

@@ -4,7 +4,7 @@ import { NUMBERS_AHEAD_MAX } from '../model/constants.ts'
 import type { Entry, Group, MemberId } from '../model/entry.ts'
 import { entryBytes, NOBODY } from '../model/entry.ts'
 import type { Claimant } from './claims.ts'
-import { Claims } from './claims.ts'
+import { KeyClaims } from './claims.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { KeyTable } from '../model/idempotency.ts'
@@ -78,7 +78,7 @@ export class Intake {
   /** The recent writes, for conflict checks; null while there are no transactions. */
   #recent: RecentWrites | null = null
   #recentUntil = 0
-  readonly #claims = new Claims()
+  readonly #claims = new KeyClaims()
   /** The last entry, if it belongs to a chain of transactions. `rank` is that chain's place among the claims. */
   #link: { readonly origin: number, readonly number: number, readonly rank: number } | null = null
   readonly owners: Owners

@@ -9,7 +9,7 @@ import { LogTail } from './log-tail.ts'
 import type { Pace } from '../members/pace.ts'
 import { PendingKeys, PendingRanges } from './pending.ts'
 import { Retention } from './retention.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 import type { View } from '../model/view.ts'
 
 /**

@@ -26,7 +26,7 @@ import type { ProposerConfig } from './proposer.ts'
 import { Proposer } from './proposer.ts'
 import type { Role } from './role.ts'
 import type { Standing } from '../catch-up/standing.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 import type { View } from '../model/view.ts'
 import { isLive, isQuorum, sameMembers } from '../model/view.ts'
 

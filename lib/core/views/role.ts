@@ -14,7 +14,7 @@ import { Owners } from '../commit/owners.ts'
 import { Participant } from '../commit/participant.ts'
 import type { Preference } from '../members/preference.ts'
 import { SilenceNotes } from '../commit/silence-reports.ts'
-import type { Submissions } from '../client/submissions.ts'
+import type { Submissions } from '../origin/submissions.ts'
 import type { View, Vow } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 

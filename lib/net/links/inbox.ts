@@ -7,7 +7,7 @@ import type { WireMessage } from '../../wire/messages.ts'
 import { readMessages } from '../../wire/messages.ts'
 import type { Group } from '../../core/model/entry.ts'
 import { Operations } from '../../core/model/operations.ts'
-import type { Outbox } from './outbox.ts'
+import type { LinkOutbox } from './outbox.ts'
 
 const KEPT_BYTES_MIN = 64 * 1024
 
@@ -19,14 +19,14 @@ export class Inbox {
   /** How many pieces have come that were not the last of their frame. */
   pieces = 0
   readonly #version: number
-  readonly #outbox: Outbox
+  readonly #outbox: LinkOutbox
   readonly #frameBytesMax: () => number
   /** The pieces that have come of the next frame, and how many bytes they have and may have. */
   #parts: Array<Uint8Array | ByteWriter> = []
   #bytes = 0
   #bytesMax = 0
 
-  constructor (version: number, outbox: Outbox, frameBytesMax: () => number) {
+  constructor (version: number, outbox: LinkOutbox, frameBytesMax: () => number) {
     this.#version = version
     this.#outbox = outbox
     this.#frameBytesMax = frameBytesMax

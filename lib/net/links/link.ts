@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/env.ts'
 import type { Address, Session } from '../network.ts'
 import { Inbox } from './inbox.ts'
-import { Outbox } from './outbox.ts'
+import { LinkOutbox } from './outbox.ts'
 
 /** A connection, and what went over it. */
 export interface Traffic {
@@ -18,7 +18,7 @@ export interface Traffic {
 /** The connection to one peer: what is to be sent over it, and what has come and gone. */
 export class Link {
   readonly session: Session
-  readonly outbox: Outbox
+  readonly outbox: LinkOutbox
   readonly inbox: Inbox
   /** Where the peer is, once that is known: then, and only then, its coming and going are events. */
   address: Address | null = null
@@ -48,7 +48,7 @@ export class Link {
   constructor (session: Session, env: Environment, frameBytesMax: () => number) {
     const { peer, address, outbound, version } = session
     this.session = session
-    this.outbox = new Outbox({
+    this.outbox = new LinkOutbox({
       peer,
       address,
       outbound,

@@ -65,7 +65,7 @@ const bulky: ReadonlySet<WireMessage['type']> = new Set([
  * votes and view messages never wait for them. Where the peer knows flow control, they go in pieces, and no faster than
  * the line carries them. Bounded by the windows of the core.
  */
-export class Outbox {
+export class LinkOutbox {
   readonly #session: Omit<Session, 'partial'>
   readonly #now: () => number
   /** Null if the peer knows no flow control. */

@@ -9,7 +9,7 @@ type Request =
 type Answer = Extract<ScrubMessage, { type: 'compared' | 'checked' }>
 
 /** Matches the requests of a scrubber with the answers of its peers. */
-export class Calls {
+export class ScrubCalls {
   readonly #host: ScrubHost
   readonly #ended: AbortSignal
   readonly #open = new Map<number, { readonly peer: MemberId, answer: Answer | null }>()

@@ -14,7 +14,7 @@ import { storeError } from '../../store/store-error.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { DataEntry, RangeDigest, ScrubMessage } from '../../wire/scrub-messages.ts'
-import type { Calls } from './calls.ts'
+import type { ScrubCalls } from './calls.ts'
 import type { Outvoted, Verdict } from './entries.ts'
 import { align, areSameEntries, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
 import type { ScrubHost } from './host.ts'
@@ -69,7 +69,7 @@ const unanimous: Verdict = { outvoted: [], disputed: [] }
  */
 export class Comparer {
   readonly #host: ScrubHost
-  readonly #calls: Calls
+  readonly #calls: ScrubCalls
   readonly #journal: Journal
   readonly #repairs: RepairCount
   readonly #ended: AbortSignal
@@ -79,7 +79,7 @@ export class Comparer {
   #last: Promise<unknown> = Promise.resolve()
 
   /** `ended` aborts when the node stops. */
-  constructor (host: ScrubHost, calls: Calls, journal: Journal, repairs: RepairCount, ended: AbortSignal) {
+  constructor (host: ScrubHost, calls: ScrubCalls, journal: Journal, repairs: RepairCount, ended: AbortSignal) {
     this.#host = host
     this.#calls = calls
     this.#journal = journal

@@ -7,7 +7,7 @@ import type { KeyRange } from '../../core/model/read-set.ts'
 import { holders, majority } from '../../core/model/view.ts'
 import { HIDDEN_END } from '../../store/keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Calls } from './calls.ts'
+import type { ScrubCalls } from './calls.ts'
 import type { Comparer, Step } from './comparer.ts'
 import { costOf } from './entries.ts'
 import type { Pace, ScrubHost } from './host.ts'
@@ -70,7 +70,7 @@ export class Passes {
   disputedKeys = 0
   readonly #host: ScrubHost
   readonly #comparer: Comparer
-  readonly #calls: Calls
+  readonly #calls: ScrubCalls
   readonly #jobs: Jobs
   readonly #journal: Journal
   #repair: Promise<boolean> | null = null
@@ -79,7 +79,7 @@ export class Passes {
   #retry: Timer | null = null
   #reportedKeys = 0
 
-  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: Calls, jobs: Jobs, journal: Journal }) {
+  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: ScrubCalls, jobs: Jobs, journal: Journal }) {
     this.#host = host
     this.#comparer = parts.comparer
     this.#calls = parts.calls

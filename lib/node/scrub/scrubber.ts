@@ -9,7 +9,7 @@ import { holders, majority, nameOf } from '../../core/model/view.ts'
 import type { RecoveredDisk } from '../../store/recovery.ts'
 import { decodeRepair } from '../../store/scrub-records.ts'
 import type { Findings, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
-import { Calls } from './calls.ts'
+import { ScrubCalls } from './calls.ts'
 import type { ConfirmOptions } from './compared-reader.ts'
 import { ComparedReader } from './compared-reader.ts'
 import { Comparer, STEP_BYTES } from './comparer.ts'
@@ -60,7 +60,7 @@ export class Scrubber {
   readonly notices?: DamageNotices
   readonly #host: ScrubHost
   readonly #jobs: Jobs
-  readonly #calls: Calls
+  readonly #calls: ScrubCalls
   readonly #comparer: Comparer
   readonly #passes: Passes
   readonly #responder: Responder
@@ -82,7 +82,7 @@ export class Scrubber {
     this.#host = host
     this.notices = new DamageNotices(host)
     const jobs = this.#jobs = new Jobs(host)
-    const calls = this.#calls = new Calls(host, jobs.signal)
+    const calls = this.#calls = new ScrubCalls(host, jobs.signal)
     const journal = this.#journal = new Journal(host)
     this.#progress = new Progress(host, jobs)
     this.#repairs = new RepairCount(host)

@@ -4,7 +4,7 @@ import type { Group } from '../../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../../core/model/entry.ts'
 import { Operations, touches } from '../../core/model/operations.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { Conditions, nextTurnOf, Positions } from '../../base/wait.ts'
+import { Conditions, nextTurnOf, PositionWaits } from '../../base/wait.ts'
 import type { LogWatcher } from '../../node/log-watcher.ts'
 import type { Node } from '../../node/node.ts'
 import { GapError, LogReader } from './log-reader.ts'
@@ -35,7 +35,7 @@ export class Hub implements LogWatcher {
   readonly #timely = new Set<Watch>()
   readonly #slices: Slices
   readonly #env: Environment
-  readonly #reaching: Positions
+  readonly #reaching: PositionWaits
   readonly #lateBytes: number
   /** How much was written while there were feeds. */
   #bytes = 0
@@ -56,7 +56,7 @@ export class Hub implements LogWatcher {
   constructor (node: Node, env: Environment, recentBytes: number, lateBytes: number) {
     this.#node = node
     this.#env = env
-    this.#reaching = new Positions(env)
+    this.#reaching = new PositionWaits(env)
     this.#slices = new Slices(env)
     this.#lateBytes = lateBytes
     this.#reader = new LogReader(async (first, bytesMax) => {

@@ -3,14 +3,14 @@ import type { ReadSet } from '../../core/model/read-set.ts'
 import { NO_LINE } from '../../core/model/read-set.ts'
 import { Overlay } from '../../database/overlay.ts'
 import { readsAt } from '../../database/read-tracker.ts'
-import type { Ending, Moment, Run, TransactionsHost } from './run.ts'
+import type { Ending, Moment, TransactionRun, TransactionsHost } from './run.ts'
 
 /** Runs that share one entry of the log. */
 interface Entry {
   /** Its outcome is theirs. */
-  readonly writers: Run[]
+  readonly writers: TransactionRun[]
   /** They write nothing, and have seen what it writes: their results hold if it commits. */
-  readonly readers: Run[]
+  readonly readers: TransactionRun[]
   readonly key: string
   deadline: number
 }
@@ -27,13 +27,13 @@ const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeou
  * entry of its own. Gives the ending of each run; null: it has to run again.
  */
 export function commit (
-  host: TransactionsHost, runs: readonly Run[], moment: Moment, claimMs: number
+  host: TransactionsHost, runs: readonly TransactionRun[], moment: Moment, claimMs: number
 ): Array<Promise<Ending | null>> {
   const { entries, free } = toEntries(runs, moment, host.env.now())
   const endings = free.map(run => end(run, run.result))
   if (entries.length === 0) return endings
   const reads = readsAt(runs.slice(free.length).map(({ view }) => view.reads), moment, claimMs)
-  const byRun = new Map<Run, Promise<Ending | null>>()
+  const byRun = new Map<TransactionRun, Promise<Ending | null>>()
   entries.forEach((entry, i) => {
     const own: ReadSet = i === 0 ? reads : { line: NO_LINE, position: 0, keys: [], ranges: [], favourMs: 0 }
     const linked = entries.length === 1 ? own : { ...own, link: { number: host.nextLink(), follows: i > 0 } }
@@ -45,9 +45,11 @@ export function commit (
 }
 
 /** `free`: the first runs, if they write nothing. What a snapshot shows was all there at one moment. */
-function toEntries (runs: readonly Run[], moment: Moment, now: number): { entries: Entry[], free: Run[] } {
+function toEntries (
+  runs: readonly TransactionRun[], moment: Moment, now: number
+): { entries: Entry[], free: TransactionRun[] } {
   const entries: Entry[] = []
-  const free: Run[] = []
+  const free: TransactionRun[] = []
   for (const run of runs) {
     const { idempotencyKey, deadline, isRepeated } = run.call
     // One that has thrown has not taken effect, and may be called again.
@@ -68,14 +70,14 @@ function isNear (leftMs: number, otherMs: number): boolean {
 }
 
 function operationsIn ({ writers }: Entry): Parameters<TransactionsHost['submit']>[0] {
-  const [first] = writers as [Run]
+  const [first] = writers as [TransactionRun]
   if (writers.length === 1) return first.writes ? [...first.view.writes.operations] : []
   const writes = new Overlay()
   for (const run of writers) if (run.writes) writes.take(run.view.writes)
   return [...writes.operations]
 }
 
-async function endWriter (run: Run, submitted: Promise<boolean>, isShared: boolean): Promise<Ending | null> {
+async function endWriter (run: TransactionRun, submitted: Promise<boolean>, isShared: boolean): Promise<Ending | null> {
   try {
     if (!await submitted) return await end(run, run.result)
     run.discard('An earlier call has taken effect')
@@ -90,12 +92,12 @@ async function endWriter (run: Run, submitted: Promise<boolean>, isShared: boole
 }
 
 /** It has written nothing, so it may run again whatever became of the entry, and need not outwait its own time. */
-async function endReader (run: Run, submitted: Promise<boolean>): Promise<Ending | null> {
+async function endReader (run: TransactionRun, submitted: Promise<boolean>): Promise<Ending | null> {
   const holds = await run.call.within(submitted).then(isRepeated => !isRepeated, () => false)
   return holds ? await end(run, run.result) : run.discard()
 }
 
-async function end (run: Run, ending: Ending): Promise<Ending> {
+async function end (run: TransactionRun, ending: Ending): Promise<Ending> {
   await run.settle(ending)
   return ending
 }

@@ -4,7 +4,7 @@ import { Overlay } from '../../database/overlay.ts'
 import type { Call } from './call.ts'
 import { commit } from './commit.ts'
 import type { Ending, Moment, TransactionsHost } from './run.ts'
-import { begin, Run } from './run.ts'
+import { begin, TransactionRun } from './run.ts'
 
 /** A call that has to run again. */
 export interface Waiting {
@@ -25,9 +25,9 @@ export interface LaneHost {
   /** Counts up. */
   next (): number
   /** One run outside of all lanes. Resolves with the run if it has to run again. */
-  runAlone (call: Call, isFirst: boolean): Promise<Ending | Run>
+  runAlone (call: Call, isFirst: boolean): Promise<Ending | TransactionRun>
   /** Puts a call into the lane for what this run of it has touched. */
-  enter (waiting: Waiting, run: Run): void
+  enter (waiting: Waiting, run: TransactionRun): void
 }
 
 /** A group takes further calls for this long: then others have their turn. */
@@ -132,7 +132,7 @@ export class Lane {
     }
     const moment = begun.value
     first.call.interrupts(error => { first.resolve({ error }) })
-    const group = new Map<Run, Waiting>()
+    const group = new Map<TransactionRun, Waiting>()
     const apart: Array<Promise<unknown>> = []
     await this.#fill(group, apart, moment, claimed)
     this.#cutAtAborted(group)
@@ -143,7 +143,7 @@ export class Lane {
 
   /** Runs calls until the group is full. `apart` gets the ends of those that have run, and are not in it. */
   async #fill (
-    group: Map<Run, Waiting>, apart: Array<Promise<unknown>>, moment: Moment, claimed: number | null
+    group: Map<TransactionRun, Waiting>, apart: Array<Promise<unknown>>, moment: Moment, claimed: number | null
   ): Promise<void> {
     const { env, writeBytesMax } = this.#host
     const known = claimed ?? this.#lanes.next()
@@ -161,7 +161,7 @@ export class Lane {
       this.#left++
       if (call.isOver) continue
       const [{ ranMs }, patienceMs] = [call, this.#patienceMs(call)]
-      const run = call.context(() => new Run(call, this.#host, moment, writes))
+      const run = call.context(() => new TransactionRun(call, this.#host, moment, writes))
       const isInTime = await run.endsWithin(patienceMs)
       if (!isInTime || call.isOver || call.isRepeated) {
         // Until now, it may have waited for a call behind it: only the time from here on shows that it needs more.
@@ -179,7 +179,7 @@ export class Lane {
   }
 
   /** A call may have ended while later ones ran. It is not submitted, and those have seen its writes. */
-  #cutAtAborted (group: Map<Run, Waiting>): void {
+  #cutAtAborted (group: Map<TransactionRun, Waiting>): void {
     let isCut = false
     for (const [run, waiting] of group) {
       isCut ||= run.call.isOver
@@ -191,7 +191,7 @@ export class Lane {
   }
 
   /** `moment`: null if the run may have seen writes that never happen. If it must run again, it does so last. */
-  async #finishApart (waiting: Waiting, run: Run, moment: Moment | null, excusedMs: number): Promise<void> {
+  async #finishApart (waiting: Waiting, run: TransactionRun, moment: Moment | null, excusedMs: number): Promise<void> {
     try {
       await run.done
     } catch (error) {
@@ -202,17 +202,17 @@ export class Lane {
     const claimMs = this.#claimMs(call)
     const [ending] = moment === null || call.isOver ? [run.discard()] : commit(this.#host, [run], moment, claimMs)
     waiting.age = this.#lanes.next()
-    let last: Ending | Run = await ending ?? run
+    let last: Ending | TransactionRun = await ending ?? run
     // If it awaits a call on the same keys, it can never commit in its turn, but may between those of others.
-    for (const until = env.now() + PATIENCE_MS; last instanceof Run && env.now() + call.ranMs < until;) {
+    for (const until = env.now() + PATIENCE_MS; last instanceof TransactionRun && env.now() + call.ranMs < until;) {
       last = await this.#lanes.runAlone(call, false).catch((error: unknown) => ({ error }))
     }
-    if (last instanceof Run) this.#lanes.enter(waiting, last)
+    if (last instanceof TransactionRun) this.#lanes.enter(waiting, last)
     else waiting.resolve(last)
   }
 
   /** Resolves with how many have ended. */
-  async #commit (group: Map<Run, Waiting>, moment: Moment, hasTurn: boolean): Promise<number> {
+  async #commit (group: Map<TransactionRun, Waiting>, moment: Moment, hasTurn: boolean): Promise<number> {
     const [runs, waiting] = [[...group.keys()], [...group.values()]]
     if (runs[0] === undefined) return 0
     const { env } = this.#host

@@ -72,7 +72,7 @@ export async function begin (host: TransactionsHost, call: Call): Promise<Moment
 }
 
 /** One run of the function of a transaction. */
-export class Run {
+export class TransactionRun {
   readonly call: Call
   readonly view: TransactionView
   /** Resolves when the function has returned or thrown; rejects when the call is over before. */

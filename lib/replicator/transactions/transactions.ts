@@ -5,7 +5,7 @@ import { commit } from './commit.ts'
 import type { LaneHost, Waiting } from './lane.ts'
 import { Lane } from './lane.ts'
 import type { Ending, TransactionsHost } from './run.ts'
-import { begin, Run } from './run.ts'
+import { begin, TransactionRun } from './run.ts'
 import type { Transaction } from './transaction.ts'
 
 /** Keys that several have contended for are wanted again soon: for so long, new calls queue for them at once. */
@@ -37,7 +37,7 @@ export class Transactions implements LaneHost {
     this.#calls.add(call)
     try {
       const first = await this.runAlone(call, true)
-      const ending = first instanceof Run ? await this.#again(first, age) : first
+      const ending = first instanceof TransactionRun ? await this.#again(first, age) : first
       if ('error' in ending) throw ending.error
       return ending.value
     } finally {
@@ -53,7 +53,7 @@ export class Transactions implements LaneHost {
 
   next (): number { return ++this.#count }
 
-  enter (waiting: Waiting, run: Run): void {
+  enter (waiting: Waiting, run: TransactionRun): void {
     waiting.call.interrupts(error => { waiting.resolve({ error }) })
     if (waiting.call.isOver) return
     waiting.footprint = run.footprint
@@ -62,9 +62,9 @@ export class Transactions implements LaneHost {
     for (const other of others) lane.absorb(other)
   }
 
-  async runAlone (call: Call, isFirst: boolean): Promise<Ending | Run> {
+  async runAlone (call: Call, isFirst: boolean): Promise<Ending | TransactionRun> {
     const moment = await begin(this.host, call)
-    const run = call.context(() => new Run(call, this.host, moment, null))
+    const run = call.context(() => new TransactionRun(call, this.host, moment, null))
     try {
       await run.done
       // It does not overtake older calls.
@@ -79,13 +79,13 @@ export class Transactions implements LaneHost {
     }
   }
 
-  #again (run: Run, age: number): Promise<Ending> {
+  #again (run: TransactionRun, age: number): Promise<Ending> {
     const { call, footprint } = run
     call.context = captureContext()
     return new Promise(resolve => { this.enter({ call, age, entered: 0, footprint, resolve }, run) })
   }
 
-  #lanesOf (run: Run): Lane[] {
+  #lanesOf (run: TransactionRun): Lane[] {
     if (this.#lanes.length === 0) return []
     const since = this.host.env.now() - LINGER_MS
     this.#lanes = this.#lanes.filter(({ idleSince }) => idleSince === null || idleSince > since)

@@ -5,7 +5,7 @@ import type { FileHandle } from 'node:fs/promises'
 export class Damage extends Error {}
 
 /** Reads the fields of a record whose length is known. Throws a `Damage` if one reaches beyond its end. */
-export class Cursor {
+export class RecordCursor {
   readonly #bytes: Uint8Array
   #at = 0
 
@@ -54,7 +54,7 @@ export function masked (crc: number): number {
 
 /** Whether four stored bytes are this CRC-32C. */
 export function isChecksum (stored: Uint8Array, crc: number): boolean {
-  return new Cursor(stored).fixed(4) === masked(crc)
+  return new RecordCursor(stored).fixed(4) === masked(crc)
 }
 
 /** Fills `buffer` from a position of the file, and returns the filled part: less at the end of the file. */

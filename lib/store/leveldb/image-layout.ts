@@ -2,7 +2,7 @@
 import fs from 'node:fs/promises'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Pace } from '../store-guard.ts'
-import { Cursor, Damage } from './format.ts'
+import { RecordCursor, Damage } from './format.ts'
 import { sequenceOf, SUFFIX_BYTES } from './internal-key.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
 import { dataBlocks, entriesOf } from './table.ts'
@@ -87,7 +87,7 @@ class SortedRun {
   sequence = 0
   highestSequence = 0
   readonly #blocks: AsyncGenerator<undefined, void>
-  #entries = new Cursor(new Uint8Array(0))
+  #entries = new RecordCursor(new Uint8Array(0))
   /** Begins with the current internal key. */
   #key = new Uint8Array(256)
   #keyLength = 0
@@ -145,7 +145,7 @@ class SortedRun {
       try {
         let isEmpty = true
         for await (const block of dataBlocks(file, size, pace)) {
-          this.#entries = new Cursor(entriesOf(block))
+          this.#entries = new RecordCursor(entriesOf(block))
           if (!this.nextInBlock()) continue
           if (isEmpty) this.#assertKey(bounds[0], 'smallest')
           isEmpty = false

@@ -2,7 +2,7 @@ import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
 import { unless, untilFree } from '../system-files.ts'
-import { Cursor, Damage, isChecksum, readAt } from './format.ts'
+import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
 import { userKeyOf } from './internal-key.ts'
 
 export const BLOCK_BYTES = 32 * 1024
@@ -110,7 +110,7 @@ export class Manifest {
 
 /** Null if the record has something that LevelDB does not write. */
 export function readEdit (record: Uint8Array): Edit | null {
-  const cursor = new Cursor(record)
+  const cursor = new RecordCursor(record)
   const edit: Edit = { added: [], deleted: [] }
   const text = (): Uint8Array => cursor.bytes(cursor.varint())
   while (!cursor.isAtEnd) {
@@ -164,7 +164,7 @@ export function * recordsIn (bytes: Uint8Array, start: number): Generator<{ reco
   let hasZeros = false
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const room = BLOCK_BYTES - (start + at) % BLOCK_BYTES
-    const header = new Cursor(bytes.subarray(at + 4))
+    const header = new RecordCursor(bytes.subarray(at + 4))
     const [length, type] = [HEADER_BYTES + header.fixed(2), header.byte()]
     if (room < HEADER_BYTES || (type === fragments.zero && length === HEADER_BYTES)) {
       hasZeros ||= room >= HEADER_BYTES

@@ -1,4 +1,4 @@
-import { Cursor, Damage } from './format.ts'
+import { RecordCursor, Damage } from './format.ts'
 
 const LITERAL = 0
 const SHORT_COPY = 1
@@ -8,7 +8,7 @@ const SHORT_LITERAL_MAX = 32
 
 /** Decodes Snappy's raw format. LevelDB compresses a table's blocks with it. */
 export function uncompress (compressed: Uint8Array): Uint8Array {
-  const input = new Cursor(compressed)
+  const input = new RecordCursor(compressed)
   const output = new Uint8Array(input.varint())
   let at = 0
   while (!input.isAtEnd) {

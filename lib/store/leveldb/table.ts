@@ -4,7 +4,7 @@ import { compareBytes } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Pace } from '../store-guard.ts'
-import { Cursor, Damage, isChecksum, readAt } from './format.ts'
+import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
 import { userKeyOf } from './internal-key.ts'
 import { uncompress } from './snappy.ts'
 
@@ -73,7 +73,7 @@ export function * entriesBetween (
   // A key of the index is at least the last key of its block, and less than the first of the next.
   for (const [bound, handle] of pairsIn(contents(index))) {
     if (compareBytes(userKeyOf(bound), first) < 0) continue
-    yield [...pairsIn(contents(blockAt(new Cursor(handle))))]
+    yield [...pairsIn(contents(blockAt(new RecordCursor(handle))))]
       .filter(([key]) => compareBytes(userKeyOf(key), first) >= 0 && compareBytes(userKeyOf(key), last) <= 0)
     if (compareBytes(userKeyOf(bound), last) > 0) return
   }
@@ -94,7 +94,7 @@ async function readFooter (reader: TableReader, size: number): Promise<{ metaInd
 
 function parseFooter (footer: Uint8Array, size: number): { metaIndex: Block, index: Block } {
   if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
-  const cursor = new Cursor(footer)
+  const cursor = new RecordCursor(footer)
   const metaIndex = blockAt(cursor)
   const index = blockAt(cursor)
   // The footer has no checksum, but the two indexes lie directly before it.
@@ -112,11 +112,11 @@ function decompressed (stored: Uint8Array): Uint8Array | null {
 
 /** A block's entries are followed by an array of restart points and the array's length. */
 export function entriesOf (block: Uint8Array): Uint8Array {
-  const restarts = new Cursor(block.subarray(-4)).fixed(4)
+  const restarts = new RecordCursor(block.subarray(-4)).fixed(4)
   return block.subarray(0, -4 * (restarts + 1))
 }
 
-function blockAt (cursor: Cursor): Block {
+function blockAt (cursor: RecordCursor): Block {
   return { offset: cursor.varint(), size: cursor.varint() }
 }
 
@@ -126,12 +126,12 @@ function endOf ({ offset, size }: Block): number {
 
 /** The blocks that an index lists. */
 function * blocksIn (index: Uint8Array): Generator<Block> {
-  for (const [, handle] of pairsIn(index)) yield blockAt(new Cursor(handle))
+  for (const [, handle] of pairsIn(index)) yield blockAt(new RecordCursor(handle))
 }
 
 /** The keys and values of a block. A key is stored as what it adds to a prefix of the one before. */
 function * pairsIn (block: Uint8Array): Generator<[key: Uint8Array, value: Uint8Array]> {
-  const entries = new Cursor(entriesOf(block))
+  const entries = new RecordCursor(entriesOf(block))
   for (let key: Uint8Array = new Uint8Array(0); !entries.isAtEnd;) {
     const [shared, added, valueLength] = [entries.varint(), entries.varint(), entries.varint()]
     key = shared === 0 ? entries.bytes(added) : Buffer.concat([key.subarray(0, shared), entries.bytes(added)])

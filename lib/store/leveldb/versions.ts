@@ -3,7 +3,7 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareBytes } from '../../wire/bytes.ts'
 import { nameOf } from './checker.ts'
-import { Cursor, Damage } from './format.ts'
+import { RecordCursor, Damage } from './format.ts'
 import { isDeletion, sequenceOf, userKeyOf } from './internal-key.ts'
 import type { Table } from './manifest.ts'
 import { recordsIn } from './manifest.ts'
@@ -57,7 +57,7 @@ export function * logVersions (location: string, oldest: number, key: Uint8Array
   for (const name of readdirSync(location).filter(name => Number(/^(\d+)\.log$/.exec(name)?.[1]) >= oldest)) {
     const bytes = unlessMissing(() => readFileSync(join(location, name)))
     for (const { record } of recordsIn(bytes ?? new Uint8Array(0), 0)) {
-      const batch = new Cursor(record)
+      const batch = new RecordCursor(record)
       let sequence = batch.fixed(8)
       for (batch.skip(4); !batch.isAtEnd; sequence++) {
         const isPut = batch.byte() === 1

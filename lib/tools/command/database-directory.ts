@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { open, readdir, readFile, rmdir, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { pathOf } from '../../add-ons/archive/location.ts'
+import { pathOf } from '../../add-ons/folders/location.ts'
 import { readName } from '../../add-ons/archive/names.ts'
 import { UsageError } from './command.ts'
 

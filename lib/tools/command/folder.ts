@@ -1,6 +1,6 @@
-import { folderOf } from '../../add-ons/archive/folder.ts'
+import { folderOf } from '../../add-ons/folders/folder.ts'
 import type { Folder, Key } from '../../add-ons/archive/index.ts'
-import { BucketFolder } from '../../add-ons/archive/s3-bucket.ts'
+import { BucketFolder } from '../../add-ons/folders/s3-bucket.ts'
 import { UsageError } from './command.ts'
 
 /** Secrets are in the environment, since a list of processes shows the command line. */

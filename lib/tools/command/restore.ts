@@ -4,9 +4,9 @@ import { branches } from '../../add-ons/archive/index.ts'
 import type { Folder, Key } from '../../add-ons/archive/index.ts'
 import { Fault, Reader } from '../../add-ons/archive/reader.ts'
 import { restoreWith } from '../../add-ons/archive/restore.ts'
-import { readKey } from '../../add-ons/archive/seal.ts'
+import { readKey } from '../../add-ons/folders/seal.ts'
 import type { SourceOptions } from '../../add-ons/archive/source.ts'
-import { findCheckpoint, Source } from '../../add-ons/archive/source.ts'
+import { findCheckpoint, RestoreSource } from '../../add-ons/archive/source.ts'
 import { readTime } from '../../add-ons/archive/time.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { RestoredFileWriter, restoredPathIn } from '../../store/restored-file.ts'
@@ -93,7 +93,7 @@ export async function momentOf (
 
 /** Rejects if the archive lacks the moment or the branch. */
 async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<void> {
-  const wish = await new Source(options).wish(catalog)
+  const wish = await new RestoreSource(options).wish(catalog)
   try {
     choose(catalog, wish)
   } catch (error) {

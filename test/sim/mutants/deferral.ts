@@ -23,7 +23,7 @@ export const deferralMutants: readonly Mutant[] = [
   {
     name: 'deferral: a later write overtakes a waiting read',
     slow: true,
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'if (submission.afterRead > this.#issuedReads) break',
     replace: '',
     test

@@ -222,7 +222,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'resolve although too few members have it',
     slow: true,
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'const position = Math.min(this.#assured, visible)',
     replace: 'const position = visible',
     focus: { ...withinALease, minConsensus: [2, 0, 0], thinkMs: 1, writeTimeoutMs: 10_000, keys: 5, operations: 1000 },
@@ -283,20 +283,20 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a definite rejection that is told too early',
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: "this.#tell(submission, { outcome: 'unknown', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now",
     replace: "this.#tell(submission, { outcome: 'aborted', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now"
   },
   {
     name: 'abort what was submitted when the node stops',
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: "this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })\n      // No caller",
     replace: "this.#tell(submission, { outcome: 'aborted', why, transaction: nameOf(submission) })\n      // No caller",
     from: 48
   },
   {
     name: 'resolve when the coordinator has the write',
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'if (submission !== undefined) submission.logged = true',
     replace: "if (submission !== undefined) {\n      submission.logged = true\n      this.#tell(submission, { outcome: 'committed' })\n    }"
   },

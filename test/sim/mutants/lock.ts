@@ -43,21 +43,21 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a copy that hides from an owner that it has ended',
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'if (ended) return this.#onEnded()',
     replace: '',
     focus: { ...competing, locks: 1, goingBytes: 20_000, faults: { isolate: 0.05 } }
   },
   {
     name: 'an owner that counts for twice as long as the coordinator',
-    file: 'lib/core/client/ownership.ts',
+    file: 'lib/core/origin/ownership.ts',
     find: 'this.#sessionMs - 2 * slack - passed',
     replace: '2 * this.#sessionMs - passed',
     focus: { ...competing, faults: { isolate: 0.05 } }
   },
   {
     name: 'an owner that counts by the clock that stands still with it',
-    file: 'lib/core/client/ownership.ts',
+    file: 'lib/core/origin/ownership.ts',
     find: 'Math.max(now - this.#answered.now, wall - this.#answered.wall)',
     replace: 'now - this.#answered.now',
     focus: { ...competing, faults: { suspend: 0.05 } }
@@ -67,7 +67,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'lib/node/node.ts',
     find: 'this.session.end(this.stopError)\n      this.input(',
     replace: 'this.input(',
-    with: [{ file: 'lib/core/client/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
+    with: [{ file: 'lib/core/origin/ownership.ts', find: 'this.#answered === null || this.#resigns', replace: 'this.#answered === null' }],
     focus: {
       ...competing,
       nodes: 1,
@@ -82,7 +82,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'lib/core/commit/owners.ts',
     find: '?? this.#since',
     replace: '?? this.#since - 20_000',
-    with: [{ file: 'lib/core/client/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
+    with: [{ file: 'lib/core/origin/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
     focus: { ...competing, faults: { killCoordinator: 0.05 } }
   },
   {

@@ -42,7 +42,7 @@ const putBack: Focus = { ...observing, operations: 1000, thinkMs: 30, faults: { 
 export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer acknowledges what is in its log',
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'if (submission !== undefined) submission.logged = true',
     replace:
       'if (submission !== undefined) {\n      submission.logged = true\n' +
@@ -102,11 +102,11 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer never asks for an id',
     slow: true,
-    file: 'lib/core/client/submissions.ts',
+    file: 'lib/core/origin/submissions.ts',
     find: 'if (this.#id === 0 && this.#limits.registersLate && isFirst) this.#register()',
     replace: '',
     with: [{
-      file: 'lib/core/client/submissions.ts',
+      file: 'lib/core/origin/submissions.ts',
       find: 'if (!this.#limits.registersLate || this.queued > 0) this.#register()',
       replace: 'if (!this.#limits.registersLate) this.#register()'
     }],
@@ -126,11 +126,11 @@ export const observerMutants: readonly Mutant[] = [
     find: "if (number > this.#highest(message.origin) + 1) return this.#refuse(node, via, 'leaves out a number')",
     replace: '',
     with: [{
-      file: 'lib/core/client/submissions.ts',
+      file: 'lib/core/origin/submissions.ts',
       find: "this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: nameOf(submission) })",
       replace: "this.#settle(submission, { outcome: 'committed' })"
     }, {
-      file: 'lib/core/client/relay.ts',
+      file: 'lib/core/origin/relay.ts',
       find: "if (to === peer) this.#end(node, 'has to submit again what may be lost')",
       replace: "if (to === '') this.#end(node, '')"
     }],
@@ -140,7 +140,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a write is passed on in the name of the member that does it',
     slow: true,
-    file: 'lib/core/client/relay.ts',
+    file: 'lib/core/origin/relay.ts',
     find: 'node: from, start, message',
     replace: 'node: self, start: this.#host.start, message',
     focus: behindWalls

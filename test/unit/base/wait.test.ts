@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import test from 'tape'
 import { ErrorReporter } from '../../../lib/base/error-reporter.ts'
-import { abortable, backoff, Conditions, Positions, retry, sleep, withSignal } from '../../../lib/base/wait.ts'
+import { abortable, backoff, Conditions, PositionWaits, retry, sleep, withSignal } from '../../../lib/base/wait.ts'
 import type { WaitOptions } from '../../../lib/base/wait.ts'
 import { Random } from '../../support/check/random.ts'
 import { scaled } from '../../support/tier.ts'
@@ -35,7 +35,7 @@ const kinds = {
     return { queue, wait: (options?: WaitOptions) => queue.until(() => isDue, options), fulfil () { isDue = true; queue.check() } }
   },
   positions (clock: Clock) {
-    const queue = new Positions(clock)
+    const queue = new PositionWaits(clock)
     return { queue, wait: (options?: WaitOptions) => queue.reach(1, undefined, options), fulfil () { queue.advance(1) } }
   }
 }
@@ -79,7 +79,7 @@ test('a condition that throws rejects its wait only', { timeout }, async (t) => 
 test('positions wake exactly the waits that are due, in the order of their calls', { timeout }, async (t) => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new Random(seed)
-    const queue = new Positions<number>(new Clock())
+    const queue = new PositionWaits<number>(new Clock())
     const model = new Map<number, { position: number, controller: AbortController }>()
     const [woken, expected]: [number[], number[]] = [[], []]
     for (let id = 0; id < 300; id++) {

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm'
 import tape from 'tape'
 import type { Entry, Group } from '../../../lib/core/model/entry.ts'
 import type { Claimant } from '../../../lib/core/commit/claims.ts'
-import { Claims } from '../../../lib/core/commit/claims.ts'
+import { KeyClaims } from '../../../lib/core/commit/claims.ts'
 import { Footprint, rangesOf } from '../../../lib/core/model/footprint.ts'
 import { withTtls } from '../../../lib/core/model/operations.ts'
 import type { ReadSet } from '../../../lib/core/model/read-set.ts'
@@ -126,14 +126,14 @@ function probe (origin: number, keys: string[], ranges: Array<[string, string]> 
 }
 
 /** Whether it passes, as a coordinator decides that. `isStale`: what it has read was written since. */
-function decide (claims: Claims, it: Claimant, now: number, isStale = false): boolean {
+function decide (claims: KeyClaims, it: Claimant, now: number, isStale = false): boolean {
   const passes = !isStale && !claims.forbids(it, claims.rankOf(it, now), now)
   claims.onDecided(it, !passes, now)
   return passes
 }
 
 tape('a claim keeps other transactions from writing what it covers, until it commits or its time is up', { timeout }, async (t) => {
-  const claims = new Claims()
+  const claims = new KeyClaims()
   decide(claims, claimant(8, ['a'], ['a'], 0), 0, true)
   t.ok(decide(claims, claimant(9, [], ['a'], 0), 1), 'it has to be asked for')
   t.ok(decide(claims, probe(7, ['a'], [['k', 'm']]), 10))
@@ -146,7 +146,7 @@ tape('a claim keeps other transactions from writing what it covers, until it com
 })
 
 tape('the oldest claim is next, and has one turn', { timeout }, async (t) => {
-  const claims = new Claims()
+  const claims = new KeyClaims()
   t.deepEqual([7, 9, 8].map(origin => decide(claims, probe(origin, ['a']), 0)), [true, false, false])
   t.ok(decide(claims, claimant(7, ['a'], ['a']), 1))
   t.deepEqual([7, 8, 9].map(origin => decide(claims, probe(origin, ['a']), 2)), [false, false, true])

@@ -3,7 +3,7 @@ import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import type { OwnViews } from '../../../lib/core/members/own-views.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
-import { Relay } from '../../../lib/core/client/relay.ts'
+import { Relay } from '../../../lib/core/origin/relay.ts'
 import { viewOf } from '../../support/core-parts.ts'
 import { PartHost } from './part-host.ts'
 

@@ -4,7 +4,7 @@ import type { Input } from '../../../lib/core/model/effects.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import type { Effects } from '../../../lib/node/effects.ts'
 import type { Requests } from '../../../lib/node/requests.ts'
-import type { Standing } from '../../../lib/node/standing.ts'
+import type { NodeStanding } from '../../../lib/node/standing.ts'
 import { Steps } from '../../../lib/node/steps.ts'
 import { Tracer } from '../../../lib/node/tracer.ts'
 import type { Links } from '../../../lib/net/links/links.ts'
@@ -18,7 +18,7 @@ test('as many inputs as can wait for a start are taken at once, in order', { tim
   const host = { failure: null, requests: {} as Requests, fail: unexpected, stopped: true, refusal: null, observe: () => {} }
   const tracer = new Tracer(new Trace(realEnvironment, 0, () => {}))
   const links = { flush: () => {} } as unknown as Links
-  const steps = new Steps(host, standing as Standing, realEnvironment, {} as Effects, links, tracer)
+  const steps = new Steps(host, standing as NodeStanding, realEnvironment, {} as Effects, links, tracer)
   for (let number = 0; number < 100_000; number++) steps.take({ type: 'sync', number })
   standing.core = core as unknown as Core
   const since = Date.now()

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { Changes, reachedError } from '../../../lib/node/changes.ts'
+import { MemberChanges, reachedError } from '../../../lib/node/changes.ts'
 import type { Core } from '../../../lib/core/core.ts'
 import type { Input } from '../../../lib/core/model/effects.ts'
 import type { Joining } from '../../../lib/core/model/messages.ts'
@@ -34,7 +34,7 @@ class FakeHost {
   seeder: string | null = null
   /** What happens when the time is up, of those that still wait. */
   readonly timers = new Set<() => void>()
-  readonly changes: Changes
+  readonly changes: MemberChanges
   #inputs: Input[] = []
 
   constructor () {
@@ -49,7 +49,7 @@ class FakeHost {
         return { cancel: () => { this.timers.delete(fn) } }
       }
     }
-    this.changes = new Changes(this, env, 300, input => { this.#inputs.push(input) })
+    this.changes = new MemberChanges(this, env, 300, input => { this.#inputs.push(input) })
   }
 
   get stopping (): boolean { return this.isClosing || this.failure !== null }
@@ -170,14 +170,14 @@ async function messageOf (promise: Promise<unknown>): Promise<string> {
 }
 
 test('a change that takes too long says who is missing', { timeout }, async (t) => {
-  const expired = async (change: (changes: Changes) => Promise<unknown>, set: Partial<FakeHost> = {}): Promise<string> => {
+  const expired = async (change: (changes: MemberChanges) => Promise<unknown>, set: Partial<FakeHost> = {}): Promise<string> => {
     const host = Object.assign(new FakeHost(), set)
     const promise = change(host.changes)
     await new Promise(resolve => setImmediate(resolve))
     host.expire()
     return await messageOf(promise)
   }
-  const [remove, leave] = [(changes: Changes) => changes.remove('c', false), (changes: Changes) => changes.leave(false)]
+  const [remove, leave] = [(changes: MemberChanges) => changes.remove('c', false), (changes: MemberChanges) => changes.leave(false)]
   t.equal(await expired(remove), 'The member was not removed within 0.3 s. It may still be: see stats().members')
   t.equal(await expired(leave), 'This node was not removed within 0.3 s. It may still be: see stats().members')
   t.equal(await expired(remove, { connected: ['b'] }), 'The member was not removed within 0.3 s. It may still be: see stats().members', 'that it is down itself is no news')

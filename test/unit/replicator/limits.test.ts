@@ -3,7 +3,7 @@ import test from 'tape'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import { fixedLimits, optionLimits } from '../../../lib/config/limits.ts'
 import type { Session } from '../../../lib/net/network.ts'
-import { Outbox } from '../../../lib/net/links/outbox.ts'
+import { LinkOutbox } from '../../../lib/net/links/outbox.ts'
 import { RpcLink } from '../../../lib/net/rpc-link.ts'
 import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
 import { readMessages, writeMessage } from '../../../lib/wire/messages.ts'
@@ -217,7 +217,7 @@ test('so many messages wait for a peer', { timeout }, async (t) => {
   const closed: string[] = []
   // It takes one frame, and no more.
   const session = { send: () => false, close: (code: string) => { closed.push(code) } } as unknown as Session
-  const outbox = new Outbox(session, () => 0)
+  const outbox = new LinkOutbox(session, () => 0)
   const most = fixedLimits.unreadMessages.value
   outbox.push({ type: 'commit', epoch: 1, committed: 1 })
   outbox.flush()

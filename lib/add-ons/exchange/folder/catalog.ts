@@ -32,7 +32,7 @@ export interface View {
   readonly lost: readonly StoredDelta[]
 }
 
-export class Catalog {
+export class DeltaCatalog {
   /** How many listings there have been, and when the last was. */
   listings = 0
   listedAt = 0

@@ -2,7 +2,7 @@
 import type { Replica } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
-import type { Catalog } from './catalog.ts'
+import type { DeltaCatalog } from './catalog.ts'
 import type { Entry, StoredDelta } from './entry.ts'
 import type { Part } from './files.ts'
 import type { Patience } from './patience.ts'
@@ -18,13 +18,13 @@ const FOREIGN_INTERVALS = 300
 const DELETIONS_MAX = 100
 
 export class Cleaner {
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #replica: Replica
   readonly #patience: Patience
   /** The entries whose marker this node has written. */
   readonly #marked = new WeakSet<Entry>()
 
-  constructor (catalog: Catalog, replica: Replica, patience: Patience) {
+  constructor (catalog: DeltaCatalog, replica: Replica, patience: Patience) {
     this.#replica = replica
     this.#catalog = catalog
     this.#patience = patience

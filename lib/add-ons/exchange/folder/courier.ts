@@ -1,5 +1,5 @@
 /** Runs the rounds with a folder: in intervals, and at once for `flush()`. */
-import type { Folder } from '../../archive/folder.ts'
+import type { Folder } from '../../folders/folder.ts'
 import { ErrorReporter } from '../../../base/error-reporter.ts'
 import { closedError } from '../../../base/errors.ts'
 import { Conditions } from '../../../base/wait.ts'
@@ -9,7 +9,7 @@ import { covers, EMPTY, union } from '../model/vector.ts'
 import { EncryptedFolder } from './encrypted-folder.ts'
 import { topicOf } from './entry.ts'
 import type { Outcome } from './rounds.ts'
-import { Rounds } from './rounds.ts'
+import { FolderRounds } from './rounds.ts'
 import { highestCounterIn } from './survey.ts'
 
 /** After rounds that fail, the pause doubles up to this many intervals. */
@@ -28,7 +28,7 @@ export class FolderCourier implements Courier {
   readonly #host: FolderHost
   readonly #intervalMs: number
   readonly #folder: EncryptedFolder
-  readonly #rounds: Rounds
+  readonly #rounds: FolderRounds
   readonly #errors: ErrorReporter
   readonly #stop = new AbortController()
   readonly #abandon = new AbortController()
@@ -49,7 +49,7 @@ export class FolderCourier implements Courier {
     this.#intervalMs = intervalMs
     this.highestCounter = (writer, signal) => highestCounterIn(folder, key, writer, signal)
     this.#folder = new EncryptedFolder(folder, { key, env, intervalMs, stop, abandon, onHang })
-    this.#rounds = new Rounds(host, this.#folder, intervalMs, stop)
+    this.#rounds = new FolderRounds(host, this.#folder, intervalMs, stop)
     this.#errors = new ErrorReporter(env, host.onError, Infinity)
     this.#pauses = new Conditions(env)
     this.#flushes = new Conditions(env)

@@ -1,6 +1,6 @@
 /** A folder whose files are sealed, whose listings include this node's new files, and whose calls cannot hang. */
-import type { Folder } from '../../archive/folder.ts'
-import { seal } from '../../archive/seal.ts'
+import type { Folder } from '../../folders/folder.ts'
+import { seal } from '../../folders/seal.ts'
 import type { Environment } from '../../../base/env.ts'
 import { secondsOf } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/wait.ts'

@@ -3,15 +3,15 @@ import { backoff, retry } from '../../../base/wait.ts'
 import type { Outgoing, Replica, Standing } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
-import type { Catalog } from './catalog.ts'
+import type { DeltaCatalog } from './catalog.ts'
 import type { Entry, StoredDelta } from './entry.ts'
 import { newId } from './files.ts'
 import { memo } from './memo.ts'
 import type { Patience } from './patience.ts'
 import { allowanceFor, nextCompaction } from './plan.ts'
 import { Repairs } from './repairs.ts'
-import type { Spool } from './spool.ts'
-import { Uploader } from './uploader.ts'
+import type { DeltaSpool } from './spool.ts'
+import { DeltaUploader } from './uploader.ts'
 
 /** A delta is arriving if it has got a file within this many intervals. */
 const ARRIVING_INTERVALS = 10
@@ -22,22 +22,24 @@ export class Exporter {
   /** The ids of the deltas that this node has failed to write. */
   readonly abandoned = new Set<string>()
   readonly repairs: Repairs
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #replica: Replica
   readonly #patience: Patience
   readonly #stop: AbortSignal
-  readonly #uploader: Uploader
+  readonly #uploader: DeltaUploader
   /** The deltas that were arriving when this node first had a large one to write. */
   #awaited: { readonly entries: readonly Entry[], readonly until: number } | null = null
   readonly #covers = memo(covers)
 
-  constructor (catalog: Catalog, replica: Replica, spool: Spool, patience: Patience, stop: AbortSignal) {
+  constructor (catalog: DeltaCatalog, replica: Replica, spool: DeltaSpool, patience: Patience, stop: AbortSignal) {
     this.repairs = new Repairs(catalog, patience)
     this.#catalog = catalog
     this.#replica = replica
     this.#patience = patience
     this.#stop = stop
-    this.#uploader = new Uploader(catalog, replica, spool, this.abandoned, (...piece) => this.#writePiece(...piece))
+    this.#uploader = new DeltaUploader(
+      catalog, replica, spool, this.abandoned, (...piece) => this.#writePiece(...piece)
+    )
   }
 
   /** Finishes an upload that was interrupted. Call it before `run()`. */

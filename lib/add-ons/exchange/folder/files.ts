@@ -1,7 +1,7 @@
 /** The names and the bytes of the files of an exchange. See `spec/exchange-folder.md`. */
 import { createHash } from 'node:crypto'
-import type { Flaw } from '../../archive/seal.ts'
-import { isEncrypted, unseal } from '../../archive/seal.ts'
+import type { Flaw } from '../../folders/seal.ts'
+import { isEncrypted, unseal } from '../../folders/seal.ts'
 import type { Environment } from '../../../base/env.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.ts'

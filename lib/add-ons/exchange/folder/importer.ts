@@ -3,14 +3,14 @@ import type { Replica } from '../courier.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
 import { union } from '../model/vector.ts'
-import type { Catalog } from './catalog.ts'
+import type { DeltaCatalog } from './catalog.ts'
 import type { StoredDelta } from './entry.ts'
 import { blamesDelta } from './entry.ts'
 import { memo } from './memo.ts'
 import { importsFor } from './plan.ts'
 
 export class Importer {
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #replica: Replica
   readonly #stop: AbortSignal
   /** Also those with a marker: the copy at this site may be whole, and their writer gone. */
@@ -18,7 +18,7 @@ export class Importer {
     return importsFor(vector, deltas.filter(({ isComplete }) => isComplete))
   })
 
-  constructor (catalog: Catalog, replica: Replica, stop: AbortSignal) {
+  constructor (catalog: DeltaCatalog, replica: Replica, stop: AbortSignal) {
     this.#catalog = catalog
     this.#replica = replica
     this.#stop = stop

@@ -1,14 +1,14 @@
 /** The courier that carries deltas through a directory or a bucket. */
-import type { Folder } from '../../archive/folder.ts'
-import { DirectoryFolder, folderOf } from '../../archive/folder.ts'
-import type { Key } from '../../archive/seal.ts'
-import { readKey } from '../../archive/seal.ts'
+import type { Folder } from '../../folders/folder.ts'
+import { DirectoryFolder, folderOf } from '../../folders/folder.ts'
+import type { Key } from '../../folders/seal.ts'
+import { readKey } from '../../folders/seal.ts'
 import { both, checked, number, optional } from '../../../base/options.ts'
 import type { Courier, FolderHost } from '../courier.ts'
 import { FolderCourier } from './courier.ts'
 
-export { s3 } from '../../archive/s3.ts'
-export type { BucketOptions, Credentials } from '../../archive/s3.ts'
+export { s3 } from '../../folders/s3.ts'
+export type { BucketOptions, Credentials } from '../../folders/s3.ts'
 export type { Folder, Key }
 
 export interface FolderOptions {

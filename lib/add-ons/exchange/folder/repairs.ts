@@ -4,7 +4,7 @@
  */
 import type { Vector } from '../model/vector.ts'
 import { covers, intersection } from '../model/vector.ts'
-import type { Catalog, View } from './catalog.ts'
+import type { DeltaCatalog, View } from './catalog.ts'
 import type { StoredDelta } from './entry.ts'
 import { memo } from './memo.ts'
 import type { Patience } from './patience.ts'
@@ -31,7 +31,7 @@ interface Damage {
 }
 
 export class Repairs {
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #patience: Patience
   /** When each problem was first seen: a delta that is lost or marked, or the vector that the folder falls short of. */
   #noticed = new Map<StoredDelta, number>()
@@ -55,7 +55,7 @@ export class Repairs {
 
   readonly #covers = memo(covers)
 
-  constructor (catalog: Catalog, patience: Patience) {
+  constructor (catalog: DeltaCatalog, patience: Patience) {
     this.#catalog = catalog
     this.#patience = patience
     this.#chance = patience.chance()

@@ -3,7 +3,7 @@ import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { FolderHost, Standing } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY } from '../model/vector.ts'
-import { Catalog } from './catalog.ts'
+import { DeltaCatalog } from './catalog.ts'
 import { Cleaner } from './cleaner.ts'
 import type { EncryptedFolder } from './encrypted-folder.ts'
 import type { Entry, Fault } from './entry.ts'
@@ -13,7 +13,7 @@ import { nameOf, WrongKeyError } from './files.ts'
 import { Importer } from './importer.ts'
 import { memo } from './memo.ts'
 import { Patience } from './patience.ts'
-import { Spool } from './spool.ts'
+import { DeltaSpool } from './spool.ts'
 import { Verifier } from './verifier.ts'
 
 /** Files arrive in any order, so one that is missing is reported only after this many intervals. */
@@ -36,11 +36,11 @@ export interface Outcome {
   readonly faults: readonly Fault[]
 }
 
-export class Rounds {
+export class FolderRounds {
   readonly #host: FolderHost
   readonly #folder: EncryptedFolder
   readonly #patience: Patience
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #importer: Importer
   readonly #verifier: Verifier
   readonly #exporter: Exporter
@@ -55,14 +55,14 @@ export class Rounds {
     this.#host = host
     this.#folder = folder
     this.#patience = new Patience(replica.env, intervalMs)
-    this.#catalog = new Catalog(folder, replica, this.#patience)
+    this.#catalog = new DeltaCatalog(folder, replica, this.#patience)
     this.#importer = new Importer(this.#catalog, replica, stop)
     this.#verifier = new Verifier(this.#catalog, this.#patience)
-    this.#exporter = new Exporter(this.#catalog, replica, new Spool(host.records), this.#patience, stop)
+    this.#exporter = new Exporter(this.#catalog, replica, new DeltaSpool(host.records), this.#patience, stop)
     this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
   }
 
-  get heard (): Catalog['heard'] { return this.#catalog.heard }
+  get heard (): DeltaCatalog['heard'] { return this.#catalog.heard }
 
   /** Never rejects. `isUrgent`: somebody waits for it. */
   async run (isUrgent: boolean): Promise<Outcome> {

@@ -17,7 +17,7 @@ export interface Spooled {
 }
 
 /** Record 0 describes the delta. It is written last, and deleted first. The pieces follow it. */
-export class Spool {
+export class DeltaSpool {
   readonly #records: SpoolRecords
 
   constructor (records: SpoolRecords) {

@@ -1,4 +1,4 @@
-import type { Folder } from '../../archive/folder.ts'
+import type { Folder } from '../../folders/folder.ts'
 import { contentOf, decodeHead, FILE_BYTES_MAX, parseName } from './files.ts'
 
 /** So many headers are read at once: a write may be waiting. */

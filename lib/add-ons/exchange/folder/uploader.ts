@@ -1,20 +1,20 @@
 /** Uploads a large delta from the spool, across restarts. See `spec/exchange-folder.md`, "Continuing an upload". */
 import type { Outgoing, Replica } from '../courier.ts'
 import { covers } from '../model/vector.ts'
-import type { Catalog } from './catalog.ts'
+import type { DeltaCatalog } from './catalog.ts'
 import type { Entry, StoredDelta } from './entry.ts'
 import { blamesDelta } from './entry.ts'
 import { isIdOf } from './files.ts'
-import type { Spool, Spooled } from './spool.ts'
+import type { DeltaSpool, Spooled } from './spool.ts'
 
 const FULL_DISK: readonly unknown[] = ['ENOSPC', 'EDQUOT']
 
 export type PieceWriter = (id: string, number: number, piece: Uint8Array) => Promise<void>
 
-export class Uploader {
-  readonly #catalog: Catalog
+export class DeltaUploader {
+  readonly #catalog: DeltaCatalog
   readonly #replica: Replica
-  readonly #spool: Spool
+  readonly #spool: DeltaSpool
   readonly #abandoned: Set<string>
   readonly #writePiece: PieceWriter
   /** Whether the spool may have records. */
@@ -23,7 +23,9 @@ export class Uploader {
   #wasInterrupted: boolean | null = null
 
   /** `abandoned`: gets the ids of the uploads that are given up. */
-  constructor (catalog: Catalog, replica: Replica, spool: Spool, abandoned: Set<string>, writePiece: PieceWriter) {
+  constructor (
+    catalog: DeltaCatalog, replica: Replica, spool: DeltaSpool, abandoned: Set<string>, writePiece: PieceWriter
+  ) {
     this.#catalog = catalog
     this.#replica = replica
     this.#spool = spool

@@ -1,7 +1,7 @@
 /** Reads files that this site need not import, to learn whether they are whole, and decides when one is damaged. */
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
-import type { Catalog } from './catalog.ts'
+import type { DeltaCatalog } from './catalog.ts'
 import type { Entry, StoredDelta } from './entry.ts'
 import type { Part } from './files.ts'
 import type { Patience } from './patience.ts'
@@ -16,14 +16,14 @@ const SCRUB_PAUSE_INTERVALS = 10
 const [SCRUB_INTERVALS_MIN, SCRUB_GROWTH, SCRUB_INTERVALS_MAX] = [60, 8, 86_400]
 
 export class Verifier {
-  readonly #catalog: Catalog
+  readonly #catalog: DeltaCatalog
   readonly #patience: Patience
   readonly #scrubbedAt = new WeakMap<StoredDelta, number>()
   /** The delta that is being scrubbed, and its files that are left. */
   #scrubbing: { readonly delta: StoredDelta, readonly parts: Part[] } | null = null
   #nextScrubAt = 0
 
-  constructor (catalog: Catalog, patience: Patience) {
+  constructor (catalog: DeltaCatalog, patience: Patience) {
     this.#catalog = catalog
     this.#patience = patience
   }

@@ -39,7 +39,7 @@ const SLAB_BYTES = 32 * 1024
 const NOTHING = new Uint8Array(0)
 
 /** The keys of one exchange. */
-export class Keys {
+export class RecordKeys {
   /** That of every exchange of the database has a key in this range. */
   readonly registry: KeyRange
   readonly registration: Uint8Array

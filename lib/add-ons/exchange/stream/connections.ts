@@ -9,8 +9,8 @@ import { ownVersions } from '../../../wire/handshake.ts'
 import { toHex } from '../../../wire/hex.ts'
 import { nonceBytes } from '../../../wire/identity.ts'
 import type { ConversationParts } from './conversation.ts'
-import { Conversation } from './conversation.ts'
-import type { Peers } from './peers.ts'
+import { SiteConversation } from './conversation.ts'
+import type { SitePeers } from './peers.ts'
 import { codeOf, reported } from './problems.ts'
 
 /** As the replicator's events of these names. */
@@ -21,7 +21,7 @@ export interface StreamEvents {
   readonly onFail?: ((address: Address) => void) | undefined
   /** A session has begun, or has ended with this knowledge of the other side. */
   readonly onSession?: (() => void) | undefined
-  readonly onSessionEnd?: ((link: Conversation['link']) => void) | undefined
+  readonly onSessionEnd?: ((link: SiteConversation['link']) => void) | undefined
   /** A setting that is no error, but has no effect. */
   readonly onWarning?: ((warning: string) => void) | undefined
 }
@@ -30,10 +30,10 @@ export interface StreamEvents {
 export class Connections implements NetworkHandler {
   readonly versions = ownVersions
   /** By node id. */
-  readonly conversations = new Map<string, Conversation>()
+  readonly conversations = new Map<string, SiteConversation>()
 
   readonly #parts: ConversationParts
-  readonly #peers: Peers
+  readonly #peers: SitePeers
   readonly #events: StreamEvents
   readonly #onChange: () => void
   readonly #identity: Identity
@@ -42,7 +42,7 @@ export class Connections implements NetworkHandler {
 
   /** `onChange`: a session has begun or ended, or more is known of an address. */
   constructor (
-    parts: ConversationParts, peers: Peers, address: Address | null, events: StreamEvents, onChange: () => void
+    parts: ConversationParts, peers: SitePeers, address: Address | null, events: StreamEvents, onChange: () => void
   ) {
     const { env, name } = parts.replica
     this.#parts = parts
@@ -81,7 +81,7 @@ export class Connections implements NetworkHandler {
   onSession (session: Session): void {
     if (this.#isClosed) return
     const { id } = session.peer
-    const conversation = new Conversation(session, this.#parts)
+    const conversation = new SiteConversation(session, this.#parts)
     this.conversations.set(id, conversation)
     this.#parts.site.refresh()
     this.#onLocated(conversation)
@@ -155,7 +155,7 @@ export class Connections implements NetworkHandler {
   /** A courier advertises no addresses, so it need not learn its own. */
   onDialledAs (): void {}
 
-  #onLocated (conversation: Conversation): void {
+  #onLocated (conversation: SiteConversation): void {
     const { session } = conversation
     const peers = this.#peers.all.filter(({ id }) => id === session.peer.id)
     for (const peer of peers) {
@@ -172,7 +172,7 @@ export class Connections implements NetworkHandler {
     return this.conversations.has(this.#peers.at(address)?.id ?? '')
   }
 
-  #conversationOf (session: Session): Conversation | undefined {
+  #conversationOf (session: Session): SiteConversation | undefined {
     const conversation = this.conversations.get(session.peer.id)
     return conversation?.session === session ? conversation : undefined
   }

@@ -20,7 +20,7 @@ export interface ConversationParts extends SenderParts {
 }
 
 /** One session with a node of another site: turns its frames into calls of the two directions, and flushes it. */
-export class Conversation {
+export class SiteConversation {
   readonly session: Session
   /** Where the other side is, for events; null while that is not known. */
   address: Address | null = null

@@ -18,13 +18,13 @@ import type { Courier, CourierHost, Link } from '../courier.ts'
 import type { Vector } from '../model/vector.ts'
 import type { StreamEvents } from './connections.ts'
 import { Connections } from './connections.ts'
-import type { Conversation } from './conversation.ts'
+import type { SiteConversation } from './conversation.ts'
 import type { Peer } from './peers.ts'
-import { Peers } from './peers.ts'
+import { SitePeers } from './peers.ts'
 import { asError, isLasting } from './problems.ts'
 import { Shelf } from './shelf.ts'
 import { SiteState } from './site-state.ts'
-import { Turns } from './turns.ts'
+import { Semaphore } from './semaphore.ts'
 
 export type { StreamEvents }
 
@@ -39,7 +39,7 @@ export class StreamCourier implements Courier {
   readonly #network: ServedNetwork
   readonly #site: SiteState
   readonly #shelf: Shelf
-  readonly #peers: Peers
+  readonly #peers: SitePeers
   readonly #connections: Connections
   /** For changes of sessions and addresses. */
   readonly #waits: Conditions
@@ -74,8 +74,8 @@ export class StreamCourier implements Courier {
       onRead: error => { for (const conversation of this.#conversations) conversation.onRead(error) }
     })
     const shelf = this.#shelf = new Shelf(env, error => { errors.report(asError(error)) })
-    const parts = { replica, direction, site, shelf, errors, turns: new Turns(fixedLimits.exchangePieces.value) }
-    this.#peers = new Peers(this.#network, settings, env, internals.resolver, errors, onChange)
+    const parts = { replica, direction, site, shelf, errors, turns: new Semaphore(fixedLimits.exchangePieces.value) }
+    this.#peers = new SitePeers(this.#network, settings, env, internals.resolver, errors, onChange)
     this.#connections = new Connections(parts, this.#peers, settings.address, events, onChange)
     this.#network.start(this.#connections)
     this.#peers.start()
@@ -120,8 +120,8 @@ export class StreamCourier implements Courier {
     if (signal.aborted) throw abortError('The flush was aborted by its signal', signal.reason)
     // The signal ends the other waits when one has failed.
     await withSignal([signal], async signal => {
-      const flushes = new Map<Conversation, Promise<boolean>>()
-      const flush = async (conversation: Conversation): Promise<boolean> => {
+      const flushes = new Map<SiteConversation, Promise<boolean>>()
+      const flush = async (conversation: SiteConversation): Promise<boolean> => {
         if (!flushes.has(conversation)) flushes.set(conversation, conversation.flush(vector, signal))
         return await flushes.get(conversation) === true
       }
@@ -153,7 +153,7 @@ export class StreamCourier implements Courier {
   }
 
   /** Waits for each dialled address, over as many sessions as it takes. */
-  async #flushPeers (flush: (conversation: Conversation) => Promise<boolean>, signal: AbortSignal): Promise<void> {
+  async #flushPeers (flush: (conversation: SiteConversation) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const peers = this.#peers
     const earlier = new Set(peers.all.map(({ problem }) => problem))
     const flushPeer = async (peer: Peer): Promise<void> => {
@@ -186,10 +186,10 @@ export class StreamCourier implements Courier {
     }
   }
 
-  get #conversations (): Iterable<Conversation> { return this.#connections.conversations.values() }
+  get #conversations (): Iterable<SiteConversation> { return this.#connections.conversations.values() }
 
   /** The dialled addresses, but those that lead to this node. */
   get #others (): Peer[] { return this.#peers.all.filter(({ id }) => id !== this.#connections.identify().id) }
 
-  #conversationAt ({ id }: Peer): Conversation | undefined { return this.#connections.conversations.get(id ?? '') }
+  #conversationAt ({ id }: Peer): SiteConversation | undefined { return this.#connections.conversations.get(id ?? '') }
 }

@@ -21,7 +21,7 @@ export interface Peer {
 }
 
 /** The addresses that a courier dials: the configured ones, and those behind `dns` and `srv` names. */
-export class Peers {
+export class SitePeers {
   readonly #network: Network
   readonly #discovery: Discovery
   readonly #onChange: () => void

@@ -1,6 +1,6 @@
 /** The routes that read and write entries. Keys are bytes, within the sublevels of the token and the request. */
 import type { Operations } from '../../archive/batches.ts'
-import { Batches } from '../../archive/batches.ts'
+import { BatchWriter } from '../../archive/batches.ts'
 import { dump, toJson } from '../../archive/dump.ts'
 import { putAll } from '../../archive/range-target.ts'
 import { toBatch } from '../../archive/target.ts'
@@ -134,7 +134,7 @@ export const clear: Route = (node, request, root) => {
     fieldsOf: () => ({}),
     run: () => withSnapshot(node, false, async function * (snapshot) {
       let deleted = 0
-      const batches = new Batches({
+      const batches = new BatchWriter({
         async batch (operations) {
           await db.batch(operations, {})
           deleted += operations.length

@@ -33,7 +33,7 @@ type Line<Route extends RouteName> = Replies[Route][0]
 type End<Route extends RouteName> = Replies[Route][1]
 
 /** The admin routes of one node. The token goes to the address that was typed, and nowhere else. */
-export class Client {
+export class AdminClient {
   /** For people. */
   readonly label: string
   readonly #url: URL
@@ -41,15 +41,15 @@ export class Client {
   readonly #token: string
   readonly #outcomeOfReads: 'aborted' | undefined
 
-  static async of (text: string, options: Flags): Promise<Client> {
+  static async of (text: string, options: Flags): Promise<AdminClient> {
     const tls = tlsOf(options)
-    return new Client(monitorAt(text, tls), tls, await tokenOf(options['token-file']), undefined)
+    return new AdminClient(monitorAt(text, tls), tls, await tokenOf(options['token-file']), undefined)
   }
 
   /** For a command that changes something: if a read before that fails, nothing was changed. */
-  static async forChange (text: string, options: Flags): Promise<Client> {
+  static async forChange (text: string, options: Flags): Promise<AdminClient> {
     const tls = tlsOf(options)
-    return new Client(monitorAt(text, tls), tls, await tokenOf(options['token-file']), 'aborted')
+    return new AdminClient(monitorAt(text, tls), tls, await tokenOf(options['token-file']), 'aborted')
   }
 
   private constructor (url: URL, tls: TlsSource | null, token: string, outcomeOfReads: 'aborted' | undefined) {

@@ -1,5 +1,5 @@
 import type { Bytes, Put } from '../../../add-ons/monitor/admin/protocol.ts'
-import type { Client } from './client.ts'
+import type { AdminClient } from './client.ts'
 import { base64 } from './client.ts'
 import type { Range } from './keys.ts'
 import { rangeFields } from './keys.ts'
@@ -27,7 +27,7 @@ export interface Data {
 }
 
 /** `local`: the node does not ask the cluster. */
-export function dataOf (client: Client, local = false): Data {
+export function dataOf (client: AdminClient, local = false): Data {
   return {
     async get (key) {
       const values: Array<Bytes | null> = []

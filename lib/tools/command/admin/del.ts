@@ -2,7 +2,7 @@ import { counted } from '../../../add-ons/monitor/format.ts'
 import type { Given } from '../command.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
+import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, Encoding, keyOptions, Keys, rangeFields, shortened } from './keys.ts'
@@ -33,7 +33,7 @@ export const del = command({
       throw new UsageError('Give one of these: a key, a range such as --prefix, or --all')
     }
     keys.refuseEmptyBound(options, 'To delete all keys, say --all')
-    const client = await Client.forChange(node, options)
+    const client = await AdminClient.forChange(node, options)
     const deleted = key === undefined
       ? await deleteRange(client, keys, options, output)
       : await deleteKey(client, keys, keys.read(key), options, output)
@@ -44,7 +44,7 @@ export const del = command({
 
 /** Resolves with the number of keys deleted; with null if the answer is no. */
 async function deleteKey (
-  client: Client, keys: Keys, key: Buffer, { yes }: Options, output: Output
+  client: AdminClient, keys: Keys, key: Buffer, { yes }: Options, output: Output
 ): Promise<number | null> {
   const old = await dataOf(client).get(key)
   if (old === null) {
@@ -57,7 +57,7 @@ async function deleteKey (
   return 1
 }
 
-async function deleteRange (client: Client, keys: Keys, options: Options, output: Output): Promise<number | null> {
+async function deleteRange (client: AdminClient, keys: Keys, options: Options, output: Output): Promise<number | null> {
   const range = keys.range(options)
   let [count, first, last] = [0, '', '']
   for await (const entries of dataOf(client).scan({ range, keysOnly: true })) {

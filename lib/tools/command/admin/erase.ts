@@ -2,7 +2,7 @@ import type { RemainingCopy } from '../../../../index.ts'
 import { command, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { boundOptions, keyOptions, Keys, rangeFields } from './keys.ts'
 import { labelOf } from './members.ts'
@@ -28,7 +28,7 @@ export const erase = command({
       throw new UsageError('Give either a range such as --prefix, or --all')
     }
     keys.refuseEmptyBound(options, 'To erase the old values of all keys, say --all')
-    const client = await Client.forChange(node, options)
+    const client = await AdminClient.forChange(node, options)
     const plan = `This erases the deleted and overwritten values of all keys${keys.describeRange(options)}, ` +
       `in the cluster of ${client.label}\n  It truncates the log: nodes and feeds that are behind start over`
     if (!await confirm(output, plan, options.yes)) return false

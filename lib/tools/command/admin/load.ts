@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { Batches } from '../../../add-ons/archive/batches.ts'
+import { BatchWriter } from '../../../add-ons/archive/batches.ts'
 import { readEntries, ttlOf } from '../../../add-ons/archive/entries.ts'
 import type { Put } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { AdminError, command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
+import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, yesOption } from './confirm.ts'
 import { Keys, sublevelOption } from './keys.ts'
 import { WrittenTables } from './tables.ts'
@@ -28,7 +28,7 @@ export const load = command({
     ['load db1:9000 - --yes < shop.ndjson', 'from standard input']
   ],
   async run ([node = '', file = ''], options, output) {
-    const [keys, client] = [new Keys(options), await Client.forChange(node, options)]
+    const [keys, client] = [new Keys(options), await AdminClient.forChange(node, options)]
     const ifAbsent = options['if-absent']
     const name = file === '-' ? 'standard input' : file
     if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')
@@ -42,7 +42,7 @@ export const load = command({
 
     let [entries, written, lostTtls] = [0, 0, 0]
     const tables = new WrittenTables()
-    const batches = new Batches<Put>({
+    const batches = new BatchWriter<Put>({
       async batch (entries) {
         const end = await client.call('put', { entries, ifAbsent })
         written += end.written

@@ -1,7 +1,7 @@
 import type { HeldLock } from '../../../add-ons/monitor/admin/protocol.ts'
 import { command } from '../command.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { labelOf } from './members.ts'
 
 export const locks = command({
@@ -12,7 +12,7 @@ export const locks = command({
   examples: [['locks db1:9000', 'where the nightly job runs']],
   async run ([node = ''], options, output) {
     const held: HeldLock[] = []
-    await (await Client.of(node, options)).call('locks', {}, lock => { held.push(lock) })
+    await (await AdminClient.of(node, options)).call('locks', {}, lock => { held.push(lock) })
     if (output.isJson) for (const lock of held) await output.tell(lock, '')
     else if (held.length === 0) await output.tell(null, 'No lock is held')
     else {

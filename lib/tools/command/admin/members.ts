@@ -2,7 +2,7 @@ import type { Member, Members } from '../../../add-ons/monitor/admin/protocol.ts
 import { command } from '../command.ts'
 import { printableInLine } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 
 export const members = command({
   summary: 'The members of the cluster with their ids, as one node knows them.',
@@ -11,7 +11,7 @@ export const members = command({
   options: nodeOptions,
   examples: [['members db1:9000', 'who is there, and who is not']],
   async run ([node = ''], options, output) {
-    const cluster = await (await Client.of(node, options)).call('members', {})
+    const cluster = await (await AdminClient.of(node, options)).call('members', {})
     const rows = cluster.nodes.map(member => {
       const { id, name, role, address, applied } = member
       return [name || '-', role, stateOf(member), id === cluster.id ? '(asked)' : address, applied, id]

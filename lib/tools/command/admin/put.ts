@@ -3,7 +3,7 @@ import { toJson } from '../../../add-ons/archive/dump.ts'
 import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
 import { command, durationOf } from '../command.ts'
-import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
+import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, Keys, shortened, valueOption } from './keys.ts'
@@ -27,7 +27,7 @@ export const put = command({
   async run ([node = '', keyText = '', valueText = ''], options, output) {
     const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
     const [key, ttlMs, ifAbsent] = [keys.read(keyText), durationOf('ttl', options.ttl), options['if-absent']]
-    const client = await Client.forChange(node, options)
+    const client = await AdminClient.forChange(node, options)
     const input = valueText === '-' ? await buffer(output.input as AsyncIterable<Uint8Array>) : null
     const isRaw = input !== null && options['value-encoding'] === undefined
     const value = isRaw ? input : values.read(input?.toString() ?? valueText)

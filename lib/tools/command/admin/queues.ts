@@ -5,7 +5,7 @@ import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 
 /** So much of a payload is shown without `--json`. */
@@ -37,7 +37,7 @@ export const queues = command({
       if (options.limit !== undefined && !/^[1-9]\d{0,14}$/.test(options.limit)) {
         throw new UsageError('--limit takes a whole number from 1')
       }
-      const client = await Client.of(node, options)
+      const client = await AdminClient.of(node, options)
       if (queue === undefined) await listQueues(client, output)
       else await listDead(client, { ...fields, limit: options.limit && Number(options.limit) }, output)
       return true
@@ -45,7 +45,7 @@ export const queues = command({
     if (revive && options.delete) throw new UsageError('Give either --revive or --delete')
     if (queue === undefined || (ids.length > 0) === all) throw new UsageError('Give a queue, and either ids or --all')
     if (options.limit !== undefined) throw new UsageError('--limit is only for listing')
-    const client = await Client.forChange(node, options)
+    const client = await AdminClient.forChange(node, options)
     const plan = `This ${revive ? 'revives' : 'deletes'} all dead jobs of the queue ${printableInLine(queue)}, ` +
       `in the cluster of ${client.label}`
     if (all && !await confirm(output, plan, options.yes)) return false
@@ -60,7 +60,7 @@ export const queues = command({
   }
 })
 
-async function listQueues (client: Client, output: Output): Promise<void> {
+async function listQueues (client: AdminClient, output: Output): Promise<void> {
   const reports: QueueReport[] = []
   await client.call('queues', {}, report => { reports.push(report) })
   const rows = reports.map(({ name, sublevel, waiting, running, dead, oldestDueMs, isEstimate }) => [
@@ -74,7 +74,7 @@ async function listQueues (client: Client, output: Output): Promise<void> {
   else await output.tell(null, formatTable(['queue', 'waiting', 'running', 'dead', 'oldest due', ''], rows, Infinity))
 }
 
-async function listDead (client: Client, request: object, output: Output): Promise<void> {
+async function listDead (client: AdminClient, request: object, output: Output): Promise<void> {
   let count = 0
   for await (const jobs of client.stream('dead', request)) {
     for (const job of jobs) await output.tell(job, describe(job))

@@ -1,6 +1,6 @@
 import type { Members } from '../../../add-ons/monitor/admin/protocol.ts'
 import { AdminError, command, UsageError } from '../command.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { labelOf, votersOf } from './members.ts'
 
@@ -11,7 +11,7 @@ export const recover = command({
   options: { ...yesOption, ...nodeOptions },
   examples: [['recover db1:9000 db2:9000', 'two are left of five']],
   async run (nodes, options, output) {
-    const clients = await Promise.all(nodes.map(async node => await Client.forChange(node, options)))
+    const clients = await Promise.all(nodes.map(async node => await AdminClient.forChange(node, options)))
     const survivors = await Promise.all(clients.map(async client => await client.call('members', {})))
     const ids = survivors.map(({ id }) => id)
     if (new Set(ids).size < ids.length) throw new UsageError('Two of these lead to the same node: name each node once')

@@ -1,6 +1,6 @@
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { command, UsageError } from '../command.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { labelOf, stateOf, votersOf } from './members.ts'
 
@@ -15,7 +15,7 @@ export const remove = command({
   },
   examples: [['remove db1:9000 db3', 'db3 is dead; a new node may then take its name']],
   async run ([node = '', text = ''], options, output) {
-    const client = await Client.forChange(node, options)
+    const client = await AdminClient.forChange(node, options)
     const cluster = await client.call('members', {})
     const voters = votersOf(cluster)
     const member = voters.find(({ id }) => id === text) ?? voters.find(({ name }) => name === text && name !== '')

@@ -2,7 +2,7 @@ import type { RangeTarget } from '../../../add-ons/archive/range-target.ts'
 import type { RestoredRange } from '../../../add-ons/archive/restore-range.ts'
 import { restoreSpan } from '../../../add-ons/archive/restore-range.ts'
 import type { SourceOptions } from '../../../add-ons/archive/source.ts'
-import { Source } from '../../../add-ons/archive/source.ts'
+import { RestoreSource } from '../../../add-ons/archive/source.ts'
 import { ReplicatorError } from '../../../base/errors.ts'
 import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
@@ -10,7 +10,7 @@ import { isAddress } from '../ask-monitor.ts'
 import { command, UsageError } from '../command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
-import { base64, Client, nodeHelp, nodeOptions } from './client.ts'
+import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, yesOption } from './confirm.ts'
 import { boundOptions, keyOptions, Keys } from './keys.ts'
 import { WrittenTables } from './tables.ts'
@@ -36,7 +36,7 @@ export const restoreRange = command({
   async run ([text = '', node = ''], options, output) {
     if (isAddress(text)) throw new UsageError('The folder comes first, then the node')
     const { to, branch, overwrite, yes } = options
-    const [keys, client] = [new Keys(options), await Client.forChange(node, options)]
+    const [keys, client] = [new Keys(options), await AdminClient.forChange(node, options)]
     keys.refuseEmptyBound(options, 'To restore all keys, leave it out')
     const { gte, lt } = keys.range(options)
     const span = { gte: gte.toString('latin1'), lt: lt?.toString('latin1') ?? null }
@@ -49,7 +49,7 @@ export const restoreRange = command({
     const tables = new WrittenTables()
     const target = targetOf(client, tables, count => { written += count })
     const pass = async (moment: Partial<SourceOptions>, dryRun: boolean): Promise<RestoredRange> =>
-      await restoreSpan(new Source({ ...archive, ...moment }), span, target, {
+      await restoreSpan(new RestoreSource({ ...archive, ...moment }), span, target, {
         overwrite,
         dryRun,
         onFile: (files, of) => { output.progress('checking', files / of) },
@@ -60,7 +60,7 @@ export const restoreRange = command({
       `${keys.describeRange(options)}. Now missing: ${decimal(missing)}, changed: ${decimal(changed)}`
 
     try {
-      const { reader } = new Source(archive)
+      const { reader } = new RestoreSource(archive)
       const moment = to === undefined ? to : await momentOf(to, archive, await reader.catalog(), output)
       const preview = await pass({ to: moment }, true)
       const isEmpty = preview.missing + preview.changed + preview.same === 0
@@ -85,7 +85,7 @@ export const restoreRange = command({
   }
 })
 
-function targetOf (client: Client, tables: WrittenTables, onWritten: (count: number) => void): RangeTarget {
+function targetOf (client: AdminClient, tables: WrittenTables, onWritten: (count: number) => void): RangeTarget {
   return {
     async getMany (keys) {
       const values: Array<Uint8Array | undefined> = []

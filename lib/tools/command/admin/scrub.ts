@@ -5,7 +5,7 @@ import { command } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { formatTable } from '../table.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { Encoding, shortened } from './keys.ts'
 import { labelOf } from './members.ts'
 
@@ -27,7 +27,7 @@ export const scrub = command({
     ['scrub db2:9000 --acknowledge', 'after the disk of db2 was checked']
   ],
   async run ([node = ''], options, output) {
-    const client = await Client.of(node, options)
+    const client = await AdminClient.of(node, options)
     if (options.overwritten) return await showOverwritten(client, output)
     if (options.acknowledge) return await acknowledge(client, output)
     const report = await client.call('scrub', {})
@@ -41,7 +41,7 @@ export const scrub = command({
   }
 })
 
-async function acknowledge (client: Client, output: Output): Promise<boolean> {
+async function acknowledge (client: AdminClient, output: Output): Promise<boolean> {
   const result = await client.call('acknowledge', {})
   const none = 'This node reports no set-aside or repair of its own: name the node that the warning is about'
   const { acknowledged } = result
@@ -50,7 +50,7 @@ async function acknowledge (client: Client, output: Output): Promise<boolean> {
 }
 
 /** Resolves with false if the list lacks entries. */
-async function showOverwritten (client: Client, output: Output): Promise<boolean> {
+async function showOverwritten (client: AdminClient, output: Output): Promise<boolean> {
   const text = new Encoding('value-encoding')
   let count = 0
   const reply = client.stream('overwritten', {})

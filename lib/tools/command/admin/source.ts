@@ -3,7 +3,7 @@ import { isAddress } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError } from '../command.ts'
 import type { Output } from '../output.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import type { Data } from './data.ts'
 import { dataOf } from './data.ts'
 import { withDirectory } from './stopped-node.ts'
@@ -23,7 +23,7 @@ export async function withData<Result> (
 ): Promise<Result> {
   if (!isAddress(text)) return await withDirectory(text, output, fn)
   try {
-    return await fn(dataOf(await Client.of(text, options), options.local))
+    return await fn(dataOf(await AdminClient.of(text, options), options.local))
   } catch (error) {
     if (error instanceof AdminError && withoutCluster.has(error.code) && !options.local) {
       error.message += '. To read what this node has without the others, add --local'

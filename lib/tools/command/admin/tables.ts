@@ -1,4 +1,4 @@
-import type { Client } from './client.ts'
+import type { AdminClient } from './client.ts'
 import { base64 } from './client.ts'
 
 const SUBLEVELS_MAX = 1000
@@ -15,7 +15,7 @@ export class WrittenTables {
   }
 
   /** The end of the command's report; empty if it has written to no table. */
-  async warning (client: Client): Promise<string> {
+  async warning (client: AdminClient): Promise<string> {
     if (this.#prefixes.size === 0) return ''
     const keys = [...this.#prefixes].map(prefix => Buffer.from(`${prefix.slice(0, -1)}.table!definitions`, 'latin1'))
     let count = 0

@@ -4,7 +4,7 @@ import { duration } from '../../../add-ons/monitor/format.ts'
 import { decodePlace } from '../../../replicator/feeds/place.ts'
 import { command, UsageError, wholeNumberOf } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
-import { Client, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { boundOptions, Encoding, keyOptions, Keys, rangeFields, valueOption } from './keys.ts'
 
 export const watch = command({
@@ -31,7 +31,7 @@ export const watch = command({
     const range = keys.range(key === undefined ? options : { ...options, gte: key, lte: key })
     const what = key === undefined ? `all keys${keys.describeRange(options)}` : keys.describe(keys.read(key))
     let left = wholeNumberOf('limit', options.limit) ?? Infinity
-    const client = await Client.of(node, options)
+    const client = await AdminClient.of(node, options)
 
     const forPrograms = ({ position, time, changes }: Written): string => `${printableJson({
       position,

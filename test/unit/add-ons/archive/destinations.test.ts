@@ -4,10 +4,10 @@ import { homedir, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'tape'
-import { folderOf } from '../../../../lib/add-ons/archive/folder.ts'
+import { folderOf } from '../../../../lib/add-ons/folders/folder.ts'
 import { s3 } from '../../../../lib/add-ons/archive/index.ts'
-import { bucketUrl, keyPrefixOf } from '../../../../lib/add-ons/archive/s3-address.ts'
-import { bucketOptionsOf } from '../../../../lib/add-ons/archive/s3-url.ts'
+import { bucketUrl, keyPrefixOf } from '../../../../lib/add-ons/folders/s3-address.ts'
+import { bucketOptionsOf } from '../../../../lib/add-ons/folders/s3-url.ts'
 
 const timeout = 30_000
 const endpoint = 'http://127.0.0.1:9'

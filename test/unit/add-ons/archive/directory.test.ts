@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
-import { FileSlots } from '../../../../lib/add-ons/archive/file-slots.ts'
-import { DirectoryFolder } from '../../../../lib/add-ons/archive/folder.ts'
+import { FileSlots } from '../../../../lib/add-ons/folders/file-slots.ts'
+import { DirectoryFolder } from '../../../../lib/add-ons/folders/folder.ts'
 
 const timeout = 30_000
 const skip = process.platform === 'win32'

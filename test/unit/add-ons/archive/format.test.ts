@@ -4,7 +4,7 @@ import { ContentWriter, readContent } from '../../../../lib/add-ons/archive/cont
 import type { Head } from '../../../../lib/add-ons/archive/content.ts'
 import type { ArchiveFile } from '../../../../lib/add-ons/archive/names.ts'
 import { nameFile, readName } from '../../../../lib/add-ons/archive/names.ts'
-import { seal, unseal } from '../../../../lib/add-ons/archive/seal.ts'
+import { seal, unseal } from '../../../../lib/add-ons/folders/seal.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
 

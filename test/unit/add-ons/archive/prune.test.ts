@@ -7,7 +7,7 @@ import type { ArchiveFile, Point } from '../../../../lib/add-ons/archive/names.t
 import { nameFile, nowhere } from '../../../../lib/add-ons/archive/names.ts'
 import type { Plan } from '../../../../lib/add-ons/archive/plan.ts'
 import { pruneBeside } from '../../../../lib/add-ons/archive/prune.ts'
-import { seal } from '../../../../lib/add-ons/archive/seal.ts'
+import { seal } from '../../../../lib/add-ons/folders/seal.ts'
 import { rejection, verdict } from '../../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
 

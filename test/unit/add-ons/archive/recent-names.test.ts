@@ -2,8 +2,8 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'tape'
-import { DirectoryFolder } from '../../../../lib/add-ons/archive/folder.ts'
-import { LARGE, RecentNames } from '../../../../lib/add-ons/archive/recent-names.ts'
+import { DirectoryFolder } from '../../../../lib/add-ons/folders/folder.ts'
+import { LARGE, RecentNames } from '../../../../lib/add-ons/folders/recent-names.ts'
 import { Random } from '../../../support/check/random.ts'
 
 test('an old directory is listed whole only after a change that its hint does not explain', { timeout: 120_000 }, async (t) => {

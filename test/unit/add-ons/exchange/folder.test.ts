@@ -1,6 +1,6 @@
 /** Real sites and a folder that has bad days, in virtual time. */
 import test from 'tape'
-import { seal } from '../../../../lib/add-ons/archive/seal.ts'
+import { seal } from '../../../../lib/add-ons/folders/seal.ts'
 import { LEFTOVER_MS } from '../../../../lib/add-ons/exchange/folder/cleaner.ts'
 import { newId } from '../../../../lib/add-ons/exchange/folder/files.ts'
 import { DELIVERY_MS_MAX } from '../../../../lib/add-ons/exchange/folder/patience.ts'

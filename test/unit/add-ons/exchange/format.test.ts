@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'tape'
 import { decodeHeader, decodePiece, encodeHeader, encodePiece } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import { decodeHead, encodeHead, FIRST_BASE, firstHead } from '../../../../lib/add-ons/exchange/model/head.ts'
-import { decodeRow, Keys, writeRow } from '../../../../lib/add-ons/exchange/model/records.ts'
+import { decodeRow, RecordKeys, writeRow } from '../../../../lib/add-ons/exchange/model/records.ts'
 import { printOf } from '../../../../lib/add-ons/exchange/model/row.ts'
 import { PREFIX } from '../../../../lib/add-ons/exchange/steps.ts'
 import { ByteWriter } from '../../../../lib/wire/bytes.ts'
@@ -41,7 +41,7 @@ const head = {
 }
 
 test('the encoders give the bytes of the test vectors, and the decoders read them', { timeout: 10_000 }, async t => {
-  const [out, keys] = [new ByteWriter(), new Keys(PREFIX, 'calendar')]
+  const [out, keys] = [new ByteWriter(), new RecordKeys(PREFIX, 'calendar')]
   writeRow(out, row)
   const made = Object.fromEntries(Object.entries({
     header: encodeHeader(header),

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { Outbox } from '../../../../lib/net/links/outbox.ts'
+import { LinkOutbox } from '../../../../lib/net/links/outbox.ts'
 import { readFrame } from '../../../../lib/net/links/inbox.ts'
 import { SimDns, World } from '../../../../lib/tools/sim/index.ts'
 import { SimProcess } from '../../../../lib/tools/sim/process.ts'
@@ -33,7 +33,7 @@ function start ({ configured = [] as number[], stored = [] as number[], members 
       await world.run(() => false, world.now + 31_000)
     },
     hear (from: FakeSession, ...all: number[]) {
-      const outbox = new Outbox({
+      const outbox = new LinkOutbox({
         ...from,
         close () {},
         send (frame) {

@@ -2,7 +2,7 @@ import tape from 'tape'
 import { PORTION_BYTES, PORTION_BYTES_MAX, Portions, PORTIONS_EXTRA_BYTES } from '../../../../lib/core/catch-up/portions.ts'
 import { Inbox } from '../../../../lib/net/links/inbox.ts'
 import type { Received } from '../../../../lib/net/links/inbox.ts'
-import { Outbox } from '../../../../lib/net/links/outbox.ts'
+import { LinkOutbox } from '../../../../lib/net/links/outbox.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { World } from '../../../../lib/tools/sim/world.ts'
 import { ByteWriter, WireError } from '../../../../lib/wire/bytes.ts'
@@ -14,9 +14,9 @@ import { scaled } from '../../../support/tier.ts'
 const timeout = 60_000
 const MIB = 1024 * 1024
 
-function side (version: number, now: () => number, send: (frame: Uint8Array) => void): { outbox: Outbox, inbox: Inbox } {
+function side (version: number, now: () => number, send: (frame: Uint8Array) => void): { outbox: LinkOutbox, inbox: Inbox } {
   const session = { version, send (frame: Uint8Array) { send(frame); return true } }
-  const outbox = new Outbox(session as unknown as ConstructorParameters<typeof Outbox>[0], now)
+  const outbox = new LinkOutbox(session as unknown as ConstructorParameters<typeof LinkOutbox>[0], now)
   return { outbox, inbox: new Inbox(version, outbox, () => 2 * MIB) }
 }
 
@@ -32,7 +32,7 @@ function frameOf (...messages: WireMessage[]): Uint8Array {
 }
 
 /** Two sides of a connection, in virtual time. `line` may be changed at any moment. */
-function connect (world: World, line: { bandwidth: number, delayMs: number }): { outbox: Outbox, received: Received[] } {
+function connect (world: World, line: { bandwidth: number, delayMs: number }): { outbox: LinkOutbox, received: Received[] } {
   const received: Received[] = []
   const wire = (arrive: (frame: Uint8Array) => void): (frame: Uint8Array) => void => {
     let [freeAt, arrivesAt] = [0, 0]

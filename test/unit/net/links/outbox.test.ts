@@ -1,7 +1,7 @@
 import tape from 'tape'
 import { unconfirmedNotice } from '../../../../lib/core/model/unconfirmed.ts'
 import { readFrame } from '../../../../lib/net/links/inbox.ts'
-import { Outbox } from '../../../../lib/net/links/outbox.ts'
+import { LinkOutbox } from '../../../../lib/net/links/outbox.ts'
 import { WRITE_ITEMS_MAX } from '../../../../lib/wire/bytes.ts'
 import type { WireMessage } from '../../../../lib/wire/messages.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
@@ -17,7 +17,7 @@ function submitOf (first: number, operations: number, looked = 0): Submit {
 
 tape('a write with all items that it may have is taken, whatever shares its frame', { timeout: 60_000 }, async (t) => {
   const frames: Uint8Array[] = []
-  const outbox = new Outbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof Outbox>[0], () => 0)
+  const outbox = new LinkOutbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof LinkOutbox>[0], () => 0)
   // Just not enough for a frame.
   outbox.push(submitOf(1, 131_000))
   outbox.push(submitOf(2, 1, WRITE_ITEMS_MAX - 1))
@@ -28,7 +28,7 @@ tape('a write with all items that it may have is taken, whatever shares its fram
 
 tape('a digest does not replace the queued notice of an unconfirmed copy', { timeout: 60_000 }, async (t) => {
   const frames: Uint8Array[] = []
-  const outbox = new Outbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof Outbox>[0], () => 0)
+  const outbox = new LinkOutbox({ send: (frame: Uint8Array) => { frames.push(frame); return true } } as unknown as ConstructorParameters<typeof LinkOutbox>[0], () => 0)
   const digest = { type: 'digest', position: 5, digest: '11' } as const
   for (const message of [unconfirmedNotice, unconfirmedNotice, digest]) outbox.push(message)
   outbox.flush()

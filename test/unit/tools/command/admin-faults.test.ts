@@ -16,7 +16,7 @@ import { archive } from '../../../../lib/add-ons/archive/index.ts'
 import { commands } from '../../../../bin/commands.ts'
 import { freePorts } from '../../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../../index.ts'
-import { Client } from '../../../../lib/tools/command/admin/client.ts'
+import { AdminClient } from '../../../../lib/tools/command/admin/client.ts'
 import { withShadow } from '../../../../lib/tools/command/admin/shadow.ts'
 import { run as runLine } from '../../../../lib/tools/command/run.ts'
 import { adminLimits, CONTENT_TYPE } from '../../../../lib/add-ons/monitor/admin/protocol.ts'
@@ -155,7 +155,7 @@ test('silence ends a command, and a reader that stalls loses its connection', { 
   t.teardown(() => { Object.assign(adminLimits, before) })
   Object.assign(adminLimits, { silenceMs: 50, heartbeatMs: 5, stallMs: 50 })
   for (const listener of [() => {}, (request: unknown, response: ServerResponse) => { begin(response).flushHeaders() }]) {
-    const client = await Client.of(await serve(t, listener), { 'token-file': token[1] })
+    const client = await AdminClient.of(await serve(t, listener), { 'token-file': token[1] })
     const error = await client.call('del', { key: 'k' }).catch(error => error)
     t.deepEqual([error.code, error.outcome, /no answer for/.test(error.message)], ['LEVEL_CONNECTION_LOST', 'unknown', true])
   }

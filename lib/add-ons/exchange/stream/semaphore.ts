@@ -1,5 +1,5 @@
 /** A fair semaphore: it bounds how many pieces of large deltas a courier holds in memory, over all connections. */
-export class Turns {
+export class Semaphore {
   #free: number
   /** In the order of their calls. */
   readonly #waiting = new Set<() => void>()
