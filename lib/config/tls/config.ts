@@ -43,7 +43,8 @@ export function readTlsConfig (options: TlsOptions): TlsConfig {
   optional(hostName)(options.servername, 'tls.servername')
   optional(callback)(options.checkServerIdentity, 'tls.checkServerIdentity')
   const requestCert = optional(boolean, false)(options.requestCert, 'tls.requestCert')
-  const [chain, authorities] = [certificatesOf(options, 'cert'), certificatesOf(options, 'ca')]
+  const [certBlocks, caBlocks] = [pemBlocksOf(options, 'cert'), pemBlocksOf(options, 'ca')]
+  const [chain, authorities] = [certificatesOf(certBlocks, 'cert'), certificatesOf(caBlocks, 'ca')]
   if ((options.cert == null) !== (options.key == null)) {
     throw new TypeError("The option 'tls' needs both a certificate and its key, or neither")
   }
@@ -51,7 +52,11 @@ export function readTlsConfig (options: TlsOptions): TlsConfig {
     throw new TypeError("The option 'tls.requestCert' needs 'tls.ca': else any public certificate would be accepted")
   }
   assertKeyFits(options, chain[0])
-  const contextOptions = Object.fromEntries(Object.entries(options)
+  // OpenSSL gets what was checked: it would skip certificates that `cat` has joined without a line break.
+  // An array in `cert` has a chain for each key, and so is not joined.
+  const ca = options.ca && caBlocks.join('')
+  const cert = Array.isArray(options.cert) ? options.cert : options.cert && certBlocks.join('')
+  const contextOptions = Object.fromEntries(Object.entries({ ...options, ca, cert })
     .filter(([name, value]) => value != null && (contextOptionNames as readonly string[]).includes(name)))
   const context = explained('cannot be used', () => nodeTls().createSecureContext(contextOptions))
   const leaf = chain[0] ?? (options.pfx == null ? undefined : certificateIn(context))
@@ -69,9 +74,8 @@ export function readTlsConfig (options: TlsOptions): TlsConfig {
 }
 
 /** Node.js ignores a `ca` that is damaged, and takes an empty one for the public authorities. */
-function certificatesOf (options: TlsOptions, name: 'cert' | 'ca'): X509Certificate[] {
+function pemBlocksOf (options: TlsOptions, name: 'cert' | 'ca'): string[] {
   if (options[name] == null) return []
-  const { X509Certificate } = process.getBuiltinModule('node:crypto')
   const text = [options[name]].flat()
     .map(part => ArrayBuffer.isView(part) ? new TextDecoder().decode(part as Uint8Array) : String(part)).join('\n')
   const blocks = text.match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]+-----END [A-Z0-9 ]*CERTIFICATE-----/g) ?? []
@@ -81,6 +85,11 @@ function certificatesOf (options: TlsOptions, name: 'cert' | 'ca'): X509Certific
     const hint = options[`${name}File`] === undefined ? `. A path belongs into 'tls.${name}File'` : ''
     throw new TypeError(`The option 'tls.${name}' has no certificate in PEM format${hint}`)
   }
+  return blocks.map(block => `${block}\n`)
+}
+
+function certificatesOf (blocks: readonly string[], name: 'cert' | 'ca'): X509Certificate[] {
+  const { X509Certificate } = process.getBuiltinModule('node:crypto')
   return blocks.map(block => explained(`has a damaged certificate in '${name}'`, () => new X509Certificate(block)))
 }
 

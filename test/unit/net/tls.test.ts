@@ -89,6 +89,14 @@ test('each mismatch is named on both sides, for a client and for a node', { time
   }
 })
 
+test('certificates that are joined without a line break all count', { timeout }, async (t) => {
+  const middle = root.intermediate('middle')
+  const { cert, key } = middle.issue('node', { names: [host] })
+  const tls = { cert: cert.trim() + middle.cert, key, ca: alien.cert.trim() + ca }
+  const { attempt } = await served(t, { ...tls, requestCert: true })
+  t.equal(await attempt({ tls }), 'ok')
+})
+
 test('a hang-up in the handshake, as by a node of 0.5.0 or a load balancer, is no lasting refusal', { timeout }, async (t) => {
   const old = net.createServer(socket => { socket.once('data', () => socket.destroy()) }).listen(0, host)
   defer(t, () => old.close())
