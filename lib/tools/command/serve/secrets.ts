@@ -17,8 +17,9 @@ export interface Saved {
 }
 
 export async function fromFile (option: string, path: string): Promise<Saved> {
-  const bytes = await readFile(path).catch(({ message }: Error) => {
-    throw new UsageError(`--${option} cannot be read: ${message}`)
+  const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
+    // What is given in place of the path may be the secret itself.
+    throw new UsageError(`--${option} cannot be read (${code}). It takes the path of a file`)
   })
   return { source: path, bytes }
 }

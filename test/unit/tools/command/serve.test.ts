@@ -68,7 +68,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
     [`@data ${peer}`, /Give the members' secret/],
     [`@data ${peer} --secret-file @secret`, /Give the clients' secrets/],
     [`@data ${peer} --secret-file @secret --cluster 7`, /32 hex digits/],
-    ['@data --secret-file @missing', /--secret-file cannot be read/],
+    ['@data --secret-file @missing', /--secret-file cannot be read \(ENOENT\)(?!.*missing)/s],
     ['@data --secret-file @short', /is too short/],
     ['@data --token-file @short', /The admin token in/],
     ['@data --secret-file @secret --clients-file @secret', /must differ from the members' secret/],
