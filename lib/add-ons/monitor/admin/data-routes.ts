@@ -27,16 +27,20 @@ export const get: Route = (node, request, root) => {
   const { ttl, local, ...given } = object(shape)(request, 'request')
   const scope = new Scope(root, given.sublevel)
   const keys = given.keys.map(key => scope.stored(key))
+  async function * read (snapshot: object): Lines {
+    for (const key of keys) {
+      const value = await node.kernel.db.get<Uint8Array, Uint8Array>(key, { ...view, ...snapshot })
+      yield line({ value: value === undefined ? null : toJson(value) })
+    }
+    return {}
+  }
   return {
     fieldsOf: lines => ({ values: lines.map(({ value }) => value) }),
-    run: () => withSnapshot(node, local, async function * (snapshot) {
-      for (const key of keys) {
-        const value = await node.kernel.db.get<Uint8Array, Uint8Array>(key, { ...view, ...snapshot })
-        yield line({ value: value === undefined ? null : toJson(value) })
-      }
+    async * run (_signal, limited) {
+      yield * withSnapshot(node, local, snapshot => limited(read(snapshot)))
       const ttlMs = ttl && !local && keys.length === 1 ? await node.replicator.timeLeft(keys[0], keyView) : null
       return ttlMs === null ? {} : { ttlMs }
-    })
+    }
   }
 }
 
@@ -45,21 +49,22 @@ export const scan: Route = (node, request, root) => {
   const { limit = Infinity, reverse, keysOnly, local, ttl, ...bounds } = object(shape)(request, 'request')
   const scope = new Scope(root, bounds.sublevel)
   const withLocalKey = (entry: Entry): string => line({ ...entry, key: scope.local(entry.key) })
+  async function * read (snapshot: object): Lines {
+    const options = { ...scope.range(bounds), reverse, values: !keysOnly, ttl, ...snapshot }
+    let [chunk, left] = ['', limit]
+    for await (const entry of dump(node.kernel.db, options)) {
+      chunk += scope.isWhole ? entry : withLocalKey(JSON.parse(entry))
+      if (--left === 0) break
+      if (chunk.length < CHUNK_LENGTH) continue
+      yield chunk
+      chunk = ''
+    }
+    yield chunk
+    return {}
+  }
   return {
     fieldsOf: entries => ({ entries }),
-    run: () => withSnapshot(node, local, async function * (snapshot) {
-      const options = { ...scope.range(bounds), reverse, values: !keysOnly, ttl, ...snapshot }
-      let [chunk, left] = ['', limit]
-      for await (const entry of dump(node.kernel.db, options)) {
-        chunk += scope.isWhole ? entry : withLocalKey(JSON.parse(entry))
-        if (--left === 0) break
-        if (chunk.length < CHUNK_LENGTH) continue
-        yield chunk
-        chunk = ''
-      }
-      yield chunk
-      return {}
-    })
+    run: (_signal, limited) => withSnapshot(node, local, snapshot => limited(read(snapshot)))
   }
 }
 

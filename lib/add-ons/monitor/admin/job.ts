@@ -15,8 +15,11 @@ export interface Job {
   readonly change?: object
   /** With `?reply=json`: the fields that stand for its lines; by default, `lines`. Null if the lines never end. */
   readonly fieldsOf?: ((lines: any[]) => object) | null
-  /** `signal` aborts when the client has gone. It also ends `Lines` when the node shuts down. */
-  readonly run: (signal: AbortSignal) => Promise<object> | Lines
+  /**
+   * `signal` aborts when the client has gone. It also ends `Lines` when the node shuts down. `limited` makes lines that
+   * are read from the store take turns with the token's other reads.
+   */
+  readonly run: (signal: AbortSignal, limited: (reads: Lines) => Lines) => Promise<object> | Lines
 }
 
 /** Throws if the request is wrong, and has no effect. `root`: the prefix of the token's sublevel. */

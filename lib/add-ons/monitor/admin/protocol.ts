@@ -19,6 +19,11 @@ export const adminLimits = {
   /** Requests that a node serves at once for the admin token, and for each data token. */
   requests: 64,
   dataRequests: 256,
+  /** Reads of the store that run at once for each data token. */
+  dataTokenReads: 2,
+  /** Once the bodies and unread replies of a data token exceed the first, it may only add those up to the second. */
+  dataTokenBytes: 64 * 2 ** 20,
+  smallRequestBytes: 128 * 2 ** 10,
   /** Characters of a reply that is one JSON object, which is held in memory. */
   wholeReplyLength: 36 * 2 ** 20,
   /** How long a request may take to arrive, and a client may leave its reply unread: that holds a snapshot. */

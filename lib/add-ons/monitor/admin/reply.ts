@@ -4,6 +4,7 @@ import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { line } from './job.ts'
 import type { Failure } from './protocol.ts'
 import { adminLimits, CONTENT_TYPE } from './protocol.ts'
+import type { RequestMemory } from './request-memory.ts'
 
 export const JSON_TYPE = 'application/json'
 
@@ -41,19 +42,28 @@ export interface Sink {
 }
 
 /** The status of a whole reply, by the code of its error. */
-const statuses: Readonly<Record<string, number>> = {
-  [codes.unauthorized]: 401, [codes.condition]: 409, [codes.keyReused]: 409, [codes.tooLarge]: 413
+export const statuses: Readonly<Record<string, number>> = {
+  [codes.unauthorized]: 401,
+  [codes.condition]: 409,
+  [codes.keyReused]: 409,
+  [codes.tooLarge]: 413,
+  [codes.queueFull]: 429
 }
 
 /** For `?reply=json`: one JSON object, sent when the job has ended, so that the status tells how. */
 export class WholeReply implements Sink {
   readonly #response: ServerResponse
+  readonly #memory: RequestMemory
   readonly #fieldsOf: (lines: unknown[]) => object
   readonly #gone = new AbortController()
   #lines = ''
 
-  constructor (response: ServerResponse, fieldsOf = (lines: unknown[]): object => lines.length > 0 ? { lines } : {}) {
+  constructor (
+    response: ServerResponse, memory: RequestMemory,
+    fieldsOf = (lines: unknown[]): object => lines.length > 0 ? { lines } : {}
+  ) {
     this.#response = response
+    this.#memory = memory
     this.#fieldsOf = fieldsOf
     response.once('close', () => { this.#gone.abort() })
     if (response.destroyed) this.#gone.abort()
@@ -63,6 +73,7 @@ export class WholeReply implements Sink {
 
   async send (lines: string, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
+    this.#memory.add(lines.length)
     if ((this.#lines += lines).length <= adminLimits.wholeReplyLength) return
     throw new ReplicatorError(codes.tooLarge, 'The reply is too large for one object: ask for less, or for lines')
   }
@@ -75,17 +86,22 @@ export class WholeReply implements Sink {
     this.#response.writeHead(status, {
       ...headers, 'content-type': JSON_TYPE, 'content-length': Buffer.byteLength(body), ...requiredHeaders[status]
     }).end(body)
+    this.#lines = ''
+    const stalled = setTimeout(() => { this.#response.destroy() }, adminLimits.stallMs).unref()
+    this.#response.once('close', () => { clearTimeout(stalled) })
   }
 }
 
 /** The lines of a reply, as fast as the client reads them. */
 export class Reply implements Sink {
   readonly #response: ServerResponse
+  readonly #memory: RequestMemory
   readonly #gone = new AbortController()
   readonly #heartbeat: NodeJS.Timeout
 
-  constructor (response: ServerResponse) {
+  constructor (response: ServerResponse, memory: RequestMemory) {
     this.#response = response
+    this.#memory = memory
     response.writeHead(200, headers).flushHeaders()
     response.socket?.setKeepAlive(true, adminLimits.heartbeatMs)
     response.once('close', () => { this.#gone.abort() })
@@ -102,9 +118,12 @@ export class Reply implements Sink {
   async send (lines: string, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     if (!this.#isOpen) throw new ReplicatorError(codes.connectionLost, 'The client has gone')
-    if (this.#response.write(lines)) return
-    const stalled = setTimeout(() => { this.#response.destroy() }, adminLimits.stallMs).unref()
-    await once(this.#response, 'drain', { signal }).finally(() => { clearTimeout(stalled) })
+    this.#memory.add(lines.length)
+    if (!this.#response.write(lines)) {
+      const stalled = setTimeout(() => { this.#response.destroy() }, adminLimits.stallMs).unref()
+      await once(this.#response, 'drain', { signal }).finally(() => { clearTimeout(stalled) })
+    }
+    this.#memory.release(lines.length)
   }
 
   end (last: Last): void {

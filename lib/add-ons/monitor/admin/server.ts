@@ -6,8 +6,10 @@ import type { AdminNode, Job, Lines } from './job.ts'
 import { hasMoreValues } from './json-size.ts'
 import type { Failure, RouteName } from './protocol.ts'
 import { adminLimits, CONTENT_TYPE, TOKEN_HEADER } from './protocol.ts'
+import { ReadLimiter } from './read-limiter.ts'
 import type { Sink } from './reply.ts'
-import { JSON_TYPE, refuse, Reply, WholeReply } from './reply.ts'
+import { JSON_TYPE, refuse, Reply, statuses, WholeReply } from './reply.ts'
+import { RequestMemory } from './request-memory.ts'
 import { dataRoutes, routes } from './routes.ts'
 
 /** An entry with base64 and a TTL has six JSON values. */
@@ -26,6 +28,7 @@ const refusals = new Set<unknown>([codes.notMember, 'LEVEL_DATABASE_NOT_OPEN'])
 export class AdminServer {
   readonly #node: AdminNode
   readonly #callerOf: (token: unknown) => Caller | null
+  readonly #limiters = new WeakMap<Caller, ReadLimiter>()
 
   constructor (node: AdminNode, callerOf: (token: unknown) => Caller | null) {
     this.#node = node
@@ -58,18 +61,24 @@ export class AdminServer {
       return deny(429, codes.queueFull, `This node is serving ${limit} admin requests already for this token`)
     }
     caller.requests++
+    const memory = new RequestMemory(caller)
     try {
-      const job = routes[name as RouteName](this.#node, await readBody(request), caller.root)
+      const job = routes[name as RouteName](this.#node, await readBody(request, memory), caller.root)
       if (caller.revoked.aborted) return deny(401, codes.unauthorized, REVOKED)
       const { fieldsOf } = job
       if (format !== null && fieldsOf === null) return deny(400, codes.protocol, 'This route replies only with lines')
-      const reply = format === null ? new Reply(response) : new WholeReply(response, fieldsOf ?? undefined)
+      const reply = format === null
+        ? new Reply(response, memory)
+        : new WholeReply(response, memory, fieldsOf ?? undefined)
       await this.#run(name, job, caller, request.socket.remoteAddress ?? '', reply)
     } catch (error) {
       const { code, message } = error as ReplicatorError
-      deny(code === codes.tooLarge ? 413 : 400, code, message)
+      deny(statuses[code] ?? 400, code, message)
     } finally {
       caller.requests--
+      // The end of the reply stays in memory until the client has read it.
+      if (response.destroyed || request.socket.destroyed) memory.release()
+      else response.once('close', () => { memory.release() })
     }
   }
 
@@ -83,7 +92,8 @@ export class AdminServer {
     try {
       // First, so that a crash leaves no change without its line.
       if (change !== undefined) log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
-      const running = run(signal)
+      const running = run(signal, reads =>
+        caller.rights === 'admin' ? reads : this.#limiterOf(caller).limit(reads, signal))
       if (running instanceof Promise) return reply.end({ end: await running })
       // As a task, a stream ends when a shutdown begins, instead of keeping the HTTP server from closing.
       const end = await this.#node.replicator.task(async closing => {
@@ -105,6 +115,12 @@ export class AdminServer {
     } finally {
       unlisten()
     }
+  }
+
+  #limiterOf (caller: Caller): ReadLimiter {
+    const limiter = this.#limiters.get(caller) ?? new ReadLimiter()
+    this.#limiters.set(caller, limiter)
+    return limiter
   }
 }
 
@@ -130,7 +146,7 @@ async function pump (lines: Lines, send: (lines: string) => Promise<void>): Prom
   }
 }
 
-async function readBody (request: IncomingMessage): Promise<unknown> {
+async function readBody (request: IncomingMessage, memory: RequestMemory): Promise<unknown> {
   const assertFits = (bytes: number): void => {
     if (bytes <= adminLimits.requestBytes) return
     throw new ReplicatorError(codes.tooLarge, `An admin request has at most ${adminLimits.requestBytes} bytes`)
@@ -145,6 +161,7 @@ async function readBody (request: IncomingMessage): Promise<unknown> {
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       assertFits(bytes += chunk.length)
+      memory.add(chunk.length)
       chunks.push(chunk)
     }
   } finally {

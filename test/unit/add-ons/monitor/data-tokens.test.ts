@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import test from 'tape'
@@ -24,7 +26,7 @@ async function start (t: Test) {
     const response = await open(token, `${route}?reply=json`, body)
     return [response.status, await response.json()]
   }
-  return { db, replicator, open, call }
+  return { db, replicator, node, open, call }
 }
 
 test('a data token is refused on each route but those named here', { timeout }, async (t) => {
@@ -100,4 +102,59 @@ test('the status of a whole reply, and the limits of each token', { timeout }, a
   await eventually(async () => (await call(reader, 'get', { keys: [] }))[0] === 200)
   await replicator.close()
   t.equal((await call(all, 'get', { keys: ['k'] }))[0], 503)
+})
+
+test('unread replies and unfinished bodies count against the memory of their token alone', { timeout }, async (t) => {
+  const { db, node, call, open } = await start(t)
+  const before = { ...adminLimits }
+  defer(t, () => { Object.assign(adminLimits, before) })
+  Object.assign(adminLimits, { dataTokenBytes: 1000, smallRequestBytes: 100 })
+  // The first is more than the buffers of a socket take.
+  await db.batch([{ type: 'put', key: 'large', value: 'x'.repeat(15e6) }, { type: 'put', key: 'medium', value: 'x'.repeat(2000) }])
+  const statusOf = async (token: string, key: string) => (await call(token, 'get', { keys: [key] }))[0]
+  function begin (route: string) {
+    return request(`http://${node}/admin/${route}`, { method: 'POST', agent: false, headers: { [TOKEN_HEADER]: all } }).on('error', () => {})
+  }
+  const unread = (route: string) => begin(route).on('response', () => {}).end('{"keys":["large"]}')
+  const unfinished = () => { const sent = begin('put'); sent.write(' '.repeat(2000)); return sent }
+  for (const hold of [() => unread('get'), () => unread('get?reply=json'), unfinished]) {
+    const held = hold()
+    if (hold !== unfinished) await once(held, 'response')
+    await eventually(async () => await statusOf(all, 'x'.repeat(200)) === 429)
+    t.deepEqual([await statusOf(all, 'medium'), await statusOf(all, 'none'), await statusOf(reader, 'medium')], [429, 200, 200])
+    t.match(await (await open(all, 'scan', { prefix: 'm' })).text(), /^\s*\{"error":\{"code":"LEVEL_QUEUE_FULL"/)
+    held.destroy()
+    await eventually(async () => await statusOf(all, 'medium') === 200)
+  }
+
+  const [response] = await once(unread('get?reply=json'), 'response')
+  t.equal(await statusOf(all, 'medium'), 429)
+  await once(response.resume(), 'end')
+  await eventually(async () => await statusOf(all, 'medium') === 200)
+  Object.assign(adminLimits, { stallMs: 1000 })
+  await once(unread('get?reply=json'), 'response')
+  // Nobody reads this reply, so the node closes it.
+  await eventually(async () => await statusOf(all, 'medium').catch(() => null) === 200)
+})
+
+test('the reads of one token take turns, and hold up no other token', { timeout }, async (t) => {
+  const { db, call } = await start(t)
+  const [get, snapshot] = [db.get.bind(db), db.snapshot.bind(db)]
+  let [requests, reads, proceed] = [0, 0, () => {}]
+  const blocked = new Promise<void>(resolve => { proceed = resolve })
+  Object.assign(db, {
+    snapshot () { requests++; return snapshot() },
+    async get (key: Buffer, options: object) {
+      if (String(key) !== 'slow') return await get(key as never, options)
+      reads++
+      await blocked
+      throw new Error('EIO')
+    }
+  })
+  const burst = Array.from({ length: 6 }, () => call(reader, 'get', { keys: ['slow'] }))
+  await eventually(() => requests >= burst.length)
+  t.equal((await call(all, 'get', { keys: ['other'] }))[0], 200)
+  t.equal(reads, adminLimits.dataTokenReads)
+  proceed()
+  t.deepEqual((await Promise.all(burst)).map(([status]) => status), burst.map(() => 503), 'a failed read ends its turn')
 })
