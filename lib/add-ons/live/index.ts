@@ -40,7 +40,7 @@ export interface LiveOptions {
   mutatorRetryMs?: number | undefined
   /** Other origins whose pages may send mutations, such as 'https://example.com'. Default: none. */
   origins?: readonly string[] | undefined
-  /** The origins of the site itself, for browsers that send no `Sec-Fetch-Site`. Default: judged by `Host`. */
+  /** The origins of the site itself, for browsers that send no `Sec-Fetch-Site`. Default: not known. */
   ownOrigins?: readonly string[] | undefined
   /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
   heartbeatMs?: number | undefined

@@ -139,12 +139,18 @@ export class Mutations {
   async #run (tx: Transaction, call: Call, shape: Shape, deadline: AbortController, usage: Usage): Promise<void> {
     const { user, range, mutators } = shape
     const { mutatorTimeoutMs: timeoutMs } = this.#settings
-    const timer = setTimeout(() => {
+    let isAnswering = false
+    const onDeadline = (): void => {
       const error = new ReplicatorError(codes.timeout, `The mutator '${call.name}' ran for over ${timeoutMs} ms`)
-      // If one read has taken most of the time, the database has stalled, and the mutation is not to blame.
-      const isStalled = usage.pendingReads > 0 && performance.now() - usage.lastReadAt > timeoutMs / 2
+      // If one read has taken half of the time, the database has stalled, and the mutation is not to blame.
+      const isStalled = !isAnswering || (usage.pendingReads > 0 && performance.now() - usage.lastReadAt > timeoutMs / 2)
       deadline.abort(isStalled ? error : new Rejection('timeout', { cause: error }))
-    }, timeoutMs).unref()
+    }
+    let timer = setTimeout(() => {
+      // `usage` lacks the reads of `server.tx`, so an extra read tells whether the database answers.
+      this.#devices.progress(user, '').then(() => { isAnswering = true }, () => { isAnswering = false })
+      timer = setTimeout(onDeadline, timeoutMs / 2).unref()
+    }, timeoutMs / 2).unref()
     try {
       await mutators?.[call.name]?.(confine(tx, range, usage), argsOf(call), { user, tx })
     } catch (error) {

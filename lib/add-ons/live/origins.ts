@@ -5,7 +5,10 @@ export interface OriginSettings {
   readonly ownOrigins: readonly string[] | undefined
 }
 
-/** Whether the page that has sent these headers may write. This also holds where CORS allows every origin. */
+/**
+ * False if these headers show that the page is of another origin, which holds even where CORS allows every origin.
+ * Where they cannot tell, the preflight decides: a push needs one, and `live()` grants none.
+ */
 export function isAllowedOrigin (header: (name: string) => unknown, { origins, ownOrigins }: OriginSettings): boolean {
   const text = (name: string): string => String(header(name) ?? '')
   const [origin, site] = [text('origin'), text('sec-fetch-site')]
@@ -16,18 +19,20 @@ export function isAllowedOrigin (header: (name: string) => unknown, { origins, o
   if (origin === '') return true
   if (ownOrigins !== undefined || !URL.canParse(origin)) return false
 
-  const page = new URL(origin)
+  // A `Host` that differs from `Origin` proves nothing, because a proxy may have replaced it without a trace.
+  const host = hostnameOf(text('host'))
   const forwarded = [
     ...text('x-forwarded-host').split(','),
-    ...[...text('forwarded').matchAll(/\bhost="?([^";,]+)/gi)].map(([, host]) => host as string)
-  ].map(host => host.trim()).filter(host => host !== '')
-  const hosts = [...forwarded, text('host')].map(host => `${page.protocol}//${host}`)
-    .filter(url => URL.canParse(url)).map(url => new URL(url))
-  // Proxies often drop the port.
-  if (hosts.some(({ hostname, port }) => hostname === page.hostname && (port === '' || port === page.port))) return true
-  // A proxy may have replaced `Host` without naming the original. Then the origin of the site is not known.
-  const isProxied = ['x-forwarded-for', 'x-forwarded-proto', 'x-real-ip', 'forwarded', 'via'].some(text)
-  return hosts[0] === undefined || isInternal(hosts[0].hostname) || (isProxied && forwarded.length === 0)
+    ...[...text('forwarded').matchAll(/\bhost="?([^";,]+)/gi)].map(([, each]) => each as string)
+  ].map(hostnameOf).filter(each => each !== '')
+  const [original = host] = forwarded
+  return original === host || isInternal(original) || [host, ...forwarded].includes(new URL(origin).hostname)
+}
+
+/** Without the port, which proxies drop and change; '' if there is none. */
+function hostnameOf (host: string): string {
+  const url = `http://${host.trim()}`
+  return URL.canParse(url) ? new URL(url).hostname : ''
 }
 
 /** Whether this is how proxies name their upstream servers. */

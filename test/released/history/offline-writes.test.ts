@@ -140,9 +140,10 @@ for (const [first, second] of versionPairs('0.5.0')) {
     const id = await copy.mutate('claim')
     await copy.close()
     await server.notes.put('owner', 'bob')
-    let isDecided = false
+    let [isSent, isDecided] = [false, false]
     copy = await open(one, async (url, init) => {
-      if (isDecided) return await offline()
+      if (isSent) return await offline()
+      isSent = init?.method === 'POST'
       const response = await server.fetch(url, init)
       if (init?.method !== 'POST') return response
       await eventually(async () => String(await server.devices.values().all()).includes('taken'))

@@ -19,8 +19,8 @@ const AWAY = ': the server is away, or a proxy buffers the stream'
 const BUFFERED = ' after the headers: a proxy buffers the stream'
 
 /**
- * The whole events of each chunk of one request; none for a heartbeat. It never ends but by throwing, and aborts
- * `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, and not just that a token has expired.
+ * The whole events of each chunk of one request, from `open` on; none for a heartbeat. It never ends but by throwing,
+ * and aborts `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, not just that a token has expired.
  * `watched`: a device whose progress the stream is to tell.
  */
 export async function * connect (
@@ -75,7 +75,7 @@ export async function * connect (
         silenceMs += first.heartbeatMs
         isOpen = true
       }
-      yield events
+      if (isOpen) yield events
     }
   } finally {
     attempt.abort()

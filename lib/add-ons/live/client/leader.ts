@@ -1,5 +1,5 @@
 import { onAbort } from '../../../base/wait.ts'
-import type { Answer, Change } from '../format.ts'
+import type { Answer, Change, LiveEvent } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { connect, isRefused } from './connection.ts'
 import type { CopyError } from './error.ts'
@@ -23,6 +23,17 @@ export interface Report {
   readonly error: CopyError | null
 }
 
+/** A push whose answer has not come at once. It waits beside the requests that read. */
+interface SlowPush {
+  readonly sending: Sending
+  /** Resolves when it has an `answer` or an `error`. */
+  readonly ended: Promise<void>
+  answer?: Answer
+  error?: CopyError
+}
+
+/** A push whose answer takes longer is slow. Until then, its own stream is expected to go on with the reading. */
+const SLOW_MS = 500
 const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 15_000
 /** After so many failed pushes, the copy follows even a server that cannot tell which mutations its data include. */
@@ -31,6 +42,17 @@ const BLIND_AFTER = 3
 /** Random, so that the clients of a dead node do not all arrive at the next one together. */
 function pauseOf (failures: number): number {
   return Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** failures)
+}
+
+function isSlow (promise: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const timer = setTimeout(resolve, ms, true)
+    const onEnd = (): void => {
+      clearTimeout(timer)
+      resolve(false)
+    }
+    promise.then(onEnd, onEnd)
+  })
 }
 
 /** The one mirror of a database that has a connection, and writes. */
@@ -45,6 +67,8 @@ export class Leader {
   readonly #uploader = new Uploader()
   /** The push of the present request, until its answer is stored. */
   #unanswered: Sending | undefined
+  /** Until its answer is stored, or its failure noted. There is no other push meanwhile. */
+  #slow: SlowPush | undefined
   /** Ends the wait after a failed push. */
   #pushTimer: ReturnType<typeof setTimeout> | undefined
   #state: State
@@ -101,9 +125,13 @@ export class Leader {
       const attempt = new AbortController()
       const unlisten = onAbort(stop, () => { attempt.abort() })
       const url = urls[turn % urls.length] as string
+      const isBesidePush = this.#isPushWaiting()
       try {
-        await this.#follow(url, attempt)
+        // The server of a slow push may be away.
+        if (await this.#follow(url, attempt) === true) turn++
+        else attempt.abort()
       } catch (error) {
+        attempt.abort()
         const failure = error as CopyError
         const { code, status } = failure
         const sending = this.#unanswered
@@ -112,9 +140,12 @@ export class Leader {
         turn++
         if (sending !== undefined) {
           // The failure of a push says nothing about reading: the next request is a GET, and tells.
-          this.#uploader.onFailure(sending, failure)
-          if (isRefused(failure)) await this.#outbox?.unsend(sending, stop)
+          await this.#onPushFailure(sending, failure)
           if (isRefused(failure) && status !== 429) continue
+        } else if (isBesidePush && code === 'LEVEL_CONNECTION_LOST') {
+          // The server ends this stream whenever the push advances. If the server is away, the push will tell.
+          if (this.#isPushWaiting()) await this.#pause(stop)
+          continue
         } else if (code === 'LEVEL_UNAUTHORIZED') {
           await this.#reset()
           throw error
@@ -133,30 +164,45 @@ export class Leader {
     }
   }
 
-  /** Returns if the next request is to begin at once. */
-  async #follow (url: string, attempt: AbortController): Promise<void> {
+  /** Returns if the next request is to begin at once: true if this one is a slow push, which goes on. */
+  async #follow (url: string, attempt: AbortController): Promise<true | void> {
     const asked = [...this.#asked]
     const [outbox, uploader, term, settings] = [this.#outbox, this.#uploader, this.#term, this.#settings]
     ;[this.#hurry, this.#unanswered] = [() => {}, undefined]
-    const sending = await outbox?.next(this.#isLive, uploader.plan(settings.timeoutMs), term)
+    const slow = { ...this.#slow } as Partial<SlowPush>
+    if (slow.error) await this.#onPushFailure(slow.sending as Sending, slow.error)
+    // The stream of a slow push starts at an old position, so a GET takes its place, with its answer.
+    const sending = slow.answer
+      ? slow.sending
+      : await outbox?.next(this.#isLive, { ...uploader.plan(settings.timeoutMs), ...slow.ended && { limit: 0 } }, term)
     const { push, watched } = sending ?? {}
-    if (push) {
+    const stream = connect(url, this.#state.position, settings, attempt, slow.answer ? undefined : push, watched)
+    let chunk = stream.next()
+    if (push && !slow.answer) {
       clearTimeout(this.#pushTimer)
       ;[this.#unanswered, this.#pushTimer] = [sending, undefined]
+      if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) {
+        this.#setAside(sending as Sending, chunk, attempt)
+        return true
+      }
     }
     let [changes, state]: [Change[], State] = [[], this.#state]
     let answer: Answer | undefined
     let isReplacement = false
-    for await (const events of connect(url, state.position, settings, attempt, push, watched)) {
+    for (; ; chunk = stream.next()) {
       let isReady = false
-      for (const event of events) {
+      for (const event of (await chunk).value) {
         if (event.type === 'open') {
           [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
-          if (event.receipt ?? event.progress) answer = event
-          if (sending?.isProbe) return uploader.onProbe()
+          const { receipt, progress } = answer = { ...slow.answer, ...event }
+          if (!receipt && !progress) answer = undefined
           // A server of 0.5.0 tells what it has decided only in answer to a push with all that is in doubt.
-          if (watched && !event.progress && (push ? event.receipt === 'unknown' : uploader.failures < BLIND_AFTER)) {
-            return uploader.repeatAll()
+          const isUntold = watched && !progress && (push ? receipt === 'unknown' : uploader.failures < BLIND_AFTER)
+          if (isUntold || sending?.isProbe) {
+            attempt.abort()
+            if (!push && this.#slow) return await this.#slow.ended
+            this.#slow = undefined
+            return isUntold ? uploader.repeatAll() : uploader.onProbe()
           }
         }
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
@@ -179,10 +225,11 @@ export class Leader {
       ;[this.#state, changes, isReplacement] = [state, [], false]
       // Also at each heartbeat: a tab may have died before it could announce its mutation.
       if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
-      if (!this.#hasPending || (isReady && this.#unanswered)) uploader.onSuccess(this.#hasPending)
+      if (!this.#hasPending || (isReady && push)) uploader.onSuccess(this.#hasPending)
       const synced = isReady ? asked.splice(0) : []
       if (isReady) {
         for (const id of synced) this.#asked.delete(id)
+        if (push) this.#slow = undefined
         if (uploader.isWaiting) this.#schedulePush(synced.length > 0 || uploader.failures === 1)
         ;[this.#isLive, this.#error, this.#failures, this.#unanswered, answer] = [true, null, 0, undefined, undefined]
         this.#hurry = () => { attempt.abort(this) }
@@ -194,7 +241,29 @@ export class Leader {
 
   /** Begins the next request, if the copy is live and that request has something to do. */
   #continue (): void {
-    if (this.#isLive && ((this.#hasPending && !this.#uploader.isWaiting) || this.#asked.size > 0)) this.#hurry()
+    const isPushDue = this.#slow ? !this.#isPushWaiting() : this.#hasPending && !this.#uploader.isWaiting
+    if (this.#isLive && (isPushDue || this.#asked.size > 0)) this.#hurry()
+  }
+
+  /** Lets a push wait for its first events, which begin with its answer, while other requests read. */
+  #setAside (sending: Sending, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController): void {
+    const unlisten = onAbort(this.#term, () => { attempt.abort() })
+    const slow: SlowPush = this.#slow = {
+      sending,
+      ended: chunk.then(({ value }) => { slow.answer = value[0] }, error => { slow.error = error }).then(() => {
+        unlisten()
+        attempt.abort()
+        this.#hurry()
+      })
+    }
+  }
+
+  #isPushWaiting (): boolean { return this.#slow !== undefined && !this.#slow.answer && !this.#slow.error }
+
+  async #onPushFailure (sending: Sending, failure: CopyError): Promise<void> {
+    this.#slow = undefined
+    this.#uploader.onFailure(sending, failure)
+    if (isRefused(failure)) await this.#outbox?.unsend(sending, this.#term)
   }
 
   /** The copy has been read since a push has failed, so the pause before the next one can begin. */

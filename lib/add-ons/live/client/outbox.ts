@@ -164,8 +164,9 @@ export class Outbox {
   /** The request was turned away, so it has put nothing in doubt. */
   unsend ({ sentBefore }: Sending, term: AbortSignal): Promise<void> {
     return this.#locked(async (head, held) => {
-      for (const { id, name } of await this.#entries(sentBefore, head.sent)) if (name === SKIP) noteCancelled(head, id)
-      if (head.sent > sentBefore) await this.#store.write(held, [], undefined, [[HEAD, { ...head, sent: sentBefore }]])
+      const sent = Math.max(sentBefore, head.done)
+      for (const { id, name } of await this.#entries(sent, head.sent)) if (name === SKIP) noteCancelled(head, id)
+      if (head.sent > sent) await this.#store.write(held, [], undefined, [[HEAD, { ...head, sent }]])
     }, term)
   }
 
@@ -245,7 +246,7 @@ function settle (head: Head, pending: Entry[], answer: Answer, { push, sentBefor
     head.claim = push?.claim?.device
   } else if (receipt === 'forgotten') {
     // What only this request has carried goes out again, once the device has a new record.
-    end = head.sent = sentBefore
+    end = head.sent = Math.max(sentBefore, head.done)
     Object.assign(head, { device: null, claim: head.device })
   }
   const reasons = new Map(progress?.rejected)

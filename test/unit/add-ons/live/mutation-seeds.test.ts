@@ -1,9 +1,9 @@
 /**
- * Three devices with two tabs each count on three nodes, through lost replies, late requests, reloads, failovers, lasting
- * errors and a proxy that refuses pushes. Two cancel mutations, and the profile of the third is restored from backups.
- * With an even seed, the web servers are clients of the nodes, and lose their connections too.
+ * Three devices with two tabs each count on three nodes, through lost replies, late and slow requests, reloads,
+ * failovers, lasting errors and a proxy that refuses pushes. Two cancel mutations, and the profile of the third is
+ * restored from backups. With an even seed, the web servers are clients of the nodes, and lose their connections too.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -19,7 +19,7 @@ import { eventually } from '../../../support/toolkit.ts'
 import type { Fetch } from './support.ts'
 import { secret, url } from './support.ts'
 
-const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20, 0.1))
+const seeds = Number(process.env.LIVE_SEEDS ?? scaled(20, 0.2))
 const timeout = 180_000 + 10_000 * seeds
 const json = { valueEncoding: 'json' }
 
@@ -64,7 +64,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
       }
     })
   }))
-  let isCalm = false
+  let [isCalm, slowLeft, setAside] = [false, 3, Promise.resolve()]
   const late: Array<() => Promise<unknown>> = []
   /** The proxy refuses pushes of more than `bytes`. With the status 0, it closes the connection. */
   const drawRule = (bytes: number) => ({ bytes, status: random.pick([0, 400, 403, 403, 405, 413, 429, 502]) })
@@ -79,7 +79,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
       if (rule.status === 0) throw new Error('Reset')
       return new Response(null, { status: rule.status })
     }
-    const fault = isCalm ? '' : network.pick(['', '', '', '', '', 'cut', 'cut', 'lost reply', 'late request', 'replaced', 'expired'])
+    const fault = isCalm ? '' : network.pick(['', '', '', '', '', 'cut', 'cut', 'lost reply', 'late request', 'replaced', 'expired', 'slow'])
     if (isPush) seen.add(fault)
     if (isPush && bug.body) init.body = bug.body(init.body as string)
     if (fault === 'replaced') delete init.headers['last-event-id']
@@ -89,7 +89,13 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     if (fault === 'late request') late.push(drop)
     if (fault === 'lost reply') await drop()
     if (fault === 'late request' || fault === 'lost reply') throw new Error('Lost')
+    // The page sets a push aside after half a second, and reads beside it. Its request waits, or its answer.
+    const isSlow = isPush && fault === 'slow' && slowLeft-- > 0
+    const [before, after] = isSlow ? network.pick([[650, 0], [0, 650], [550, 100]] as const) : [0, 0]
+    if (isSlow) setAside = delay(500)
+    if (before > 0) await delay(before)
     const response = await ask()
+    if (after > 0) await delay(after)
     if (response.body === null) return response
     const reader = response.body.getReader()
     let chunksLeft = fault === 'cut' ? network.below(4) : Infinity
@@ -179,6 +185,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
   const failsAt = random.below(80)
   const port = random.pick(members).port
   for (let step = 0; step < 100 && wrong.length === 0; step++) {
+    await setAside
     const { name, tab, pending, backUpOrRestore } = random.pick(devices)
     const copy = await tab(random.below(2))
     const choice = random.below(23)
@@ -236,7 +243,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
 test('each mutation shows once at all times, and is applied once and in order', { timeout }, async (t) => {
   const seen = new Set<string>()
   const missing = (): string[] => [
-    'cut', 'death', 'expired', 'late request', 'lost reply', 'replaced', 'refused by size', 'refused by status',
+    'cut', 'death', 'expired', 'late request', 'lost reply', 'replaced', 'slow', 'refused by size', 'refused by status',
     'applied', 'no', 'failed', 'unknown', 'cancelled'
   ].filter(each => !seen.has(each))
   for (let seed = 1; seed <= seeds || (missing().length > 0 && seed <= 50); seed++) t.deepEqual(await run(t, seed, seen), [], `seed ${seed}`)

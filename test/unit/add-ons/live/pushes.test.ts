@@ -6,10 +6,12 @@ import { text } from 'node:stream/consumers'
 import test from 'tape'
 import type { Answer, Call } from '../../../../lib/add-ons/live/format.ts'
 import type { MutatorContext, Mutators } from '../../../../lib/add-ons/live/index.ts'
+import { live } from '../../../../lib/add-ons/live/index.ts'
+import { servedCluster } from '../../../support/served.ts'
 import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
-import { backUp, counting, createShop, hurry, offline, settled } from './shop.ts'
+import { backUp, counting, createShop, hurry, json, offline, settled } from './shop.ts'
 import type { Fetch } from './support.ts'
-import { url } from './support.ts'
+import { fetchOf, secret, url } from './support.ts'
 
 const timeout = 60_000
 const headers = { 'content-type': 'application/json' }
@@ -55,6 +57,54 @@ for (const status of [401, 403, 405, 410, 413, 503]) {
     await eventually(async () => await stock.get('count') === 11 && tabs.every(({ error }) => error === null))
   })
 }
+
+test('a page reads beside a push that waits, and takes its late answer', { timeout }, async (t) => {
+  const { stock, line, direct, local, synced } = createShop(t)
+  const copy = await synced({ timeoutMs: 10 * timeout })
+  const held: Array<{ signal: AbortSignal, forward: () => Promise<Response>, answer: (response: Response) => void }> = []
+  line.fetch = (url, init) => init.method !== 'POST'
+    ? direct(url, init)
+    : new Promise(resolve => held.push({ signal: init.signal as AbortSignal, forward: () => direct(url, init), answer: resolve }))
+  const shown = new Set<number>()
+  local.on('write', () => { void copy.db.get('count').then(count => shown.add(count), t.error) })
+  let news = 0
+  /** Resolves with the next push, once the page has read beside it. */
+  const next = async (): Promise<typeof held[number]> => {
+    const push = await eventually(() => held.shift())
+    await stock.put('news', ++news)
+    await eventually(async () => await copy.db.get('news') === news)
+    await copy.sync()
+    return push
+  }
+  await copy.mutate('add')
+  let push = await next()
+  push.answer(await push.forward())
+  push = await next()
+  t.deepEqual([copy.status, copy.error, await stock.has('count')], ['live', null, false], 'the late answer has given it a device')
+
+  const response = await push.forward()
+  await stock.put('news', ++news)
+  t.deepEqual([await settled(copy), copy.status, copy.error], [[], 'live', null], 'the stream tells what the push has done')
+  await eventually(async () => await copy.db.get('news') === news)
+  push.answer(response)
+  await eventually(() => push.signal.aborted)
+  await copy.sync()
+  t.deepEqual([[...shown], await copy.db.get('news')], [[1], news], 'nothing shows twice')
+
+  const id = await copy.mutate('add')
+  ;(await next()).answer(new Response(null, { status: 413 }))
+  await eventually(() => copy.error?.status === 413)
+  push = await eventually(() => held.shift())
+  const cancelled = copy.cancel(id)
+  await copy.sync()
+  push.answer(new Response(null, { status: 413 }))
+  t.deepEqual([await cancelled, await stock.get('count')], [true, 1], 'a late refusal leaves nothing in doubt')
+
+  await copy.mutate('add')
+  push = await next()
+  await copy.close()
+  t.ok(push.signal.aborted, 'close() ends the push')
+})
 
 test('pushes shrink to what a proxy takes, and a mutation that it never takes is rejected', { timeout }, async (t) => {
   const { stock, line, direct, open, synced } = createShop(t, noting)
@@ -160,6 +210,27 @@ test('an error that lasts rejects its mutation, and one that passes does not', {
   for (const name of ['exhausted', 'lasting', 'passing', 'add']) await copy.mutate(name)
   t.deepEqual([await settled(copy), await stock.keys().all(), runs], [['failed', 'failed'], ['count', 'passed'], { lasting: 5, passing: 5 }])
   t.deepEqual([...new Set(errors.map(error => (error as any).code))], ['LEVEL_ITERATOR_NOT_OPEN', 'LEVEL_DATABASE_NOT_OPEN', 'LEVEL_IO_ERROR'])
+})
+
+test('a read of `server.tx` that an outage holds up rejects no mutation', { timeout }, async (t) => {
+  const { client, wires } = await servedCluster(t)
+  const db = client()
+  let runs = 0
+  const mutators: Mutators<MutatorContext> = {
+    async add (tx, _, server) {
+      if (server && ++runs === 1) {
+        for (const wire of wires) wire.hold('answers')
+        setTimeout(() => { for (const wire of wires) wire.release('answers') }, 600)
+        await server.tx.get('buyer')
+      }
+      tx.put('count', 1)
+    }
+  }
+  const streams = live(db, { secret, devices: db.sublevel('devices'), mutatorTimeoutMs: 400, onError () {} })
+  const stock = db.sublevel('stock', json)
+  const copy = await createShop(t, mutators).synced({ fetch: fetchOf(streams, { user: 'ann', db: stock, mutators }) })
+  await copy.mutate('add')
+  t.deepEqual([await settled(copy), await stock.get('count')], [[], 1])
 })
 
 test('a body that middleware has consumed is reported, with the remedy', { timeout }, async (t) => {
@@ -269,9 +340,11 @@ test('only pages of the site itself, or of `origins`, may write', { timeout }, a
     ['a sibling', { origin: 'https://blog.site.test', 'sec-fetch-site': 'same-site' }, 403, 403],
     ['another Host', { origin: 'https://www.site.test', 'sec-fetch-site': 'same-origin' }, 200, 200],
     ['HTTP', { origin: own }, 200, 200],
-    ['HTTP, a sibling', { origin: sibling }, 403, 403],
+    ['HTTP, a sibling that CORS has let in, or a proxy with a public name', { origin: sibling }, 200, 403],
+    ['HTTP, a public name in Host', { origin: own, host: 'node.cloud.test' }, 200, 200],
+    ['HTTP, a second proxy repeats it', { origin: own, host: 'node.cloud.test', 'x-forwarded-host': 'node.cloud.test' }, 200, 200],
     ['HTTP, a sandbox', { origin: 'null' }, 403, 403],
-    ['HTTP, another port', { origin: `${own}:81`, host: 'app.site.test:82' }, 403, 403],
+    ['HTTP, a port that a proxy may have changed', { origin: `${own}:81`, host: 'app.site.test:82' }, 200, 403],
     ['HTTP, X-Forwarded-Host', { origin: own, host: 'node.cloud.test', 'x-forwarded-host': 'app.site.test, edge.test' }, 200, 200],
     ['HTTP, Forwarded', { origin: own, host: 'node.cloud.test', forwarded: 'for=192.0.2.1;host="app.site.test"' }, 200, 200],
     ['HTTP, a sibling through a proxy', { origin: sibling, host: '127.0.0.1:3000', 'x-forwarded-host': 'app.site.test' }, 403, 403],
@@ -284,5 +357,11 @@ test('only pages of the site itself, or of `origins`, may write', { timeout }, a
     const responses = await Promise.all([lenient, strict].map(({ direct }) => direct(`${own}/live`, init)))
     for (const { body } of responses) await body?.cancel()
     t.deepEqual(responses.map(({ status }) => status), wanted, name)
+  }
+  const preflight = await lenient.direct(`${own}/live`, { method: 'OPTIONS', headers: { origin: sibling, 'access-control-request-method': 'POST' } })
+  t.deepEqual([preflight.status, preflight.headers.has('access-control-allow-origin')], [405, false], 'no preflight is granted')
+  for (const type of ['text/plain', 'text/plain; application/json', 'application/x-www-form-urlencoded', 'multipart/form-data']) {
+    const init = { method: 'POST', headers: { origin: sibling, 'content-type': type }, body: JSON.stringify(registration) }
+    t.equal((await lenient.direct(`${own}/live`, init)).status, 415, `${type} needs no preflight, and is no push`)
   }
 })
