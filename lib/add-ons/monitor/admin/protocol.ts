@@ -111,7 +111,8 @@ export interface Replies {
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
   queues: [line: QueueReport, end: object]
-  dead: [line: DeadJob, end: object]
+  /** Wrapped, because a line with the field `error` ends a reply. */
+  dead: [line: { readonly job: DeadJob }, end: object]
   revive: [line: { skipped: string }, end: { changed: number }]
   discard: [line: { skipped: string }, end: { changed: number }]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]

@@ -29,7 +29,9 @@ export const dead: Route = ({ replicator }, request) => {
   const { queue, sublevel, limit } = object({ ...queueFields, limit: optional(count) })(request, 'request')
   return {
     async * run () {
-      for await (const page of pagesOf(new Storage(replicator, queue, sublevel), limit)) yield page.map(line).join('')
+      for await (const page of pagesOf(new Storage(replicator, queue, sublevel), limit)) {
+        yield page.map(job => line({ job })).join('')
+      }
       return {}
     }
   }

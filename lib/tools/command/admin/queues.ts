@@ -77,7 +77,7 @@ async function listQueues (client: AdminClient, output: Output): Promise<void> {
 async function listDead (client: AdminClient, request: object, output: Output): Promise<void> {
   let count = 0
   for await (const jobs of client.stream('dead', request)) {
-    for (const job of jobs) await output.tell(job, describe(job))
+    for (const { job } of jobs) await output.tell(job, describe(job))
     count += jobs.length
   }
   if (count === 0 && !output.isJson) await output.tell(null, 'No job is dead')

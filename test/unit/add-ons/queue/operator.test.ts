@@ -56,6 +56,8 @@ test('the command lists, revives and deletes dead jobs', { timeout }, async (t) 
   const listed = (await run(`queues ${node} <b>hooks`)).stdout
   t.deepEqual([listed.includes('\x1b'), listed.trim().split('\n').length, listed.includes('PermanentError')], [false, 9, true], 'three lines for each')
   t.deepEqual(valuesOf(await run(`queues ${node} <b>hooks --json --limit 1`)).map(({ id, payload }) => [id, payload]), [[evil, { text: evil }]])
+  const pages = await run(`queues ${node} mails --sublevel acme --json`)
+  t.deepEqual([pages.code, valuesOf(pages).length], [0, 40], 'more than one page')
 
   for (const wrong of ['hoks', 'mails --revive', 'mails b', 'mails b --all --delete', 'mails --sublevel acme --delete --all']) {
     t.equal((await run(`queues ${node} ${wrong}`)).code, 2, wrong)
