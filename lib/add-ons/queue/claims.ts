@@ -1,7 +1,7 @@
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Lease } from './leases.ts'
-import { leaseKey, returnJobs, runningPrefix } from './leases.ts'
+import { leaseKey, RETURNED_MAX, returnJobs, runningPrefix } from './leases.ts'
 import type { Operation, Storage } from './storage.ts'
 import { BATCH_CHARS, charsOf, digitsOf, parseJob, parseObject, timeOf, within } from './storage.ts'
 import type { Results } from './types.ts'
@@ -24,6 +24,8 @@ export interface Claim {
 export interface Ending {
   readonly key: string
   readonly operations: readonly Operation[]
+  /** What to write instead if the database refuses these. */
+  readonly smaller?: () => Ending
 }
 
 export interface Exchanged {
@@ -36,6 +38,9 @@ export interface Exchanged {
   readonly wasRace: boolean
 }
 
+/** With this error, a waiting or dead job is no larger than it was while it ran. */
+const SHORT_ERROR = 'Too large to keep'
+
 /** The writes of one worker. Apart from `renew()` and `complete()`, one runs at a time. */
 export class Claims {
   readonly worker: string
@@ -45,6 +50,8 @@ export class Claims {
   readonly #policy: Policy
   readonly #leaseKey: string
   readonly #prefix: string
+  /** The due keys of jobs that are claimed without their error. */
+  readonly #shrunk = new Set<string>()
   #count = 0
   #renewals = 0
   /** The first key that a transaction with an unknown outcome may have claimed. */
@@ -75,7 +82,7 @@ export class Claims {
     const delayMs = Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(job.attempts - 1, 50))
     if (isFinal || job.attempts >= attempts) storage.putDead(operations, job, keepDeadMs)
     else storage.requeue(operations, job, storage.env.wall() + delayMs * (1 - storage.random() / 4))
-    return { key, operations }
+    return { key, operations, smaller: () => this.failure({ key, text }, SHORT_ERROR, isFinal) }
   }
 
   /** For a job that has not started. */
@@ -83,6 +90,13 @@ export class Claims {
     const [job, operations] = [parseJob(key, text), [{ type: 'del', key }] as Operation[]]
     this.#storage.requeue(operations, { ...job, attempts: job.attempts - 1 }, timeOf(job.dueKey ?? ''))
     return { key, operations }
+  }
+
+  /** Makes the next claim of this job smaller. False if that has been tried. */
+  shrink (dueKey: string): boolean {
+    if (this.#shrunk.delete(dueKey)) return false
+    this.#shrunk.add(dueKey)
+    return true
   }
 
   /**
@@ -107,6 +121,7 @@ export class Claims {
         return { ended, claims, gone, wasRace: texts.includes(undefined) }
       })
       this.hasLease ||= exchanged.claims.length > 0
+      for (const dueKey of exchanged.gone) this.#shrunk.delete(dueKey)
       return exchanged
     } catch (error) {
       if (dueKeys.length > 0 && (error as { outcome?: unknown }).outcome !== 'aborted') {
@@ -154,7 +169,8 @@ export class Claims {
   async release (): Promise<void> {
     const storage = this.#storage
     while (this.hasLease) {
-      this.hasLease = !await storage.transaction(tx => returnJobs(storage, tx, this.worker, 'released'))
+      this.hasLease = !await storage.batch(RETURNED_MAX, (tx, limit) =>
+        returnJobs(storage, tx, this.worker, 'released', limit))
     }
     this.#doubted = null
   }
@@ -174,11 +190,13 @@ export class Claims {
       gone.push(dueKey)
       if (job === undefined) continue
       storage.delWaiting(operations, dueKey)
+      const isShrunk = this.#shrunk.has(dueKey)
       if (job.attempts >= attempts) {
-        storage.putDead(operations, { error: 'Its last lease has expired', ...job, dueKey }, keepDeadMs)
+        const error = isShrunk ? SHORT_ERROR : job.error ?? 'Its last lease has expired'
+        storage.putDead(operations, { ...job, error, dueKey }, keepDeadMs)
       } else {
         const key = this.#prefix + digitsOf(first + i)
-        const text = JSON.stringify({ ...job, attempts: job.attempts + 1, dueKey })
+        const text = JSON.stringify({ ...job, ...isShrunk && { error: undefined }, attempts: job.attempts + 1, dueKey })
         operations.push({ type: 'put', key, value: text })
         claims.push({ key, text })
       }

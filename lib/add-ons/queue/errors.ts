@@ -19,6 +19,12 @@ export function invalidJob (issues: readonly Issue[]): ReplicatorError {
   return Object.assign(new ReplicatorError(codes.invalidJob, message, { outcome: 'aborted' }), { issues })
 }
 
+export function stalledResults (cause: unknown): ReplicatorError {
+  const message = "The function that the handler returned hangs, or needs more than a transaction's time: " +
+    'do slow work in the handler'
+  return new ReplicatorError(codes.timeout, message, { cause })
+}
+
 const transient = new Set<unknown>([
   codes.timeout, codes.conflict, codes.inDoubt, codes.queueFull, codes.connectionLost, codes.unreachable, codes.closed,
   codes.snapshotLost, codes.withdrawn, codes.incomplete, codes.damaged, codes.storeFailed, codes.corruption,

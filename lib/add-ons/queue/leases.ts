@@ -17,7 +17,7 @@ export interface Lease {
 export const RENEWALS = 4
 /** A lease with so many misses is revoked if it stays unchanged once more. */
 const MISSES_MAX = 2
-const RETURNED_MAX = 32
+export const RETURNED_MAX = 32
 
 export const leaseKey = (storage: Storage, worker: string): string => `${storage.control}lease/${worker}`
 export const runningPrefix = (storage: Storage, worker: string): string => `${storage.running}${worker}/`
@@ -34,10 +34,10 @@ export function patienceOf ({ leaseMs, misses }: Lease): number {
 export async function challenge (storage: Storage, worker: string, seen: string): Promise<string | undefined> {
   const [key, lease] = [leaseKey(storage, worker), JSON.parse(seen) as Lease]
   for (;;) {
-    const next = await storage.transaction(async tx => {
+    const next = await storage.batch(RETURNED_MAX, async (tx, limit) => {
       const [text] = await storage.get(tx, [key])
       if (text !== seen) return text
-      if (lease.misses >= MISSES_MAX) return await returnJobs(storage, tx, worker, 'lost') ? undefined : seen
+      if (lease.misses >= MISSES_MAX) return await returnJobs(storage, tx, worker, 'lost', limit) ? undefined : seen
       const value = JSON.stringify({ ...lease, misses: lease.misses + 1 })
       await storage.write(tx, [{ type: 'put', key, value }])
       return value
@@ -51,11 +51,11 @@ export async function challenge (storage: Storage, worker: string, seen: string)
  * resolves with true. Only the jobs of a worker that is `'lost'` have spent their attempt.
  */
 export async function returnJobs (
-  storage: Storage, tx: Transaction, worker: string, why: 'lost' | 'released'
+  storage: Storage, tx: Transaction, worker: string, why: 'lost' | 'released', limit: number
 ): Promise<boolean> {
-  const entries = await storage.entries(tx, { ...within(runningPrefix(storage, worker)), limit: RETURNED_MAX })
+  const entries = await storage.entries(tx, { ...within(runningPrefix(storage, worker)), limit })
   const operations: Operation[] = []
-  let isComplete = entries.length < RETURNED_MAX
+  let isComplete = entries.length < limit
   for (const [key, text] of entries) {
     if (charsOf(operations) >= BATCH_CHARS) {
       isComplete = false

@@ -61,14 +61,14 @@ export async function listSchedules (storage: Storage): Promise<Schedule[]> {
 /** Adds the jobs of some ticks up to `until`, and advances the schedule with them. Resolves with its new value. */
 export async function addTicks (storage: Storage, name: string, until: number): Promise<string | undefined> {
   const key = scheduleKey(storage, name)
-  return await storage.transaction(async tx => {
+  return await storage.batch(TICKS_MAX, async (tx, limit) => {
     const [text] = await storage.get(tx, [key])
     if (text === undefined) return undefined
     const stored = JSON.parse(text) as StoredSchedule
     let { next, last } = stored
     if (next === null || next > until) return text
     const [tickAfter, operations] = [ticksOf(stored), [] as Operation[]]
-    for (let i = 0; i < TICKS_MAX && next !== null && next <= until && charsOf(operations) < BATCH_CHARS; i++) {
+    for (let i = 0; i < limit && next !== null && next <= until && charsOf(operations) < BATCH_CHARS; i++) {
       const id = storage.newKey(next)
       const job = { id, payload: stored.payload, attempts: 0, schedule: name, tick: next }
       storage.putWaiting(operations, id, id, JSON.stringify(job))

@@ -171,6 +171,16 @@ export class Storage {
     return this.owner.transaction(fn, options)
   }
 
+  /** A transaction for up to `limit` jobs. It takes fewer while the database finds it too large. */
+  async batch<Result>(limit: number, fn: (tx: Transaction, limit: number) => Promise<Result>): Promise<Result> {
+    try {
+      return await this.transaction(tx => fn(tx, limit))
+    } catch (error) {
+      if (limit === 1 || (error as ReplicatorError).code !== codes.tooLarge) throw error
+      return await this.batch(Math.ceil(limit / 4), fn)
+    }
+  }
+
   /** Without a transaction, it is a plain write. */
   write (tx: Transaction | undefined, operations: Operation[]): Promise<void> {
     const { db } = this.handle

@@ -7,7 +7,7 @@ import { Conditions, nextTurnOf, onAbort, sleep } from '../../base/wait.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import type { Claim, Ending, Policy } from './claims.ts'
 import { Claims } from './claims.ts'
-import { isPermanent, isTransient, textOf } from './errors.ts'
+import { isPermanent, isTransient, stalledResults, textOf } from './errors.ts'
 import { Finder } from './finder.ts'
 import { RENEWALS } from './leases.ts'
 import type { Storage } from './storage.ts'
@@ -42,6 +42,10 @@ const AHEAD_MS = 200
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [50, 1000]
 /** When the database closes, running jobs get this share of the time for which it waits. The rest gives them back. */
 const DRAIN_SHARE = 0.75
+/** An attempt fails when its results have used up the time of so many transactions in a row. */
+const STALLS_MAX = 3
+/** The database is not to blame for a timeout if a read takes less than this share of that time. */
+const READ_SHARE = 0.05
 
 /** Runs the jobs of one queue. `work()` makes one. */
 export class Worker {
@@ -210,10 +214,10 @@ export class Worker {
     this.#singles = count > 1 ? count : Math.max(0, this.#singles - 1)
     if (count > 1) return
     this.#report(error)
-    for (const key of keys) this.#finder.onRefused(key)
+    for (const key of keys) if (!this.#claims.shrink(key)) this.#finder.onRefused(key)
     for (const [attempt, ending] of endings) {
       this.#endings.delete(attempt)
-      void this.#pause(Infinity, this.#stopped.signal).then(() => { this.#end(attempt, ending) })
+      void this.#pause(Infinity, this.#stopped.signal).then(() => { this.#end(attempt, ending.smaller?.() ?? ending) })
     }
   }
 
@@ -287,18 +291,38 @@ export class Worker {
 
   /** Results get a transaction of their own, so that their errors and conflicts concern no other job. */
   async #complete (attempt: Attempt, ending: Ending, results: Results): Promise<void> {
-    const { signal } = this.#stopped
-    for (let failures = 1; !signal.aborted; failures++) {
+    const [{ signal }, env] = [this.#stopped, this.#env]
+    for (let [failures, stalls] = [1, 0]; !signal.aborted; failures++) {
+      let lastRun: { began: number, ended?: number } | undefined
+      const timed: Results = async tx => {
+        const run: typeof lastRun = lastRun = { began: env.now() }
+        try {
+          await results(tx)
+        } finally {
+          run.ended = env.now()
+        }
+      }
       try {
-        return this.#onEnded(attempt, await this.#claims.complete(ending, results, signal))
+        return this.#onEnded(attempt, await this.#claims.complete(ending, timed, signal))
       } catch (error) {
         if (signal.aborted) return
         if (!isTransient(error)) return this.#fail(attempt, error)
         attempt.mayHaveEnded = true
+        const ranMs = lastRun === undefined ? 0 : (lastRun.ended ?? env.now()) - lastRun.began
+        stalls = await this.#hasStalled(attempt, ranMs) ? stalls + 1 : 0
+        if (stalls === STALLS_MAX) return this.#fail(attempt, stalledResults(error))
         this.#report(error)
         await this.#pause(failures, signal)
       }
     }
+  }
+
+  /** Whether results that ran for `ranMs` have used up their transaction's time, although the database is quick. */
+  async #hasStalled ({ claim }: Attempt, ranMs: number): Promise<boolean> {
+    const [{ writeTimeoutMs }, began] = [this.#storage.handle, this.#env.now()]
+    if (ranMs < writeTimeoutMs / 2) return false
+    const [{ status }] = await Promise.allSettled([this.#claims.areHeld([claim.key])])
+    return status === 'fulfilled' && this.#env.now() - began < READ_SHARE * writeTimeoutMs
   }
 
   #fail (attempt: Attempt, error: unknown): void {

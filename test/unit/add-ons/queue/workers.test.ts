@@ -11,8 +11,8 @@ const timeout = 120_000
 const options = { leaseMs: 2000 }
 const never = new Promise<never>(() => {})
 
-async function setUp () {
-  const simulated = await simulatedClients()
+async function setUp (limits = {}) {
+  const simulated = await simulatedClients({ replicator: { minConsensus: 1, ...limits } })
   const { cluster, connect } = simulated
   const sleep = (ms: number) => new Promise<void>(resolve => { cluster.world.schedule(ms, 'sleep', resolve) })
   const open = (name: string) => {
@@ -85,6 +85,50 @@ test('a job that kills each of its workers ends among the dead', { timeout }, as
   }
   await pass(3000)
   t.deepEqual([kills, (await until(jobs.dead())).map(({ error }) => error)], [2, ['Its worker stopped renewing its lease']])
+})
+
+test('results that hang fail their attempt, but not those that wait for the database', { timeout }, async (t) => {
+  const { sockets, open, until, pass } = await setUp()
+  const [x, y, starts] = [open('x'), open('y'), [] as string[]]
+  let cuts = 0
+  queue(x.db, 'jobs', { attempts: 1 }).work(({ id }) => {
+    starts.push(id)
+    return async tx => {
+      if (id === 'hangs') await never
+      if (cuts++ < 4) sockets.cutOff(x, 2500)
+      await tx.put(id, await tx.get(id) ?? 'done')
+    }
+  }, { onError () {} })
+  for (const id of ['hangs', 'waits']) await until(y.jobs.add(1, { id }))
+  await pass(22_000)
+  const dead = (await until(y.jobs.dead())).map(({ id, error }) => [id, error?.includes('handler returned hangs')])
+  t.deepEqual([starts, cuts, dead, await until(y.db.get('waits'))], [['hangs', 'waits'], 5, [['hangs', true]], 'done'])
+})
+
+test('a small writeBytesMax holds up neither returned jobs nor missed ticks', { timeout }, async (t) => {
+  const { open, until, pass } = await setUp({ writeBytesMax: 8192 })
+  const [x, y, z, done] = [open('x'), open('y'), open('z'), [] as Job[]]
+  await until(z.jobs.schedule('each', '* * * * * *', 'x'.repeat(3000)))
+  await pass(4000)
+  for (let i = 0; i < 8; i++) await until(z.jobs.add('x'.repeat(3000)))
+  const [closed] = [x, y].map(({ jobs }) => jobs.work(() => never, { concurrency: 6, closeTimeoutMs: 0 }))
+  await pass(500)
+  y.process.kill()
+  await until(closed!.close())
+  t.equal((await until(z.jobs.counts())).running, 6)
+  z.jobs.work(job => done.push(job))
+  await pass(3000)
+  t.deepEqual([done.filter(({ tick }) => tick === undefined).length, done.length], [8, 15])
+})
+
+test('an error that does not fit beside its payload is left out', { timeout }, async (t) => {
+  const { open, until, pass } = await setUp({ valueBytesMax: 2000 })
+  const jobs = queue(open('x').db, 'jobs', { attempts: 2, backoffMs: 0, leaseMs: 400 })
+  // With the shorter error, the failure fits, and the next claim does not.
+  for (const id of ['1900', '40']) await until(jobs.add('x'.repeat(1880), { id }))
+  jobs.work(({ id }) => { throw new Error('e'.repeat(Number(id))) }, { onError () {} })
+  await pass(1000)
+  t.deepEqual((await until(jobs.dead())).map(({ attempts }) => attempts), [2, 2])
 })
 
 for (const closed of ['worker', 'client', 'node']) {
