@@ -18,7 +18,7 @@ async function setUp (t: test.Test) {
   const [whole, tenant] = clients.map(({ secret }) => connect({ secret, transport: () => replicator.createServer(), timeoutMs: timeout }))
   defer(t, () => Promise.all([whole!.close(), tenant!.close()]))
   const [hooks, mails] = [queue(whole!, '<b>hooks'), queue(tenant!, 'mails')]
-  await Promise.all([...[evil, 'b', 'c'].map(id => hooks.add({ text: evil }, { id })), ...Array.from({ length: 40 }, (_, i) => mails.add(i))])
+  await Promise.all([...[evil, 'b', 'c'].map(id => hooks.add({ text: evil }, { id })), ...Array.from({ length: 40 }, () => mails.add('x'.repeat(4000)))])
   for (const [jobs, count] of [[hooks, 3], [mails, 40]] as const) {
     const worker = jobs.work(() => { throw new PermanentError(evil) }, { concurrency: 40, onError () {} })
     await eventually(async () => (await jobs.counts()).dead === count)
@@ -57,7 +57,7 @@ test('the command lists, revives and deletes dead jobs', { timeout }, async (t) 
   t.deepEqual([listed.includes('\x1b'), listed.trim().split('\n').length, listed.includes('PermanentError')], [false, 9, true], 'three lines for each')
   t.deepEqual(valuesOf(await run(`queues ${node} <b>hooks --json --limit 1`)).map(({ id, payload }) => [id, payload]), [[evil, { text: evil }]])
   const pages = await run(`queues ${node} mails --sublevel acme --json`)
-  t.deepEqual([pages.code, valuesOf(pages).length], [0, 40], 'more than one page')
+  t.deepEqual([pages.code, valuesOf(pages).length], [0, 40], 'a reply that arrives in pieces')
 
   for (const wrong of ['hoks', 'mails --revive', 'mails b', 'mails b --all --delete', 'mails --sublevel acme --delete --all']) {
     t.equal((await run(`queues ${node} ${wrong}`)).code, 2, wrong)
