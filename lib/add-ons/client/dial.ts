@@ -111,7 +111,7 @@ async function shakeHands (
     const proof = decodeProof(reply)
     if (proof === null || !secret.isProof(proof, 'acceptor', transcript)) {
       const message = "it does not know this secret. It must be one of the option 'clients' of serve(), " +
-        "not the members' secret, and a newline at its end counts"
+        "or of --clients-file, not the members' secret, and a newline at its end counts"
       throw new ReplicatorError(codes.unauthorized, message)
     }
     link.seal(secret.seals('dialler', transcript))

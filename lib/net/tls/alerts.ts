@@ -42,7 +42,9 @@ export function encodeAlert (alert: Alert): Uint8Array {
 export function explainAlert (first: Uint8Array): string | null {
   const alert = first[6] as Alert
   if (!encodeAlert(alert).every((byte, i) => first[i] === byte)) return null
-  if (alert === alerts.tlsRequired) return "the other side requires TLS, and this side uses plain text. Set 'tls' here"
+  if (alert === alerts.tlsRequired) {
+    return "the other side requires TLS, and this side uses plain text. Set 'tls' here, or use a quorum-levels: URL"
+  }
   if (alert === alerts.certificateRequired) {
     return "the other side requires a TLS client certificate. Set 'tls.cert' and 'tls.key' here"
   }

@@ -61,7 +61,9 @@ export async function secretFormsOf (
     return unique([exact, trimmed(exact)]).filter(isLongEnough)
   } catch (error) {
     const source = file === undefined ? 'QUORUM_LEVEL_SECRET' : '--secret-file'
-    throw new UsageError(`${source} is wrong: ${(error as Error).message}`)
+    // What is given in place of the path may be the secret itself.
+    const { syscall, code, message } = error as NodeJS.ErrnoException
+    throw new UsageError(`${source} is wrong: ${syscall === undefined ? message : `${code}. It takes a file's path`}`)
   }
 }
 

@@ -61,7 +61,7 @@ export function inFlagTerms (message: string): string {
     .replaceAll(/(?:[Tt]he option )?'tls\.requestCert'/g, '--tls-request-cert')
     .replaceAll(/(?:[Tt]he option )?'tls\.servername'/g, '--tls-servername')
     .replaceAll(/([Tt]he) option 'tls'/g, '$1 TLS configuration')
-    .replaceAll("Set 'tls' here", 'Add --tls-ca or --tls-cert here')
+    .replaceAll("Set 'tls' here, or use a quorum-levels: URL", 'Add --tls-ca or --tls-cert here')
 }
 
 function sharedOptionsOf (flags: Flags, env: NodeJS.ProcessEnv): TlsOptions {

@@ -24,7 +24,7 @@ import { SitePeers } from './peers.ts'
 import { asError, isLasting } from './problems.ts'
 import { Shelf } from './shelf.ts'
 import { SiteState } from './site-state.ts'
-import { Semaphore } from './semaphore.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
 
 export type { StreamEvents }
 

@@ -10,7 +10,7 @@ import { costOf, isWindowOpen, retryMs } from './pacing.ts'
 import { asError, isRefusal } from './problems.ts'
 import type { Shelf, Transfer } from './shelf.ts'
 import type { SiteState } from './site-state.ts'
-import type { Semaphore } from './semaphore.ts'
+import type { Semaphore } from '../../../base/semaphore.ts'
 
 /** A delta of no more writes needs no turn, so first copies over slow lines do not hold up live writes. */
 const LIVE_WRITES_MAX = 64

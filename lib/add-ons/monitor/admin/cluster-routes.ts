@@ -1,5 +1,6 @@
 /** The routes that show and change the members, show the locks, and run a scrub. */
 import type { ReplicatorStats } from '../../../../index.ts'
+import { hostAndPort } from '../../../base/host-and-port.ts'
 import { toJson } from '../../archive/dump.ts'
 import { flag, list, object, text } from './fields.ts'
 import type { Route } from './job.ts'
@@ -87,7 +88,7 @@ function membersIn (stats: ReplicatorStats): Members {
       id,
       name,
       role: observer ? 'observer' : stats.witnesses.includes(id) ? 'witness' : 'member',
-      address: address && `${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`,
+      address: address && hostAndPort(address),
       connected,
       live: stats.live.includes(id),
       coordinator: stats.coordinator?.id === id,

@@ -1,4 +1,4 @@
-import { Semaphore } from '../../exchange/stream/semaphore.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
 import type { Lines } from './job.ts'
 import { adminLimits } from './protocol.ts'
 

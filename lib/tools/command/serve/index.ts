@@ -9,6 +9,7 @@ import { archive } from '../../../add-ons/archive/index.ts'
 import { DataTokens } from '../../../add-ons/monitor/admin/data-tokens.ts'
 import { monitor, monitorServer } from '../../../add-ons/monitor/index.ts'
 import { serve as serveClients } from '../../../add-ons/serve/index.ts'
+import { hostAndPort } from '../../../base/host-and-port.ts'
 import { closedError, codes } from '../../../base/errors.ts'
 import { isFullDisk } from '../../../base/shortage.ts'
 import { onAbort } from '../../../base/wait.ts'
@@ -23,7 +24,7 @@ import type { Access } from './access-list.ts'
 import { AccessList, clientSecrets, dataTokens } from './access-list.ts'
 import { clientsOf, createSecretFile, SECRET_FILE } from './clients.ts'
 import { NodeLog } from './logger.ts'
-import { hostAndPort, listenForHttp, monitorsOfPeers } from './monitor-server.ts'
+import { listenForHttp, monitorsOfPeers } from './monitor-server.ts'
 import type { Flags, NodeSettings } from './options.ts'
 import { options, readSettings } from './options.ts'
 import { adminToken, memberSecrets } from './secrets.ts'
@@ -168,9 +169,9 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     void list.follow(entries => { server.update(clientsOf(entries)) }, logger, ended.signal)
     await ready()
     const { name, cluster, tls } = replicator.stats()
-    const address = hostAndPort(plan.replicator.host ?? 'localhost', endpoint.port)
+    const address = hostAndPort({ host: plan.replicator.host ?? 'localhost', port: endpoint.port })
     const scheme = tls === undefined ? 'http' : 'https'
-    const page = at && `${scheme}://${hostAndPort(at.host ?? plan.replicator.host ?? 'localhost', at.port)}`
+    const page = at && `${scheme}://${hostAndPort({ ...at, host: at.host ?? plan.replicator.host ?? 'localhost' })}`
     // PM2 waits for this with `wait_ready`.
     if (process.connected) process.send?.('ready')
     // The node goes on, whether or not anybody reads this.

@@ -34,7 +34,3 @@ export function monitorsOfPeers (
     ? withHost(new URL(`${scheme}://${EACH_HOST}:${monitor.port}`), address.host) ?? []
     : [])
 }
-
-export function hostAndPort (host: string, port: number): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
-}

@@ -1,4 +1,4 @@
-/** A fair semaphore: it bounds how many pieces of large deltas a courier holds in memory, over all connections. */
+/** A fair semaphore: callers get their turn in the order of their calls. */
 export class Semaphore {
   #free: number
   /** In the order of their calls. */
