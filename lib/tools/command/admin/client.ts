@@ -157,7 +157,7 @@ function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: Incomin
   }
   if (headers['content-type']?.startsWith(CONTENT_TYPE) === true) return
   const message = statusCode === 404
-    ? "there are no admin routes: start serve with --token-file, or give the monitor an 'adminToken', and check its path"
+    ? "there are no admin routes: give serve a --token-file, or the monitor an 'adminToken', and check its path"
     : statusMessage.startsWith('This monitor ')
       ? statusMessage
       : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
