@@ -52,17 +52,16 @@ async function measure (options: BenchOptions): Promise<Results> {
   await rm(data, { recursive: true, force: true })
   process.on('exit', () => { rmSync(data, { recursive: true, force: true, maxRetries: 5 }) })
 
-  while (results.runs.length < options.runs) {
-    const run: Run = {}
-    for (const scenario of chosen) {
-      const where = `run ${results.runs.length + 1} of ${options.runs}, ${scenario.name}`
+  for (let i = 0; i < options.runs; i++) {
+    const run: Run = results.runs[i] ??= {}
+    for (const scenario of chosen.filter(({ name }) => run[name] === undefined)) {
+      const where = `run ${i + 1} of ${options.runs}, ${scenario.name}`
       const note = (text: string): void => { console.error(`${where}: ${text}`) }
       const begun = performance.now()
       run[scenario.name] = await measureScenario(scenario, options, note)
       note(`done in ${Math.round((performance.now() - begun) / 1000)} s`)
+      await writeResults(options.out, results)
     }
-    results.runs.push(run)
-    await writeResults(options.out, results)
   }
   return results
 }

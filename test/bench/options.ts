@@ -87,7 +87,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --runs N                  so many times, all scenarios one after the other; default ${runsDefault}, with --quick or only compare, client, costs, tables or queues 1
   --quick                   short measurements
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it
-  --resume                  goes on with the runs that FILE has
+  --resume                  measures only the scenarios that the runs in FILE lack
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
   --help
 

@@ -4,10 +4,7 @@
 export const tree = 'tree'
 
 /** The release against which targets are set. */
-export const baseline = '950fe50'
-
-/** The first release with clients: it takes the place of `baseline` in the scenario `costs`. */
-export const clientBaseline = '7785944'
+export const baseline = '7785944'
 
 /** How many writes a writing node has under way, the `c` of the tables. */
 export const concurrencies: readonly number[] = [1, 16, 64, 256]

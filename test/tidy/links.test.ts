@@ -35,9 +35,8 @@ test('every file that the documentation names is there', { timeout }, async (t) 
 test('the links of the manual and the spec work in the npm package', { timeout }, async (t) => {
   const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] }
   const isPacked = (path: string): boolean => ['README.md', 'LICENSE', ...files].includes(path.split('/')[0] ?? '')
-  // These two also point at what only the repository has: its guide for contributors, and the benchmarks' results.
-  const exempt = ['README.md', 'docs/performance.md']
-  const pages = listFiles('.').filter((path) => path.endsWith('.md') && isPacked(path) && !exempt.includes(path))
+  // The README also points at the guide for contributors, which only the repository has.
+  const pages = listFiles('.').filter((path) => path.endsWith('.md') && isPacked(path) && path !== 'README.md')
   t.ok(pages.includes('docs/api.md') && pages.includes('spec/wire.md'), 'there are pages')
   for (const page of pages) {
     const text = readFileSync(page, 'utf8').replace(/```.*?```/gs, '')

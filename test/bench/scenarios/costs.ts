@@ -4,7 +4,6 @@ import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
 import { cpuMs, hasCpuTimes } from '../compare/cpu.ts'
 import { sum } from '../measure-load.ts'
-import { baseline, clientBaseline } from '../parameters.ts'
 import type { CostedCall, CostMethods } from '../processes/costs.ts'
 import { median } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
@@ -68,7 +67,7 @@ export const costs: Scenario = {
       return []
     }
     const builds: Array<{ suffix: string, library?: string }> = [{ suffix: '' }]
-    for (const commit of bench.lineup.against.map(commit => commit === baseline ? clientBaseline : commit)) {
+    for (const commit of bench.lineup.against) {
       builds.push({ suffix: ` at ${commit}`, library: await buildCommit(resolveCommit(commit)) })
     }
     const startRest = (started: Contender[]): Promise<Row[]> => {
