@@ -1,24 +1,22 @@
 import { copyData } from './formats.ts'
 import type { Data, PrivateOptions } from './private-api.ts'
 
-interface Waiting<T> {
-  readonly resolve: (value: T) => void
+interface Caller<T> {
+  readonly keys: Data[]
+  readonly resolve: (values: T[]) => void
   readonly reject: (error: unknown) => void
 }
 
 interface Gathering<T> {
   readonly options: PrivateOptions
-  readonly keys: Data[]
-  readonly waiting: Array<Waiting<T>>
+  readonly callers: Array<Caller<T>>
+  size: number
 }
 
-/** No more at a time, so that one thread of the store is not busy for long. */
-const GATHERED_MAX = 16
+/** No more keys at a time, so that one thread of the store is not busy for long. */
+const GATHERED_MAX = 64
 
-/**
- * Joins reads of single keys, called one right after the other, into one read of the store: that is a fraction of the
- * work.
- */
+/** Joins small reads, called one right after the other, into one read of the store: that is a fraction of the work. */
 export class GatheredReads<T> {
   readonly #one: (key: Data, options: PrivateOptions) => Promise<T>
   readonly #many: (keys: Data[], options: PrivateOptions) => Promise<T[]>
@@ -32,36 +30,39 @@ export class GatheredReads<T> {
     this.#many = many
   }
 
-  read (key: Data, options: PrivateOptions): Promise<T> {
+  read (keys: Data[], options: PrivateOptions): Promise<T[]> {
+    if (keys.length > GATHERED_MAX / 2) return this.#many(keys, options)
     let gathering = this.#gathering
-    if (gathering === null || gathering.keys.length === GATHERED_MAX || !areAlike(gathering.options, options)) {
-      const fresh: Gathering<T> = { options, keys: [], waiting: [] }
+    if (gathering === null || gathering.size + keys.length > GATHERED_MAX || !areAlike(gathering.options, options)) {
+      const fresh: Gathering<T> = { options, callers: [], size: 0 }
       this.#gathering = gathering = fresh
       queueMicrotask(() => {
         this.#send(fresh)
       })
     }
-    // Its memory is the caller's again when this returns.
-    gathering.keys.push(copyData(key))
+    gathering.size += keys.length
     return new Promise((resolve, reject) => {
-      gathering.waiting.push({ resolve, reject })
+      // The memory of the keys is the caller's again when this returns.
+      gathering.callers.push({ keys: keys.map(copyData), resolve, reject })
     })
   }
 
   #send (gathering: Gathering<T>): void {
     if (this.#gathering === gathering) this.#gathering = null
-    const { options, keys, waiting } = gathering
+    const { options, callers } = gathering
     const alone = (): void => {
-      waiting.forEach(({ resolve, reject }, i) => {
-        this.#one(keys[i] as Data, options).then(resolve, reject)
-      })
+      for (const { keys, resolve, reject } of callers) {
+        if (keys.length === 1) this.#one(keys[0] as Data, options).then(value => { resolve([value]) }, reject)
+        else this.#many(keys, options).then(resolve, reject)
+      }
     }
-    if (keys.length === 1) return alone()
-    // If one cannot be read, the others may.
-    this.#many(keys, options).then(values => {
-      waiting.forEach(({ resolve }, i) => {
-        resolve(values[i] as T)
-      })
+    if (callers.length === 1) return alone()
+    const all: Data[] = []
+    for (const { keys } of callers) all.push(...keys)
+    // If the keys of one caller cannot be read, those of the others may.
+    this.#many(all, options).then(values => {
+      let at = 0
+      for (const { keys, resolve } of callers) resolve(values.slice(at, at += keys.length))
     }, alone)
   }
 }

@@ -85,12 +85,13 @@ export function pointReads (
   async function transacted<T> (
     keys: Data[],
     { view }: TransactionStep,
+    options: PrivateOptions,
     own: Own<T>,
-    read: (keys: Data[], snapshot: object | null) => Promise<T[]>
+    reads: GatheredReads<T>
   ): Promise<T[]> {
     const written = keys.map(key => (isReserved(key) ? null : view.written(canonical(key))))
     const known = written.map(value => (value === undefined ? undefined : { value: own(value) }))
-    return await fill(keys, known, others => read(others, view.snapshot))
+    return await fill(keys, known, others => reads.read(others, { ...options, snapshot: view.snapshot }))
   }
 
   const getMany = (keys: Data[], options: PrivateOptions): Promise<Array<Data | undefined>> =>
@@ -118,7 +119,7 @@ export function pointReads (
   ): Promise<T> {
     const written = view.written(canonical(key))
     return written === undefined
-      ? reads.read(key, { ...options, snapshot: view.snapshot })
+      ? reads.read([key], { ...options, snapshot: view.snapshot }).then(values => values[0] as T)
       : Promise.resolve(own(written))
   }
 
@@ -156,13 +157,13 @@ export function pointReads (
     _getMany (keys: Data[], options: PrivateOptions) {
       const step = unapplied.stepOf(options)
       if (step === null) return many(keys, options, valueOf(options), keys => getMany(keys, options))
-      return transacted(keys, step, valueOf(options), (keys, snapshot) => getMany(keys, { ...options, snapshot }))
+      return transacted(keys, step, options, valueOf(options), gets)
     },
 
     _hasMany (keys: Data[], options: PrivateOptions) {
       const step = unapplied.stepOf(options)
       if (step === null) return many(keys, options, exists, keys => hasMany(keys, options))
-      return transacted(keys, step, exists, (keys, snapshot) => hasMany(keys, { ...options, snapshot }))
+      return transacted(keys, step, options, exists, lookUps)
     }
   }
 }

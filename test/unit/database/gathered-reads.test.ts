@@ -18,24 +18,32 @@ function store (): { reads: GatheredReads<string>, calls: string[] } {
 test('reads that come together go to the store together, each with its own options', { timeout }, async (t) => {
   const { reads, calls } = store()
   const snapshot = {}
-  const values = await Promise.all([reads.read('a', { snapshot }), reads.read('b', { snapshot }), reads.read('c', { snapshot: null })])
-  t.deepEqual(values, ['value of a', 'value of b', 'value of c'])
-  t.deepEqual(calls, ['a,b', 'c'])
-  await reads.read('d', { snapshot })
-  t.deepEqual(calls.slice(2), ['d'])
+  const values = await Promise.all([reads.read(['a', 'b'], { snapshot }), reads.read(['c'], { snapshot }), reads.read(['d'], { snapshot: null })])
+  t.deepEqual(values, [['value of a', 'value of b'], ['value of c'], ['value of d']])
+  t.deepEqual(calls, ['a,b,c', 'd'])
+  await reads.read(['e'], { snapshot })
+  t.deepEqual(calls.slice(2), ['e'])
 })
 
-test('where one key cannot be read, the others can', { timeout }, async (t) => {
+test('where a key of one caller cannot be read, the other callers get their values', { timeout }, async (t) => {
   const { reads } = store()
-  const results = await Promise.allSettled(['a', 'bad', 'b'].map(key => reads.read(key, {})))
-  t.deepEqual(results.map(({ status }) => status), ['fulfilled', 'rejected', 'fulfilled'])
+  const results = await Promise.allSettled([['a'], ['b', 'bad'], ['c', 'd']].map(keys => reads.read(keys, {})))
+  t.deepEqual(results.map(result => result.status === 'fulfilled' ? result.value : result.reason.message),
+    [['value of a'], 'a bad sector', ['value of c', 'value of d']])
 })
 
 test('a key is its caller\'s again at once, and many are read some at a time', { timeout }, async (t) => {
   const { reads, calls } = store()
-  const keys = Array.from({ length: 40 }, (_, i) => Buffer.from([65 + i]))
-  const all = Promise.all(keys.map(key => reads.read(key, {})))
+  const keys = Array.from({ length: 130 }, (_, i) => Buffer.from(`k${i}`))
+  const all = Promise.all(keys.map(key => reads.read([key], {})))
   for (const key of keys) key.fill(0)
-  t.equal((await all)[3], 'value of D')
+  t.deepEqual((await all)[3], ['value of k3'])
   t.equal(calls.length, 3)
+})
+
+test('a large read goes alone, so that small ones do not wait for it', { timeout }, async (t) => {
+  const { reads, calls } = store()
+  const large = Array.from({ length: 33 }, (_, i) => `k${i}`)
+  await Promise.all([['a'], large, ['b']].map(keys => reads.read(keys, {})))
+  t.deepEqual(calls, [large.join(), 'a,b'])
 })
