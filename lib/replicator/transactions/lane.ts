@@ -46,7 +46,7 @@ const [GROUP_MIN, GROUP_MAX] = [64, 1000]
  * and commit in groups. Among nodes, the coordinator gives the turns. See `spec/protocol.md`, "Contention".
  */
 export class Lane {
-  /** Of all that wait, and of some that have ended. */
+  /** Of all calls that wait or run, with the keys that the last group contended for. A long queue has some more. */
   footprint = new Footprint()
   /** When its last group has ended, if that had several calls; null while it is at work. */
   idleSince: number | null = -Infinity
@@ -235,8 +235,10 @@ export class Lane {
       this.#groupMax = Math.ceil(runs.length / 2)
       if (runs.length === 1) (waiting[0] as Waiting).age = this.#lanes.next()
     }
-    if (this.#left >= this.#queue.length) {
-      this.footprint = union([...waiting, ...this.#queue])
+    // Other keys of ended calls must go: they would draw the next calls of the same callers into the lane, for good.
+    if (this.#left + GROUP_MIN >= this.#queue.length) {
+      this.footprint = union([...waiting.filter((_, i) => endings[i] === null), ...this.#queue])
+      this.footprint.add(contended(waiting))
       this.#left = 0
     }
     runs.forEach((run, i) => { if (endings[i] === null) this.#lanes.enter(waiting[i] as Waiting, run) })
@@ -251,6 +253,16 @@ export class Lane {
   #claimMs (call: Call): number {
     return Math.ceil(SLICE_MS + this.#patienceMs(call) + 2 * this.#lanes.tripMs + POLL_MS_MAX)
   }
+}
+
+/** The keys that one of these calls writes, and an earlier one reads or writes. */
+function contended (calls: readonly Waiting[]): Footprint {
+  const earlier = new Footprint()
+  return new Footprint([], [], calls.flatMap(({ footprint }) => {
+    const shared = footprint.writes.filter(([key]) => earlier.covers(key))
+    earlier.add(footprint)
+    return shared
+  }))
 }
 
 function union (calls: readonly Waiting[]): Footprint {

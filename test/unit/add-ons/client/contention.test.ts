@@ -51,3 +51,27 @@ test('more contending transactions than a client has slots all take effect once'
   await db.sync()
   t.deepEqual(servers.map(server => server.stats().pending), [0, 0, 0])
 })
+
+test('a caller that has contended once does not wait for the hot key with its other transactions', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  for (const [place, db] of [['node', a.replicator], ['client', client()]] as const) {
+    /** Resolves with the number of its runs. */
+    const add = (...keys: string[]): Promise<number> => db.transaction(async tx => {
+      const values = await tx.getMany(keys)
+      keys.forEach((key, i) => { void tx.put(key, String(Number(values[i] ?? 0) + 1)) })
+      return tx.attempt
+    })
+    const ended = new AbortController()
+    const hot = Array.from({ length: 8 }, async () => { while (!ended.signal.aborted) await add('hot') })
+    const runs = await Promise.all(['w', 'x', 'y', 'z'].map(async own => {
+      await add('hot')
+      const [first, later] = [await add('hot', own), [] as number[]]
+      while (later.length < 10) later.push(await add(own))
+      return { first, later }
+    }))
+    ended.abort()
+    await Promise.all(hot)
+    t.ok(runs.some(({ first }) => first > 1), `${place}: they have contended`)
+    t.deepEqual(runs.flatMap(({ later }) => later), Array(40).fill(1), `${place}: on its own key, each runs once`)
+  }
+})
