@@ -24,6 +24,8 @@ interface System {
 const concurrency = 16
 const latencyJobs = 20
 const warmUpRounds = 2
+/** The calls of 64 callers share batches, so V8 is slow to optimise the code that runs once for each batch. */
+const addWarmUpRounds = 20
 
 export const queueRatios = {
   doneGraphile: { name: 'jobs done a second / graphile-worker', target: { atLeast: 2 } },
@@ -68,6 +70,7 @@ async function measurePeers (bench: Bench, ours: System, graphile?: System, bull
   bench.note('time to the start')
   const latency = await each(system => () => latencyOf(system))
   bench.note('jobs added')
+  for (const system of [ours, bull]) await system?.adder.call('addRate', 'added', 64, addWarmUpRounds * bench.settings.roundMs)
   const added = await each(({ adder }) => () => adder.call('addRate', 'added', 64, bench.settings.roundMs))
   return [
     row(queueRatios.doneGraphile.name, done[0], done[1]),
@@ -86,6 +89,8 @@ async function measureScale (bench: Bench, ours: System): Promise<Row[]> {
   const counted = await ours.adder.call('count', 'long')
   if (Math.abs(counted.waiting - queueJobs) > 256) throw new Error(`${queueJobs} jobs are counted as ${counted.waiting}`)
   return await withProcesses(ours.config, queueProcesses, async workers => {
+    bench.note('warming up the workers')
+    for (const worker of [...ours.workers, ...workers]) await warmUp(bench, ours.adder, worker)
     bench.note('a long queue, many processes, and results')
     const [short, long, many, results] = await alternate(bench, [
       workRounds(bench, ours, 'short'),
@@ -100,6 +105,14 @@ async function measureScale (bench: Bench, ours: System): Promise<Row[]> {
       row('ms of counts(), long queue', [(await ours.adder.call('count', 'long')).ms], undefined)
     ]
   })
+}
+
+/** V8 optimises each process by itself, after a number of calls. In the rounds, each of many workers gets few jobs. */
+async function warmUp ({ settings }: Bench, adder: Process, worker: Process): Promise<void> {
+  await adder.call('fill', 'warm-up', settings.warmUpWrites)
+  await worker.call('startWork', 'warm-up', concurrency)
+  while ((await worker.call('progress')).done < settings.warmUpWrites) await delay(50)
+  await worker.call('stopWork')
 }
 
 /** Returns a function that tops the queue up, starts the workers, and measures how many jobs they do a second. */

@@ -20,11 +20,14 @@ const warmUpRounds = 2
 /** Writers beside a build stop after so many times `windowMs`, if it has not ended by then. */
 const buildWindowsMax = 10
 
-/** The rows beside PostgreSQL, with the least share of its rate. The lone caller comes last: by then V8 has optimised what it runs. */
+/**
+ * The rows beside PostgreSQL, with the least share of its rate. V8 optimises a function after a number of calls, so each contender
+ * first makes `warmUpShare` times `warmUpWrites` calls of the row.
+ */
 export const tableRates = [
-  { name: 'page of 20 rows, c=64', call: 'page', callers: 64, atLeast: { client: 0.3, node: 0.6 } },
-  { name: 'insert, c=64', call: 'insert', callers: 64, atLeast: { client: 0.75, node: 1 } },
-  { name: 'insert, c=1', call: 'insert', callers: 1, atLeast: { client: 0.35, node: 0.7 } }
+  { name: 'page of 20 rows, c=64', call: 'page', callers: 64, warmUpShare: 1, atLeast: { client: 0.3, node: 0.6 } },
+  { name: 'insert, c=64', call: 'insert', callers: 64, warmUpShare: 1, atLeast: { client: 0.75, node: 1 } },
+  { name: 'insert, c=1', call: 'insert', callers: 1, warmUpShare: 0.25, atLeast: { client: 0.35, node: 0.7 } }
 ] as const
 
 /** The other rows, with the bounds of their ratios. */
@@ -77,14 +80,18 @@ async function measureRates (bench: Bench, callers: Callers, follower: Caller): 
   }
   const inserted = { ours: 0, postgres: 0 }
   const rows: Row[] = []
-  for (const { name, call, callers: count } of tableRates) {
+  for (const { name, call, callers: count, warmUpShare } of tableRates) {
     bench.note(name)
-    const rates = await alternate(bench, all.map(caller => async ms => {
+    const contenders = all.map(caller => async (ms: number) => {
       if (call === 'page') return await caller.call('pageRate', 'paged', fewRows, count, ms)
       const rate = await caller.call('insertRate', 'inserted', count, ms)
       inserted[caller === postgres ? 'postgres' : 'ours'] += rate.calls
       return rate
-    }))
+    })
+    for (const run of contenders) {
+      for (let left = bench.settings.warmUpWrites * warmUpShare; left > 0;) left -= (await run(bench.settings.roundMs)).calls
+    }
+    const rates = await alternate(bench, contenders)
     rows.push(...['client', 'node'].map((place, i) => ({ name: `${name}, ${place}`, values: divide(rates[i]!, rates[2]) })))
   }
   await follower.call('verifyTickets', 'inserted', inserted.ours)
