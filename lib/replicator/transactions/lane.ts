@@ -266,7 +266,8 @@ function contended (calls: readonly Waiting[]): Footprint {
 }
 
 function union (calls: readonly Waiting[]): Footprint {
-  const all = new Footprint()
-  for (const { footprint } of calls) all.add(footprint)
-  return all
+  const all = calls.map(({ footprint }) => footprint)
+  return new Footprint(
+    all.flatMap(({ hashes }) => [...hashes]), all.flatMap(({ ranges }) => ranges), all.flatMap(({ writes }) => writes)
+  )
 }
