@@ -101,8 +101,10 @@ test('the test of the page passes without a cluster', { timeout }, async (t) => 
 })
 
 test('the README stores a row and runs a job, on the node for development', { timeout }, async (t) => {
-  const { startNodes, urlOf } = await project(t)
-  await startNodes(`${page.block('one node').trim()} --port 3000 --monitor 9000`, ['9000'])
+  const { sh, startNodes, urlOf } = await project(t)
+  await startNodes(`${page.block('one node').trim()} --port 3000 --monitor 9000 > node.log`, ['9000'])
+  // At its first start, a node is ready a moment before it has made the clients' secret.
+  await eventually(async () => (await sh('cat node.log')).includes('quorum-level-client-secret'))
   const sent: unknown[] = []
   const given = { process: { env: { QUORUM_LEVEL_URL: await urlOf('development') } }, send: (mail: unknown) => { sent.push(mail) } }
   const { db, users } = await load('application', given, '{ db, users }', manual('README.md'))
