@@ -141,7 +141,8 @@ export const calls = {
   }), verdict),
   settle: call(
     struct({ ticket, timeoutMs: uint }), struct({ is: oneOf('committed', 'void', 'forgotten'), yielded })
-  )
+  ),
+  beginOnce: call(struct({ handle: uint, timeoutMs: uint, idempotencyKey }), verdict)
 }
 
 export type CallName = keyof typeof calls

@@ -69,6 +69,7 @@ export class ClientMessages {
       increment: () => ({ ticket: ticket(), timeoutMs, key: key(), isJson: generator.flag(), ttlMs: generator.flag() ? generator.integer() : undefined, amounts: generator.list(() => random.pick([1, -1, 0.5, 1e308])) }),
       renew: () => ({ ticket: ticket(), timeoutMs, isRelease: generator.flag(), keys: keys().map(key => ({ key, deadline: generator.integer(), checksum: this.#usually(0) })) }),
       begin: () => ({ handle: open('state', 'conversation'), timeoutMs, idempotencyKey }),
+      beginOnce: () => ({ handle: open('state', 'conversation'), timeoutMs, idempotencyKey }),
       end: () => ({
         handle: use('conversation'),
         hasThrown: random.chance(0.1),
@@ -112,6 +113,7 @@ export class ClientMessages {
       increment: () => yielded,
       renew: () => yielded,
       begin: verdict,
+      beginOnce: verdict,
       end: verdict,
       settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded })
     }

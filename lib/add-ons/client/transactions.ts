@@ -4,7 +4,7 @@ import { codes } from '../../base/errors.ts'
 import { onAbort } from '../../base/wait.ts'
 import { WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
-import { Call } from '../../replicator/transactions/call.ts'
+import { Call, contendedError } from '../../replicator/transactions/call.ts'
 import type { Ending } from '../../replicator/transactions/run.ts'
 import { TransactionRun } from '../../replicator/transactions/run.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -70,6 +70,8 @@ export class RemoteTransactions {
         const connection = connector.connection?.isOpen === true
           ? connector.connection
           : await connector.connected(call.deadline, call.signal).catch(error => this.#giveUp(call, error))
+        // A node of 0.5.0 lacks `beginOnce`.
+        if (call.isOnce && connection.admission.revision === 0) throw contendedError()
         const handle = connection.nextId()
         const ending = await this.#converse({ call, slot, connection, handle, isOver: false, ahead: null })
         if (ending === null) continue
@@ -96,7 +98,8 @@ export class RemoteTransactions {
     let run: TransactionRun | undefined
     try {
       const timeoutMs = connector.timeLeft(deadline)
-      const begun = connection.call('begin', { handle, timeoutMs, idempotencyKey }, deadline)
+      const begin = call.isOnce ? 'beginOnce' : 'begin'
+      const begun = connection.call(begin, { handle, timeoutMs, idempotencyKey }, deadline)
       // Without a key, the function need not wait for the answer.
       if (idempotencyKey === '') begun.catch(() => {})
       else if ((await call.within(begun)).is === 'repeated') return repeated

@@ -177,11 +177,14 @@ export class Calls implements Methods {
   }
 
   /** The handle stays after an error, so that the calls that the client has sent behind this one get it, too. */
-  begin ({ handle, timeoutMs, idempotencyKey }: ArgsOf<'begin'>): Promise<Verdict> {
+  begin ({ handle, timeoutMs, idempotencyKey }: ArgsOf<'begin'>, isOnce = false): Promise<Verdict> {
     const key = this.#rights.idempotencyKey(idempotencyKey)
-    const open = (): Conversation => new Conversation(this.#host, this.#writes, timeoutMs, key, this.#rights.isReadOnly)
+    const open = (): Conversation =>
+      new Conversation(this.#host, this.#writes, timeoutMs, key, this.#rights.isReadOnly, isOnce)
     return this.handles.add(handle, open).verdict()
   }
+
+  beginOnce (args: ArgsOf<'beginOnce'>): Promise<Verdict> { return this.begin(args, true) }
 
   async end (args: ArgsOf<'end'>): Promise<Verdict> {
     const verdict = await this.#orClose(args.handle, this.handles.get(args.handle, Conversation).end(args))

@@ -1,4 +1,5 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { ONCE } from '../../replicator/transactions/call.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, Verdict, Yielded } from '../../wire/client-messages.ts'
@@ -31,13 +32,16 @@ export class Conversation implements HeldResource {
   /** The current run, once the client has been told of it. */
   #told: Turn | null = null
 
-  constructor (host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean) {
+  constructor (
+    host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean, isOnce: boolean
+  ) {
     this.#writes = writes
     this.#expect()
     const options = {
       timeoutMs: Math.max(1, timeoutMs),
       signal: this.#controller.signal,
-      idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey
+      idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey,
+      [ONCE]: isOnce
     }
     const run = async (): Promise<Verdict> => {
       if (!isReadOnly) await writes.prepare()

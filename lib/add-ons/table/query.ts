@@ -96,8 +96,9 @@ export class QueryRange {
   cursorAt (position: string): string {
     const checksum = crc32c(toBytes(JSON.stringify([this.name, this.reverse, position])))
     const bytes = toBytes(checksum.toString(16).padStart(8, '0') + position.slice(this.#prefix.length))
-    const base64 = btoa(Array.from(bytes, byte => String.fromCharCode(byte)).join(''))
-    return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+    let binary = ''
+    for (const byte of bytes) binary += String.fromCharCode(byte)
+    return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
   }
 
   #positionOf (cursor: unknown): string {

@@ -8,6 +8,8 @@ import type { Definitions } from './definitions.ts'
 import { hasAll, withDeclared } from './definitions.ts'
 import { liveEntries } from './entries.ts'
 import { invalidRow, TableError } from './errors.ts'
+import type { Insert, Inserter } from './insert-batcher.ts'
+import { InsertBatcher } from './insert-batcher.ts'
 import type { Entry, Index, Row } from './keys.ts'
 import { entriesOf, ENTRY_LENGTH_MAX, isRowKey, keyOfRow, parseRow } from './keys.ts'
 import type { TableStorage } from './storage.ts'
@@ -36,13 +38,15 @@ type Serialize = <Result>(name: string, step: () => Promise<Result>) => Promise<
 const queues = new WeakMap<Transaction, Map<string, Promise<unknown>>>()
 
 /** Changes a row and its entries. It follows the stored definitions, so it maintains indexes that it does not know. */
-export class RowWriter {
+export class RowWriter implements Inserter {
   /** This program has seen its indexes stored. If one is absent after that, it was dropped, and no write adds it. */
   isDefined = false
   readonly #storage: TableStorage
+  readonly #batcher: InsertBatcher
 
   constructor (storage: TableStorage) {
     this.#storage = storage
+    this.#batcher = new InsertBatcher(storage, this)
   }
 
   /** Stores the declared indexes that `stored` lacks. */
@@ -64,6 +68,42 @@ export class RowWriter {
 
   /** Resolves with undefined if the idempotency key of the call was used before. */
   put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row | undefined> {
+    const mayShare = isInsert && this.isDefined && Object.values(call).every(option => option === undefined)
+    return mayShare ? this.#batcher.insert(key, row, ttlMs).then(() => row) : this.#put(call, key, row, ttlMs, isInsert)
+  }
+
+  insertAlone ({ key, row, ttlMs }: Insert, options: TransactionOptions): Promise<unknown> {
+    return this.#put({ tx: undefined, ...options }, key, row, ttlMs, true)
+  }
+
+  async insertFree (tx: Transaction, inserts: readonly Insert[]): Promise<ReadonlySet<Insert>> {
+    const storage = this.#storage
+    const guess = storage.lastDefinitions
+    const plans = inserts.flatMap(insert => {
+      let fits = true
+      const entries = [...entriesOf(guess?.indexes ?? [], insert.key, insert.row, () => { fits = false })]
+      const exclusive = entries.filter(([, { isExclusive }]) => isExclusive).map(([entry]) => entryAt(entry))
+      return fits ? [{ insert, entries, needs: [rowAt(insert.key), ...exclusive] }] : []
+    })
+    const [head, ...texts] = await storage.read(tx, [DEFINITIONS, ...plans.flatMap(({ needs }) => needs)])
+    const written = new Set<Insert>()
+    if (guess === undefined || storage.definitionsOf(head) !== guess) return written
+    const taken = { rows: new Set<string>(), meta: new Set<string>() }
+    let at = 0
+    await Promise.all(plans.flatMap(({ insert, entries, needs }) => {
+      const isStored = texts.slice(at, at += needs.length).some(text => text !== undefined)
+      if (isStored || needs.some(([space, key]) => taken[space].has(key))) return []
+      for (const [space, key] of needs) taken[space].add(key)
+      written.add(insert)
+      const { key, row, ttlMs, context } = insert
+      const ttl = ttlMs === undefined ? null : { leftMs: ttlMs }
+      return context(() =>
+        [storage.put(tx, rowAt(key), row, ttl), ...entries.map(([entry]) => storage.put(tx, entryAt(entry), key, ttl))])
+    }))
+    return written
+  }
+
+  #put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row> {
     return this.#run(call, key, (tx, serialize) => serialize('entries', async () => {
       const guessed = entriesOf(this.#storage.lastDefinitions?.indexes.filter(({ unique }) => unique) ?? [], key, row)
       const state = await this.#read(tx, key, [...guessed.keys()])

@@ -26,6 +26,13 @@ export const transactionOptions = {
   signal
 }
 
+/** An internal option: where the call would queue for a further run, it rejects with `contendedError()`. */
+export const ONCE = Symbol.for('quorum-level.once')
+
+export function contendedError (): ReplicatorError {
+  return new ReplicatorError(codes.conflict, 'The transaction had one attempt', { outcome: 'aborted' })
+}
+
 const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
 
 /** One call of `transaction()`, from its first run to its end. */
@@ -34,6 +41,8 @@ export class Call {
   readonly idempotencyKey: string
   /** By the clock of this node. */
   readonly deadline: number
+  /** See `ONCE`. */
+  readonly isOnce: boolean
   attempts = 0
   /** How often others were first, in a row. */
   conflicts = 0
@@ -65,6 +74,7 @@ export class Call {
     const { timeoutMs = defaultTimeoutMs, signal } = readOptions(options)
     this.fn = fn
     this.idempotencyKey = idempotencyKeyOf(options)
+    this.isOnce = (options as { [ONCE]?: boolean } | null)?.[ONCE] === true
     this.deadline = env.now() + timeoutMs
     this.#waitingFor = waitingFor
     this.#timer = env.setTimer(() => {

@@ -1,5 +1,5 @@
 import { captureContext } from '../../base/context.ts'
-import { Call } from './call.ts'
+import { Call, contendedError } from './call.ts'
 import type { TransactionOptions } from './call.ts'
 import { commit } from './commit.ts'
 import type { LaneHost, Waiting } from './lane.ts'
@@ -37,6 +37,7 @@ export class Transactions implements LaneHost {
     this.#calls.add(call)
     try {
       const first = await this.runAlone(call, true)
+      if (call.isOnce && first instanceof TransactionRun) throw contendedError()
       const ending = first instanceof TransactionRun ? await this.#again(first, age) : first
       if ('error' in ending) throw ending.error
       return ending.value

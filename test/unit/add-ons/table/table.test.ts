@@ -1,4 +1,6 @@
 /** Tables, one rule at a time, on a node and on a client. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -332,4 +334,64 @@ test('an eventual node, and wrong declarations, are refused', { timeout }, async
     t.equal(await errorCode(() => table(node, 'users', options as any)), 'TypeError')
   }
   t.equal(await errorCode(() => table(node.db as any, 'users')), 'TypeError')
+})
+
+onBoth('inserts that are called together share a commit, and keep their own errors', async (t, { users, db }) => {
+  const tab = users({ indexes: { byEmail } })
+  await tab.ready()
+  await tab.insert({ id: 0, email: 'old' })
+  await tab.insert({ id: 9, email: 'stale' })
+  await tab.rows.del(tab.keyOf(9))
+  const rows = [
+    { id: 1, email: 'a' }, { id: 0, email: 'b' }, { id: 2, email: 'old' }, { id: 1, email: 'c' }, { id: 3, email: 'a' },
+    { id: 4, email: 'x'.repeat(20_000) }, { id: 5, email: 'stale' }, { id: 6, email: 'b' }
+  ]
+  const errors = await Promise.all(rows.map(row => caught(tab.insert(row))))
+  const taken = 'LEVEL_CONDITION_FAILED'
+  t.deepEqual(errors.map(({ code }) => code), [undefined, taken, taken, taken, taken, 'LEVEL_TOO_LARGE', undefined, undefined])
+  t.deepEqual(errors.slice(1, 5).map(({ index }) => index), [undefined, 'byEmail', undefined, 'byEmail'])
+  t.deepEqual(ids(await tab.find('byEmail')), [1, 6, 0, 5])
+  t.deepEqual(await tab.check({ repair: false }).then(({ missing, stale }) => [missing, stale]), [0, 0])
+
+  const storedAtHook: Array<Promise<unknown>> = []
+  db.on('write', () => storedAtHook.push(tab.count('primary')))
+  await Promise.all(Array.from({ length: 20 }, (_, i) => tab.insert({ id: 100 + i, email: `${i}@x` }, { ttlMs: 60_000 })))
+  t.deepEqual([...new Set(await Promise.all(storedAtHook))], [24], 'all rows appear at once')
+})
+
+onBoth('a hook sees the context of each insert, and fails only its own', async (t, { users }) => {
+  const [tab, caller, seen] = [users({ indexes: { byEmail } }), new AsyncLocalStorage(), new Set<boolean>()]
+  await tab.ready()
+  tab.rows.hooks.prewrite.add(({ value }: any) => {
+    seen.add(caller.getStore() === value.id)
+    if (value.id === 2) throw new Error('refused')
+  })
+  const errors = await Promise.all([1, 2, 3].map(id => caller.run(id, () => caught(tab.insert({ id, email: `${id}@x` })))))
+  t.deepEqual(errors.map(({ code }) => code), [undefined, 'LEVEL_HOOK_ERROR', undefined])
+  t.deepEqual(ids(await tab.find('byEmail')), [1, 3])
+  t.deepEqual([...seen], [true])
+  caller.disable()
+})
+
+onBoth('an insert does not wait for the contended key of another', async (t, { users, owner }) => {
+  const tab = users({ indexes: { byEmail } })
+  await tab.ready()
+  const [key, db] = [tab.keyOf(1), tab.rows]
+  let [isHolding, release] = [false, () => {}]
+  const held = new Promise<void>(resolve => { release = resolve })
+  // The first run is slow and conflicts, so the second one has its turn on the key for long.
+  const slow = owner.transaction(async (tx: any) => {
+    await tx.get(key, { db })
+    isHolding = tx.attempt > 1
+    await (isHolding ? held : delay(1500).then(() => db.del(key)))
+    await tx.del(key, { db })
+  })
+  await eventually(() => isHolding)
+  const order: number[] = []
+  const [contended, free] = [1, 2].map(id => tab.insert({ id, email: `${id}@x` }).then(() => order.push(id)))
+  await free
+  t.deepEqual(order, [2])
+  release()
+  await Promise.all([slow, contended])
+  t.deepEqual(ids(await tab.find('byEmail')), [1, 2])
 })
