@@ -361,7 +361,7 @@ onBoth('inserts that are called together share a commit, and keep their own erro
 
 onBoth('a hook sees the context of each insert, and fails only its own', async (t, { users }) => {
   const [tab, caller, seen] = [users({ indexes: { byEmail } }), new AsyncLocalStorage(), new Set<boolean>()]
-  await tab.ready()
+  for (const id of [8, 9]) await tab.insert({ id })
   tab.rows.hooks.prewrite.add(({ value }: any) => {
     seen.add(caller.getStore() === value.id)
     if (value.id === 2) throw new Error('refused')
@@ -375,7 +375,8 @@ onBoth('a hook sees the context of each insert, and fails only its own', async (
 
 onBoth('an insert does not wait for the contended key of another', async (t, { users, owner }) => {
   const tab = users({ indexes: { byEmail } })
-  await tab.ready()
+  // A batch needs the definitions that an earlier write has read.
+  for (const id of [8, 9]) await tab.insert({ id })
   const [key, db] = [tab.keyOf(1), tab.rows]
   let [isHolding, release] = [false, () => {}]
   const held = new Promise<void>(resolve => { release = resolve })
