@@ -334,3 +334,20 @@ tape('a member that was always far away keeps its local reads, and one hiccup de
   await pass(far.cluster, 2000)
   t.equal(demotionsIn(far.cluster), 0)
 })
+
+tape('a slow start does not count as the distance of a member', { timeout }, async (t) => {
+  const spared: number[] = []
+  for (let seed = 1; seed <= 8; seed++) {
+    // The first grants are slow, and later ones wait for a heartbeat.
+    const ends: Array<() => void> = []
+    const prepare = (cluster: SimCluster): void => { ends.push(...cluster.machines.map(machine => hasSlowLinks(180)(machine, cluster))) }
+    const { cluster, coordinator, followers: [victim] } = await startCluster({ seed, prepare })
+    for (const end of ends) end()
+    const load = new Load(cluster, [coordinator], 20)
+    await pass(cluster, 2000)
+    hasSlowLinks(101)(victim, cluster)
+    if (!await cluster.run(() => isLearner(victim), 4000)) spared.push(seed)
+    load.stop()
+  }
+  t.same(spared, [], 'a member whose link gets 50 ms slower is demoted')
+})

@@ -246,7 +246,7 @@ export class Coordinator {
     follower.installed = true
     if (end > follower.vote) {
       follower.vote = end
-      this.#health.slowness.meter.onVote(peer, end)
+      this.#health.slowness.meter.onVote(peer, end, this.#host.now)
       this.#countVotes()
     }
   }
@@ -305,10 +305,10 @@ export class Coordinator {
   #append (group: Group): void {
     const end = lastPosition(group)
     const { meter } = this.#health.slowness
-    meter.onAppend(end)
+    meter.onAppend(end, this.#host.now)
     this.#log.append(group, () => {
       this.#ownVote = end
-      if (!this.#deposed) meter.onVote(this.#host.self, end)
+      if (!this.#deposed) meter.onVote(this.#host.self, end, this.#host.now)
       this.#countVotes()
     })
     for (const [peer, follower] of this.#followers) {

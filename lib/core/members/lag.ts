@@ -17,6 +17,8 @@ const WRITES_MS = 2000
 interface Round {
   readonly end: number
   readonly began: number
+  /** The same by the node's clock, which also counts its pauses. */
+  readonly sentAt: number
   /** For how long this process was paused just before. */
   readonly pausedMs: number
   /** The members that have not voted yet. */
@@ -34,6 +36,8 @@ export class LagMeter {
   readonly #clock: { readonly running: number }
   readonly #roundTripOf: (id: MemberId) => number
   readonly #scores = new Map<MemberId, number>()
+  /** Each member's quickest vote in this view. Its round trip is no longer than that. */
+  readonly #quickestMs = new Map<MemberId, number>()
   #live: readonly MemberId[] = []
   /** A vote lags if it comes after this many others. */
   #enough = 0
@@ -66,18 +70,19 @@ export class LagMeter {
     this.#wroteAt = this.#clock.running
   }
 
-  onAppend (end: number): void {
+  onAppend (end: number, now: number): void {
     if (this.#round !== null || this.#enough === 0) return
     const began = this.#clock.running
-    this.#round = { end, began, pausedMs: this.#pausedMs, missing: this.#live.slice(), enoughAt: null }
+    this.#round = { end, began, sentAt: now, pausedMs: this.#pausedMs, missing: this.#live.slice(), enoughAt: null }
     this.#pausedMs = 0
   }
 
-  onVote (id: MemberId, end: number): void {
+  onVote (id: MemberId, end: number, now: number): void {
     const round = this.#round
     const index = round === null || end < round.end ? -1 : round.missing.indexOf(id)
     if (round === null || index === -1) return
     const tookMs = this.#clock.running - round.began
+    this.#quickestMs.set(id, Math.min(now - round.sentAt, this.#quickestMs.get(id) ?? Infinity))
     this.#add(id, this.#currentLag(id))
     round.missing.splice(index, 1)
     if (this.#live.length - round.missing.length === this.#enough) {
@@ -96,6 +101,7 @@ export class LagMeter {
   /** Scores belong to one view. */
   onView (): void {
     this.#scores.clear()
+    this.#quickestMs.clear()
     this.#round = null
     this.#enough = this.#pausedMs = this.#wholeRoundMs = 0
   }
@@ -124,7 +130,9 @@ export class LagMeter {
   #currentLag (id: MemberId): number {
     const round = this.#round
     if (round === null || round.enoughAt === null || !round.missing.includes(id)) return 0
-    const ms = this.#clock.running - round.enoughAt - this.#roundTripOf(id)
+    // A measured round trip may include a slow start, or the wait for a heartbeat.
+    const distanceMs = Math.min(this.#roundTripOf(id), this.#quickestMs.get(id) ?? Infinity)
+    const ms = this.#clock.running - round.enoughAt - distanceMs
     return ms > Math.max(this.#lagMinMs, round.enoughAt - round.began) && this.#delaysOthers(id) ? ms : 0
   }
 
