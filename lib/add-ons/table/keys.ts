@@ -103,6 +103,21 @@ export function entriesOf (
   return entries
 }
 
+/** Whether `entriesOf()` has this entry of the index. A query asks this for each row, so it builds no entry. */
+export function hasEntry (index: Index, key: string, row: Row, entry: string): boolean {
+  if (index.each !== undefined) return entriesOf([index], key, row).has(entry)
+  let at = entry.indexOf('/') + 1
+  let isExclusive = index.unique
+  for (const field of index.fields) {
+    const term = fieldOf(row, field)
+    if (!isTerm(term)) return false
+    const encoded = encodeTerm(term)
+    if (entry.slice(at, at += encoded.length) !== encoded) return false
+    isExclusive &&= term !== null
+  }
+  return entry.length <= ENTRY_LENGTH_MAX && entry.slice(at) === (isExclusive ? '' : key)
+}
+
 /** The first field of this index that is present in the row, and has no value that an index takes. */
 export function unindexableField ({ fields, each }: Pick<Index, 'fields' | 'each'>, row: Row): string | undefined {
   return fields.find(field => {

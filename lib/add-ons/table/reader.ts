@@ -5,9 +5,10 @@ import type { Definitions } from './definitions.ts'
 import { indexNamed, PRIMARY } from './definitions.ts'
 import { TableError } from './errors.ts'
 import type { Index, Row } from './keys.ts'
-import { entriesOf, entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
+import { entryPrefix, hasEntry, isRowKey, parseRow, rangeOf } from './keys.ts'
 import type { QueryRange } from './query.ts'
-import type { KeyRange, TableStorage } from './storage.ts'
+import { ReadBatcher } from './read-batcher.ts'
+import type { Address, KeyRange, TableStorage } from './storage.ts'
 import { DEFINITIONS, rowAt } from './storage.ts'
 
 /** The least number of entries that is read after stale ones have left a page short. */
@@ -31,11 +32,13 @@ interface Piece {
 /** Runs queries. It returns a row only if the row, as it was read, has the entry that led to it. */
 export class RowReader {
   readonly #storage: TableStorage
+  readonly #batcher: ReadBatcher<Address>
   /** As last read outside of a transaction, so they were committed. */
   #committed: Definitions | undefined
 
   constructor (storage: TableStorage) {
     this.#storage = storage
+    this.#batcher = new ReadBatcher(storage.handle, DEFINITIONS, addresses => storage.read(undefined, addresses))
   }
 
   /**
@@ -94,12 +97,13 @@ export class RowReader {
       }
       return { matches, last, isExact: matches.length === found.length }
     }
-    const [head, ...texts] = await storage.read(tx, [DEFINITIONS, ...found.map(([, key]) => rowAt(key))])
-    for (const [i, [entry, key]] of found.entries()) {
-      const row = parseRow(texts[i])
-      if (entriesOf([index], key, row).has(entry)) matches.push({ position: entry.slice(skip), key, row: row as Row })
-    }
-    const definitions = storage.definitionsOf(head)
+    const rows = found.map(pair => rowAt(pair[1]))
+    const texts = await (tx === undefined ? this.#batcher.read(rows) : storage.read(tx, [DEFINITIONS, ...rows]))
+    found.forEach(([entry, key], i) => {
+      const row = parseRow(texts[i + 1])
+      if (row !== undefined && hasEntry(index, key, row, entry)) matches.push({ position: entry.slice(skip), key, row })
+    })
+    const definitions = storage.definitionsOf(texts[0])
     if (tx === undefined) this.#committed = definitions
     const isSame = this.#ready(definitions, name).id === index.id
     return { matches, last, isExact: isSame && matches.length === found.length }
