@@ -126,7 +126,10 @@ export const fixedLimits = {
   applyBytes: { value: 4 * MIB },
   /** committed entries that wait for the next tick | they are applied at once */
   deferredBytes: { value: 128 * KIB },
-  /** ticks after a transaction, snapshot or `sync()` in which no apply is deferred | applies are deferred again */
+  /**
+   * ticks after a snapshot, a `sync()` or a transaction that has waited, in which no apply is deferred | applies are
+   * deferred again
+   */
   readTicks: { value: 20 },
   /** what may be applied and not synced, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },

@@ -8,6 +8,7 @@ import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
 import type { RawApi, Settle } from './raw-store.ts'
 import type { Kind } from './range-reads.ts'
+import type { SyncReader } from './sync-reader.ts'
 import type { WriteLimits } from './submission.ts'
 import { toHex } from '../wire/hex.ts'
 import { dataOf, nativeFormat, toBytes } from './formats.ts'
@@ -24,7 +25,7 @@ import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
 import { registerKeys, TransactedKeys } from './transacted-keys.ts'
-import { Unapplied } from './unapplied.ts'
+import { STORE_ONLY, Unapplied } from './unapplied.ts'
 import type { WriteOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
@@ -44,6 +45,7 @@ const defaults = privateApi(AbstractLevel.prototype as AbstractLevel<unknown, un
 
 export interface InterceptOptions extends Partial<WriteLimits> {
   readonly settle?: Settle
+  readonly syncReader?: SyncReader | null | undefined
   /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
   readonly onReadError?: (error: unknown) => void
   /** Called before each attempt to open the storage, once no other node of this process has it. */
@@ -110,7 +112,7 @@ export function intercept (
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
     writeBytesMax: options.writeBytesMax ?? optionLimits.writeBytesMax.value
   })
-  const unapplied = new Unapplied(gate)
+  const unapplied = new Unapplied(() => gate.unapplied())
   const ranges = new RangeReads({ gate, store, submission, unapplied, rootPrefix, native: ownKinds(root), toData })
   const view = { db: level, prefix: new Uint8Array(0), rootPrefix }
   const pointApi = pick(level, ['_get', '_getSync', '_getMany', '_has', '_hasMany'])
@@ -121,7 +123,8 @@ export function intercept (
     store,
     unapplied,
     localLength,
-    toData
+    toData,
+    options.syncReader
   )
   const original = pick(level, ['_open', '_close', '_snapshot', ...kinds])
   if (readErrors !== null) {
@@ -185,7 +188,9 @@ export function intercept (
       gate.assertComplete()
       const snapshot = original._snapshot.call(level, options)
       store.onSnapshot(snapshot)
+      if (STORE_ONLY in options) return snapshot
       unapplied.pin(snapshot)
+      gate.onSnapshot()
       return snapshot
     },
     _put: (key: Data, value: Data, options: WriteOptions) => submission.writeOne('put', key, value, options),

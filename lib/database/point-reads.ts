@@ -4,6 +4,7 @@ import type { RawStore } from './raw-store.ts'
 import { copyData, toBytes } from './formats.ts'
 import { GatheredReads } from './gathered-reads.ts'
 import { isReservedAt, stripPrefix } from './ranges.ts'
+import type { SyncReader } from './sync-reader.ts'
 import type { ToData, TransactionStep } from './transaction-view.ts'
 import type { Unapplied } from './unapplied.ts'
 import { assertWhole } from './whole.ts'
@@ -27,7 +28,8 @@ export function pointReads (
   store: RawStore,
   unapplied: Unapplied,
   offset: number,
-  toData: ToData
+  toData: ToData,
+  syncReader?: SyncReader | null
 ): PointApi {
   const canonical = (key: Data) => toBytes(stripPrefix(key, offset))
   // UTF-8 has no byte 0xff, so text is never reserved.
@@ -102,7 +104,9 @@ export function pointReads (
   // Many transactions begin together: when what they have waited for is applied.
   const gets = new GatheredReads<Data | undefined>(
     (key, options) => original._get.call(db, key, options),
-    getMany
+    getMany,
+    (keys, options) =>
+      syncReader?.attempt(keys.length, () => keys.map(key => original._getSync.call(db, key, options))) ?? null
   )
   const lookUps = new GatheredReads<boolean>(
     (key, options) => original._has.call(db, key, options),

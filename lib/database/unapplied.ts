@@ -1,6 +1,5 @@
 import type { Group } from '../core/model/entry.ts'
 import { operationsOf } from '../wire/operations.ts'
-import type { StoreGate } from './gate.ts'
 import { Overlay } from './overlay.ts'
 import { ReadTracker } from './read-tracker.ts'
 import { stepOf, TransactionStep, TransactionView } from './transaction-view.ts'
@@ -11,18 +10,27 @@ interface SnapshotOption {
   readonly snapshot?: object | null
 }
 
+/** An option of `db.snapshot()`: the caller reads the unapplied writes by itself, so they may stay unapplied. */
+export const STORE_ONLY = Symbol('store only')
+
+/** An overlay that stays as it is until it is released. */
+export interface HeldOverlay {
+  readonly overlay: Overlay
+  release (): void
+}
+
 /**
  * Writes that are committed and visible on this node, and may not be in the store yet: see `spec/protocol.md`,
- * "Deferred applies". `getSync()` and snapshots cannot wait for an apply, and read these on top of the store.
+ * "Deferred applies". `getSync()`, snapshots and transactions read these on top of the store.
  */
 export class Unapplied {
-  readonly #gate: Pick<StoreGate, 'unapplied' | 'onSnapshot'>
+  readonly #groups: () => readonly Group[]
   readonly #pinned = new WeakMap<object, Overlay>()
-  /** The overlay of `count` groups. It grows with later ones, unless a snapshot shares it. */
-  #last: { readonly first: Group, readonly overlay: Overlay, count: number, isPinned: boolean } | null = null
+  /** The overlay of `count` groups. It grows with later ones, unless it is held. */
+  #last: { readonly first: Group, readonly overlay: Overlay, count: number, holders: number } | null = null
 
-  constructor (gate: Pick<StoreGate, 'unapplied' | 'onSnapshot'>) {
-    this.#gate = gate
+  constructor (groups: () => readonly Group[]) {
+    this.#groups = groups
   }
 
   /** What a read with these options has to see on top of the store, or of its snapshot; null if nothing. */
@@ -32,12 +40,16 @@ export class Unapplied {
 
   /** This snapshot of the store was taken in this turn. */
   pin (snapshot: object): void {
-    const overlay = this.#current()
-    if (overlay !== null && this.#last !== null) {
-      this.#pinned.set(snapshot, overlay)
-      this.#last.isPinned = true
-    }
-    this.#gate.onSnapshot()
+    const held = this.hold()
+    if (held !== null) this.#pinned.set(snapshot, held.overlay)
+  }
+
+  /** The unapplied writes as of now; null if there are none. */
+  hold (): HeldOverlay | null {
+    const [overlay, last] = [this.#current(), this.#last]
+    if (overlay === null || last === null) return null
+    last.holders++
+    return { overlay, release: () => { last.holders-- } }
   }
 
   /**
@@ -51,18 +63,23 @@ export class Unapplied {
   }
 
   #current (): Overlay | null {
-    const groups = this.#gate.unapplied()
+    const groups = this.#groups()
     const [first] = groups
     if (first === undefined) {
       this.#last = null
       return null
     }
-    if (this.#last?.first !== first || (this.#last.isPinned && this.#last.count < groups.length)) {
-      this.#last = { first, overlay: new Overlay(), count: 0, isPinned: false }
+    if (this.#last?.first !== first || (this.#last.holders > 0 && this.#last.count < groups.length)) {
+      this.#last = { first, overlay: new Overlay(), count: 0, holders: 0 }
     }
     const { overlay, count } = this.#last
-    for (const entry of groups.slice(count).flatMap(({ entries }) => entries)) {
-      if (entry.kind === 'write') for (const operation of operationsOf(entry.body)) overlay.set(operation)
+    for (const { entries, stamp } of groups.slice(count)) {
+      for (const entry of entries) {
+        for (const op of entry.kind === 'write' ? operationsOf(entry.body) : []) {
+          if (op.type === 'put' && typeof op.lasts === 'number') op.deadline = (stamp?.age ?? 0) + op.lasts
+          overlay.set(op)
+        }
+      }
     }
     this.#last.count = groups.length
     return overlay

@@ -2,6 +2,7 @@ import type { Core } from '../core/core.ts'
 import type { Input, WriteCall } from '../core/model/effects.ts'
 import { lineAt } from '../core/model/lineage.ts'
 import type { SubmittedWrite } from '../core/model/messages.ts'
+import { Operations } from '../core/model/operations.ts'
 import type { ReadSet } from '../core/model/read-set.ts'
 import { NO_LINE, readBytes } from '../core/model/read-set.ts'
 import type { Environment } from '../base/env.ts'
@@ -30,6 +31,8 @@ const SESSION_MS_MIN = 10_000
 const ASK_MS = 50
 /** A waiting read of more keys than this holds back every later write, which is cheaper than comparing keys. */
 const COMPARED_KEYS_MAX = 16
+/** A transaction reads at most so many unapplied operations from the log. With more, it waits for their apply. */
+const OVERLAID_MAX = 512
 
 interface RequestHost extends Refusing {
   readonly standing: NodeStanding
@@ -231,9 +234,22 @@ export class Requests {
     return visible > applied ? Promise.allSettled([this.until(core => core.applied >= visible)]) : null
   }
 
+  /** A transaction may begin at once: the whole log is visible and has a line, and little of it is unapplied. */
+  get isLogVisible (): boolean {
+    const { core } = this.#host
+    if (core === null || core.visible < core.end || this.#host.stopping || this.#answeringCore === null) return false
+    if (core.knownView?.level === 1 || lineAt(core.lineageApplied, core.applied) === null) return false
+    let count = 0
+    for (const { entries } of core.unapplied) {
+      for (const entry of entries) count += entry.kind === 'write' ? new Operations(entry.body).count : 1
+    }
+    return count > 0 && count <= OVERLAID_MAX
+  }
+
   /** Waits until the whole log is applied, entries without keys included, and has a line if its level has lines. */
   waitForAll (): Promise<void> | null {
-    this.reads.onRead()
+    // Callers that overlap with writes will do so again. One that follows its own last write needs no apply.
+    if (this.#host.core?.visible !== this.#host.core?.end) this.reads.onRead()
     return this.#waitFor(core => {
       const isNamed =
         lineAt(core.lineageApplied, core.applied) !== null ||

@@ -115,6 +115,8 @@ export class Runner {
     const warn = (message: string): void => { this.notices.log(message, 'warn') }
     settings.tls?.warnTo(warn)
     const interception = (): Interception => this.interception
+    // Before any guard replaces the methods that it examines.
+    const syncReader = internals.syncReader?.(db, this.#env)
     this.#images = internals.images?.(db, settings, { interception, reopener: () => this.#restarter?.reopener }, warn)
     this.readGuard = internals.readGuard?.(db, { warn, onReadError })
     this.autopilot = needsAutopilot(db, settings, internals) ? this.#makeAutopilot(settings) : null
@@ -139,8 +141,9 @@ export class Runner {
       warn: message => { this.notices.warn(message) }
     })
     try {
+      const makeRoom = this.#images?.makeRoom
       this.interception = intercept(db, this.gate, {
-        keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open, makeRoom: this.#images?.makeRoom
+        keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open, makeRoom, syncReader
       })
     } catch (error) {
       this.uninstallGuards()

@@ -76,6 +76,17 @@ const probes: Record<string, (scene: Scene) => Promise<void>> = {
   async transaction ({ machine: { replicator }, values }) {
     assert.deepEqual(await replicator.transaction(tx => tx.getMany(keys)), values)
   },
+  async 'overlapping transactions' ({ machine: { replicator }, random, entries, values, overwrite }) {
+    const [gte, limit] = [random.pick(keys), 1 + random.below(4)]
+    await replicator.transaction(async tx => {
+      await overwrite()
+      assert.equal(new Set(await replicator.transaction(later => later.getMany(keys))).size, 1)
+      assert.deepEqual(await tx.getMany(keys), values)
+      assert.deepEqual(await tx.hasMany(keys), values.map(value => value !== undefined))
+      assert.deepEqual(await tx.iterator({ gte, limit }).all(), entries.filter(([key]) => key >= gte).slice(0, limit))
+      assert.deepEqual(await tx.iterator({ reverse: true }).all(), [...entries].reverse())
+    })
+  },
   async stats ({ machine: { replicator } }) {
     const { applied, committed } = replicator.stats()
     assert.equal(applied, committed)
@@ -143,6 +154,54 @@ tape('whatever reads first after deferred writes sees them, and no later write',
     }
   }
   t.deepEqual([...ahead].sort(), Object.keys(probes).sort(), 'each probe has met writes that were not applied')
+})
+
+/** Runs `fn` on a node that has just applied everything, and defers its next applies. */
+async function whileDeferring (fn: (machine: SimMachine, cluster: SimCluster) => Promise<void>): Promise<void> {
+  const cluster = await started(1)
+  const machine = cluster.machine('a')
+  await cluster.until(machine.db.put('first', '', { ttlMs: 60_000 }))
+  await cluster.run(() => false, 3500)
+  await cluster.until(fn(machine, cluster))
+}
+
+tape('transactions that follow each other force no apply, and do not conflict', { timeout }, async (t) => {
+  await whileDeferring(async ({ replicator }) => {
+    const core = nodeOf(replicator).core!
+    const [applied, attempts] = [new Set<number>(), new Set<number>()]
+    for (let i = 0; i < 20; i++) {
+      await replicator.transaction(async tx => {
+        applied.add(core.applied)
+        attempts.add(tx.attempt)
+        await tx.put('n', String(Number(await tx.get('n') ?? 0) + 1))
+      })
+    }
+    t.deepEqual([await replicator.db.get('n'), [...attempts]], ['20', [1]])
+    t.ok(applied.size <= 5, `${applied.size} applied positions`)
+  })
+})
+
+tape('a transaction keeps the deadline of an unapplied put', { timeout }, async (t) => {
+  await whileDeferring(async machine => {
+    const { db, replicator } = machine
+    await db.batch(['kept', 'untouched'].map(key => ({ type: 'put', key, value: '1', ttlMs: 10_000 })))
+    for (let i = 0; i < 3; i++) await db.put('other', '')
+    t.ok(isAhead(machine))
+    await replicator.transaction(tx => tx.put('kept', '2', { keepTtl: true }))
+    await replicator.sync()
+    const [kept, untouched] = await replicator.transaction(tx => Promise.all([tx.timeLeft('kept'), tx.timeLeft('untouched')]))
+    t.ok(kept! > 0 && kept! < 10_000)
+    t.ok(Math.abs(kept! - untouched!) <= 1, `${kept} and ${untouched} ms`)
+  })
+})
+
+tape('a transaction whose idempotency key is in an unapplied write does not run', { timeout }, async (t) => {
+  await whileDeferring(async machine => {
+    const insert = () => machine.replicator.transaction(tx => tx.put('k', 'v', { ifAbsent: true }), { idempotencyKey: 'once' })
+    await insert()
+    t.ok(isAhead(machine))
+    t.equal(await insert(), undefined)
+  })
 })
 
 tape('a feed that catches up includes a deferred write', { timeout }, async (t) => {

@@ -44,7 +44,8 @@ export class Serving {
     return core === null ? 0 : Math.floor(Math.max(core.clock.age, core.lineageApplied.stamp.age))
   }
 
-  get applied (): number { return this.#runner.node.core?.applied ?? 0 }
+  /** Like that of `stats()`, it counts deferred applies: reads see them. */
+  get applied (): number { return this.#runner.node.core?.visible ?? 0 }
 
   /** Its id; empty if none is known. */
   get coordinator (): string { return this.#runner.node.core?.knownView?.coordinator ?? '' }

@@ -5,6 +5,9 @@ import { lineAt } from '../../core/model/lineage.ts'
 import type { Deadline, ReadSet } from '../../core/model/read-set.ts'
 import { hasExtras, NO_LINE, PROBE_POSITION, readBytes } from '../../core/model/read-set.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Overlay } from '../../database/overlay.ts'
+import type { HeldOverlay } from '../../database/unapplied.ts'
+import { STORE_ONLY, Unapplied } from '../../database/unapplied.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import type { Node } from '../../node/node.ts'
 import type { Settings } from '../../config/options.ts'
@@ -15,35 +18,42 @@ import type { Internals } from '../internals.ts'
 import type { Moment } from './run.ts'
 import { Transactions } from './transactions.ts'
 
+const storeOnly: object = { [STORE_ONLY]: true }
+
 /** The newest state, for all transactions that begin while it is that. */
 class SharedMoment implements Moment {
   readonly core: Core | null
   readonly snapshot: AbstractSnapshot | null
+  readonly overlay: Overlay | null
   readonly line: string
   readonly position: number
   readonly #node: Node
+  readonly #held: HeldOverlay | null
   #users = 0
 
-  constructor (node: Node, snapshot: AbstractSnapshot | null) {
+  constructor (node: Node, snapshot: AbstractSnapshot | null, held: HeldOverlay | null) {
     const { core } = node
     this.#node = node
     this.core = core
     this.snapshot = snapshot
+    this.#held = held
+    this.overlay = held?.overlay ?? null
     this.line = lineOf(core)
-    this.position = core?.applied ?? 0
+    this.position = core?.visible ?? 0
   }
 
   get isNewest (): boolean {
     return (
       this.#users > 0 &&
       this.position > this.#node.standing.repairedAt &&
-      this.core?.applied === this.position &&
+      this.core?.visible === this.position &&
       lineAt(this.core.lineageApplied, this.position) === this.line
     )
   }
 
   get isCurrent (): boolean {
-    return this.isNewest && this.#node.standing.passes
+    const { standing } = this.#node
+    return this.isNewest && (standing.passes || (this.core?.end === this.position && standing.readable))
   }
 
   take (): this {
@@ -52,7 +62,9 @@ class SharedMoment implements Moment {
   }
 
   release (): Promise<void> | null {
-    return --this.#users === 0 && this.snapshot !== null ? this.snapshot.close() : null
+    if (--this.#users > 0) return null
+    this.#held?.release()
+    return this.snapshot?.close() ?? null
   }
 }
 
@@ -62,6 +74,7 @@ export function transactionsOf (
 ): Transactions {
   const { writeTimeoutMs, writeBytesMax, part } = settings
   const hasSnapshots = db.supports.explicitSnapshots === true
+  const unapplied = new Unapplied(() => nodeOf().core?.unapplied ?? [])
   let newest: SharedMoment | null = null
   let links = 0
   return new Transactions({
@@ -73,7 +86,7 @@ export function transactionsOf (
     part,
     sync (isKeyed) {
       const node = nodeOf()
-      const waiting = reachLevel(node, 'Transactions', 2)
+      const waiting = node.requests.isLogVisible ? null : reachLevel(node, 'Transactions', 2)
       if (!isKeyed || !node.standing.isObserver) return waiting
       // An earlier call under this key may have taken effect, and an observer not know it yet.
       return Promise.all([waiting, node.requests.sync()]).then(() => {})
@@ -81,11 +94,15 @@ export function transactionsOf (
     moment () {
       const node = nodeOf()
       if (newest?.core !== node.core || !newest.isNewest) {
-        newest = new SharedMoment(node, hasSnapshots ? db.snapshot() : null)
+        newest = new SharedMoment(node, hasSnapshots ? db.snapshot(storeOnly) : null, unapplied.hold())
       }
       return newest.take()
     },
-    hasKey: key => nodeOf().core?.digestOf(key) !== undefined,
+    hasKey (key) {
+      const { core } = nodeOf()
+      return core !== null && (core.digestOf(key) !== undefined ||
+        core.unapplied.some(({ entries }) => entries.some(entry => entry.kind === 'write' && entry.key === key)))
+    },
     waitingFor: () => nodeOf().waitingFor,
     nextLink: () => ++links,
     async probe ({ hashes, ranges, writes }, favourMs, deadline) {

@@ -148,7 +148,7 @@ export class Lane {
     const { env, writeBytesMax } = this.#host
     const known = claimed ?? this.#lanes.next()
     const until = env.now() + SLICE_MS + this.#patienceMs(this.#queue[0]?.call)
-    const [writes, keys] = [new Overlay(), new Set<string>()]
+    const [writes, keys] = [new Overlay(moment.overlay), new Set<string>()]
     let bytes = 0
     for (let taken = 0; taken < this.#groupMax && 2 * bytes < writeBytesMax; taken++) {
       const [next] = this.#queue

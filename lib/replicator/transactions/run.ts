@@ -17,6 +17,8 @@ import { Transaction } from './transaction.ts'
 export interface Moment {
   /** Null where the store has none: then what is read may be newer, and of several states. */
   readonly snapshot: AbstractSnapshot | null
+  /** The committed writes that belong to this state, and may be missing from the snapshot. */
+  readonly overlay: Overlay | null
   readonly line: string
   readonly position: number
   /** Nothing can have been acknowledged since. */

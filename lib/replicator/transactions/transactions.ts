@@ -65,7 +65,7 @@ export class Transactions implements LaneHost {
 
   async runAlone (call: Call, isFirst: boolean): Promise<Ending | TransactionRun> {
     const moment = await begin(this.host, call)
-    const run = call.context(() => new TransactionRun(call, this.host, moment, null))
+    const run = call.context(() => new TransactionRun(call, this.host, moment, moment.overlay))
     try {
       await run.done
       // It does not overtake older calls.

@@ -21,6 +21,38 @@ export const deferralMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'deferral: a transaction reads only the store',
+    slow: true,
+    file: 'lib/replicator/transactions/host.ts',
+    find: 'this.overlay = held?.overlay ?? null',
+    replace: 'this.overlay = null',
+    test
+  },
+  {
+    name: 'deferral: the overlay of a running transaction grows',
+    slow: true,
+    file: 'lib/database/unapplied.ts',
+    find: 'last.holders++',
+    replace: '',
+    test
+  },
+  {
+    name: 'deferral: the TTL of an unapplied put starts again',
+    slow: true,
+    file: 'lib/database/unapplied.ts',
+    find: 'op.deadline = (stamp?.age ?? 0) + op.lasts',
+    replace: 'void stamp',
+    test
+  },
+  {
+    name: 'deferral: a transaction misses an unapplied idempotency key',
+    slow: true,
+    file: 'lib/replicator/transactions/host.ts',
+    find: 'entry.key === key',
+    replace: 'false',
+    test
+  },
+  {
     name: 'deferral: a later write overtakes a waiting read',
     slow: true,
     file: 'lib/core/origin/submissions.ts',

@@ -17,7 +17,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'a snapshot under the name of a later state',
     file: 'lib/replicator/transactions/host.ts',
-    find: 'this.position = core?.applied ?? 0',
+    find: 'this.position = core?.visible ?? 0',
     replace: 'this.position = core?.end ?? 0',
     focus: trading
   },
