@@ -25,7 +25,7 @@ import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
 import { Submission } from './submission.ts'
 import { registerKeys, TransactedKeys } from './transacted-keys.ts'
-import { STORE_ONLY, Unapplied } from './unapplied.ts'
+import { overlayPacer, STORE_ONLY, Unapplied } from './unapplied.ts'
 import type { WriteOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
@@ -45,6 +45,7 @@ const defaults = privateApi(AbstractLevel.prototype as AbstractLevel<unknown, un
 
 export interface InterceptOptions extends Partial<WriteLimits> {
   readonly settle?: Settle
+  readonly nextTurn?: () => Promise<void>
   readonly syncReader?: SyncReader | null | undefined
   /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
   readonly onReadError?: (error: unknown) => void
@@ -106,7 +107,8 @@ export function intercept (
   const store = new RawStore(root, rawApi(root, isRoot), rootPrefix, native, options.settle)
   const readErrors = store.flushes && options.onReadError !== undefined ? new ReadErrors(options.onReadError) : null
   store.readErrors = readErrors
-  const keys = new TransactedKeys(store, () => gate.age)
+  const pace = overlayPacer(options.nextTurn)
+  const keys = new TransactedKeys(store, () => gate.age, pace)
   const submission = new Submission(gate, keys, localLength, {
     keyBytesMax: options.keyBytesMax ?? optionLimits.keyBytesMax.value,
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
@@ -124,6 +126,7 @@ export function intercept (
     unapplied,
     localLength,
     toData,
+    pace,
     options.syncReader
   )
   const original = pick(level, ['_open', '_close', '_snapshot', ...kinds])

@@ -6,7 +6,7 @@ import { GatheredReads } from './gathered-reads.ts'
 import { isReservedAt, stripPrefix } from './ranges.ts'
 import type { SyncReader } from './sync-reader.ts'
 import type { ToData, TransactionStep } from './transaction-view.ts'
-import type { Unapplied } from './unapplied.ts'
+import type { OverlayPacer, Unapplied } from './unapplied.ts'
 import { assertWhole } from './whole.ts'
 
 export type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
@@ -29,6 +29,7 @@ export function pointReads (
   unapplied: Unapplied,
   offset: number,
   toData: ToData,
+  pace: OverlayPacer,
   syncReader?: SyncReader | null
 ): PointApi {
   const canonical = (key: Data) => toBytes(stripPrefix(key, offset))
@@ -93,6 +94,7 @@ export function pointReads (
   ): Promise<T[]> {
     const written = keys.map(key => (isReserved(key) ? null : view.written(canonical(key))))
     const known = written.map(value => (value === undefined ? undefined : { value: own(value) }))
+    if (!written.includes(undefined)) return await pace(known.map(found => found?.value as T))
     return await fill(keys, known, others => reads.read(others, { ...options, snapshot: view.snapshot }))
   }
 
@@ -124,7 +126,7 @@ export function pointReads (
     const written = view.written(canonical(key))
     return written === undefined
       ? reads.read([key], { ...options, snapshot: view.snapshot }).then(values => values[0] as T)
-      : Promise.resolve(own(written))
+      : pace(own(written))
   }
 
   return {

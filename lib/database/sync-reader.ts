@@ -42,10 +42,11 @@ export class SyncReader {
 
 /** Null unless `db` is LevelDB with its own reads: a subclass may change `_get()`, and leave `_getSync()` as it is. */
 export function syncReaderOf (db: AnyLevel, env: Environment): SyncReader | null {
-  const hasGetSync = (db.supports as { getSync?: boolean }).getSync === true
+  const hasGetSync = (db.supports as { getSync?: boolean } | undefined)?.getSync === true
   if (!hasGetSync || !isLevelDb(db) || privateApi(db).parent != null) return null
   const names = ['_get', '_getMany', '_getSync']
-  let owner: object = db
-  while (!names.some(name => Object.hasOwn(owner, name))) owner = Object.getPrototypeOf(owner)
-  return names.every(name => Object.hasOwn(owner, name)) ? new SyncReader(env) : null
+  let owner: object | null = db
+  const owns = (name: string): boolean => owner !== null && Object.hasOwn(owner, name)
+  while (owner !== null && !names.some(owns)) owner = Object.getPrototypeOf(owner)
+  return names.every(owns) ? new SyncReader(env) : null
 }

@@ -8,6 +8,7 @@ import { Overlay } from './overlay.ts'
 import type { RawStore } from './raw-store.ts'
 import type { TransactionView, Ttl } from './transaction-view.ts'
 import { withTtl } from './transaction-view.ts'
+import type { OverlayPacer } from './unapplied.ts'
 
 /**
  * Reads values and TTLs as a transaction sees them, in bytes: all conditions and `keepTtl` are resolved here. Each
@@ -16,9 +17,11 @@ import { withTtl } from './transaction-view.ts'
 export class TransactedKeys {
   readonly #store: RawStore
   readonly #age: () => number
+  readonly #pace: OverlayPacer
 
   /** `age`: that of the log now, by which keys expire. */
-  constructor (store: RawStore, age: () => number) {
+  constructor (store: RawStore, age: () => number, pace: OverlayPacer) {
+    this.#pace = pace
     this.#store = store
     this.#age = age
   }
@@ -82,7 +85,7 @@ export class TransactedKeys {
   }
 
   async #read ({ snapshot }: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
-    if (keys.length === 0) return []
+    if (keys.length === 0) return await this.#pace([])
     snapshot?.ref()
     try {
       return await this.#store.getMany(keys, snapshot)

@@ -13,6 +13,18 @@ interface SnapshotOption {
 /** An option of `db.snapshot()`: the caller reads the unapplied writes by itself, so they may stay unapplied. */
 export const STORE_ONLY = Symbol('store only')
 
+/** Of the reads that an overlay answers, one in so many takes a turn of the event loop. */
+const READS_PER_TURN = 64
+
+/** Passes on what a read has found in an overlay. It keeps a loop that polls a key from blocking the event loop. */
+export type OverlayPacer = <Result>(result: Result) => Promise<Result>
+
+/** Without `nextTurn`, no read waits. */
+export function overlayPacer (nextTurn?: () => Promise<void>): OverlayPacer {
+  let reads = 0
+  return result => (++reads % READS_PER_TURN === 0 ? nextTurn?.().then(() => result) : null) ?? Promise.resolve(result)
+}
+
 /** An overlay that stays as it is until it is released. */
 export interface HeldOverlay {
   readonly overlay: Overlay

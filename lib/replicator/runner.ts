@@ -7,6 +7,7 @@ import type { Context } from '../base/context.ts'
 import { captureContext, inContext } from '../base/context.ts'
 import type { Environment } from '../base/env.ts'
 import { closedError, codes } from '../base/errors.ts'
+import { nextTurnOf } from '../base/wait.ts'
 import type { Eraser } from './erasure/eraser.ts'
 import type { Internals, ServedNetwork } from './internals.ts'
 import { BusyWait } from './life/busy-wait.ts'
@@ -141,9 +142,9 @@ export class Runner {
       warn: message => { this.notices.warn(message) }
     })
     try {
-      const makeRoom = this.#images?.makeRoom
+      const [makeRoom, nextTurn] = [this.#images?.makeRoom, (): Promise<void> => nextTurnOf(this.#env)]
       this.interception = intercept(db, this.gate, {
-        keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open, makeRoom, syncReader
+        keyBytesMax, valueBytesMax, writeBytesMax, settle, onReadError, open, makeRoom, syncReader, nextTurn
       })
     } catch (error) {
       this.uninstallGuards()

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import tape from 'tape'
 import { codes, ReplicatorError } from '../../lib/base/errors.ts'
+import { kernelOf } from '../../lib/replicator/kernel/kernel.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
@@ -179,6 +180,27 @@ tape('transactions that follow each other force no apply, and do not conflict', 
     t.deepEqual([await replicator.db.get('n'), [...attempts]], ['20', [1]])
     t.ok(applied.size <= 5, `${applied.size} applied positions`)
   })
+})
+
+tape('a loop that polls an unapplied key does not block the event loop', { timeout }, async (t) => {
+  type Poll = (machine: SimMachine, isOver: () => boolean) => Promise<unknown>
+  const polls: Record<string, Poll> = {
+    get: ({ replicator }) => replicator.transaction(tx => tx.get('k')),
+    hasMany: ({ replicator }) => replicator.transaction(tx => tx.hasMany(['k'])),
+    timeLeft: ({ replicator }) => replicator.transaction(tx => tx.timeLeft('k')),
+    ifAbsent: ({ replicator }) => assert.rejects(replicator.db.put('k', '', { ifAbsent: true }), { code: codes.condition }),
+    'in one transaction': ({ replicator }, isOver) => replicator.transaction(async tx => { while (!isOver()) await tx.get('k') })
+  }
+  for (const [name, poll] of Object.entries(polls)) {
+    await whileDeferring(async machine => {
+      await machine.db.put('k', 'v')
+      const state = { wasAhead: isAhead(machine), polls: 0, hasTurned: false }
+      kernelOf(machine.replicator)!.env.nextTurn(() => { state.hasTurned = true })
+      const isOver = (): boolean => state.hasTurned || ++state.polls > 1000
+      while (!isOver()) await poll(machine, isOver)
+      t.ok(state.wasAhead && state.hasTurned, name)
+    })
+  }
 })
 
 tape('a transaction keeps the deadline of an unapplied put', { timeout }, async (t) => {

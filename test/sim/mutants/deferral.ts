@@ -53,6 +53,14 @@ export const deferralMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'deferral: reads from an overlay never yield',
+    slow: true,
+    file: 'lib/database/unapplied.ts',
+    find: '++reads % READS_PER_TURN === 0',
+    replace: '++reads < 0',
+    test
+  },
+  {
     name: 'deferral: a later write overtakes a waiting read',
     slow: true,
     file: 'lib/core/origin/submissions.ts',
