@@ -132,8 +132,9 @@ for (const kind of kinds) {
       await foreign.close()
       await displace(other)
       // On a slow machine, the guard's timer may have read the MANIFEST meanwhile.
-      if (labelOf(other.getSync('m')) !== 'old' && attempt < 10) return await run(t, attempt + 1)
-      t.equal(labelOf(other.getSync('m')), 'old', 'LevelDB is wrong')
+      const unguardedLabel = labelOf(other.getSync('m'))
+      if (unguardedLabel !== 'old' && attempt < 10) return await run(t, attempt + 1)
+      t.equal(unguardedLabel, 'old', 'LevelDB is wrong')
 
       if (firstRead === 'getSync') {
         t.equal(labelOf(db.getSync('m')), expected[kind])
