@@ -95,6 +95,8 @@ async function observeMonitor (root: string, node: SceneNode, folder: string): P
   const { url, close } = await serve(monitor(node, { archive: backup, ...sync === null ? {} : { adminToken } }))
   try {
     await Promise.all([backup.flush(), sync?.flush()])
+    // Some fields and metrics exist only once a scrub has ended.
+    if ('scrub' in node) await node.scrub()
     const source = join(root, dirname(entryPoints(root).get('quorum-level/monitor') as string))
     const routes: string[] = []
     const observed: Observed = { routes, 'stats() of an archive': fieldsOf(backup.stats()) }
