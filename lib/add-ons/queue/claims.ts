@@ -68,6 +68,12 @@ export class Claims {
   /** Call `recover()` before claiming more. */
   get isInDoubt (): boolean { return this.#doubted !== null }
 
+  /** The database may have claims of this worker that it has ended before, as after a restore. */
+  doubtAll (): void {
+    this.#doubted = this.#prefix
+    this.hasLease = true
+  }
+
   success ({ key }: Claim, id: string, dueKey: string): Ending {
     const operations: Operation[] = [{ type: 'del', key }]
     this.#storage.freeId(operations, { id, dueKey, payload: undefined, attempts: 0 })
@@ -132,7 +138,7 @@ export class Claims {
     }
   }
 
-  /** Finds what the transaction in doubt has claimed. That one has read the lease, so it cannot commit after this. */
+  /** Finds the claims that are in doubt. Their transaction has read the lease, so it cannot commit after this. */
   async recover (): Promise<Claim[]> {
     const [storage, range] = [this.#storage, { ...within(this.#prefix), gte: this.#doubted ?? this.#prefix }]
     const entries = await storage.transaction(async tx => {

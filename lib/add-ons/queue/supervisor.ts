@@ -29,6 +29,7 @@ export class Supervisor {
   readonly #storage: Storage
   readonly #ownLease: string
   readonly #report: (error: unknown) => void
+  readonly #onOwnLease: () => void
   readonly #duties = new Map<string, Duty>()
   readonly #ticking: Array<Promise<unknown>> = []
   readonly #changed: Conditions
@@ -36,10 +37,12 @@ export class Supervisor {
   /** The time of the log, as far as the feed has shown it. */
   #logTime = 0
 
-  constructor (storage: Storage, worker: string, report: (error: unknown) => void) {
+  /** `onOwnLease`: the feed has begun anew, as it does after a restore, and has this worker's lease. */
+  constructor (storage: Storage, worker: string, report: (error: unknown) => void, onOwnLease: () => void) {
     this.#storage = storage
     this.#ownLease = leaseKey(storage, worker)
     this.#report = report
+    this.#onOwnLease = onOwnLease
     this.#changed = new Conditions(storage.env)
   }
 
@@ -65,6 +68,7 @@ export class Supervisor {
   #set (key: string, text: string | undefined, isOld = false): void {
     this.#duties.get(key)?.timer?.cancel()
     this.#duties.delete(key)
+    if (isOld && key === this.#ownLease) this.#onOwnLease()
     const duty = text === undefined ? null : this.#dutyOf(key, text, isOld)
     if (duty === null) return
     this.#duties.set(key, duty)

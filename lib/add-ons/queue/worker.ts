@@ -79,6 +79,7 @@ export class Worker {
   /** No job has started since the last renewal was due. */
   #isIdle = false
   #isReleaseDue = false
+  #mayBeRestored = false
 
   /** @internal */
   constructor (storage: Storage, policy: Policy, handler: Handler, settings: WorkSettings) {
@@ -130,7 +131,10 @@ export class Worker {
 
   async #run (): Promise<void> {
     const [closing, stopped] = [this.#closing.signal, this.#stopped.signal]
-    const supervisor = new Supervisor(this.#storage, this.#claims.worker, error => { this.#report(error) })
+    const supervisor = new Supervisor(this.#storage, this.#claims.worker, error => { this.#report(error) }, () => {
+      this.#mayBeRestored = true
+      this.#wake()
+    })
     void this.#repeat(closing, () => this.#finder.run(closing))
     void this.#repeat(closing, () => supervisor.run(closing))
     const renewing = this.#repeat(stopped, () => this.#keepLease(stopped))
@@ -165,8 +169,10 @@ export class Worker {
   /** Runs one transaction, or waits until there may be one to run. */
   async #step (): Promise<void> {
     const [claims, events, isClosing] = [this.#claims, this.#events, this.#closing.signal.aborted]
+    if (this.#mayBeRestored) claims.doubtAll()
+    this.#mayBeRestored = false
     if (isClosing && this.#attempts.size === 0) return this.#stop()
-    if (claims.isInDoubt && !isClosing) return await this.#start(await claims.recover())
+    if (claims.isInDoubt && !isClosing) return await this.#recover()
     const endings = this.#nextEndings()
     const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
     const { concurrency } = this.#settings
@@ -179,6 +185,12 @@ export class Worker {
       return await claims.release()
     }
     await this.#changed.until(() => this.#events !== events, { timeoutMs: waitMs })
+  }
+
+  /** Starts the stored claims that this worker does not know. */
+  async #recover (): Promise<void> {
+    const known = new Set([...this.#unstarted, ...[...this.#attempts].map(({ claim }) => claim)].map(({ key }) => key))
+    await this.#start((await this.#claims.recover()).filter(({ key }) => !known.has(key)))
   }
 
   #nextEndings (): Array<[Attempt, Ending]> {

@@ -242,3 +242,29 @@ test('one worker keeps the order, among more delayed jobs than it mirrors; large
   await eventually(() => done.length >= 1500)
   t.deepEqual(done, Array.from({ length: 1500 }, (_, i) => i))
 })
+
+for (const isBusy of [false, true]) {
+  test(`${isBusy ? 'a busy' : 'an idle'} worker that lives through a restore runs the jobs that it had then`, { timeout }, async (t) => {
+    const { cluster, open, until, pass, sleep } = await setUp()
+    const [x, starts] = [open('x'), [] as string[]]
+    x.jobs.work(async ({ id, attempts }) => {
+      starts.push(`${id} ${attempts}`)
+      await (id === 'long' ? never : sleep(1000))
+      return async tx => tx.put(id, `${await tx.get(id) ?? ''}done`)
+    }, { concurrency: 2, onError () {} })
+    for (const id of isBusy ? ['long', 'short'] : ['short']) await until(x.jobs.add(1, { id }))
+    await pass(500)
+    const entries = await until(x.db.iterator().all())
+    await pass(4000)
+
+    for (const machine of cluster.machines) machine.kill()
+    for (const machine of cluster.machines) machine.wipe()
+    x.process.pause()
+    cluster.start()
+    await until(open('y').db.batch(entries.map(([key, value]) => ({ type: 'put', key, value }))))
+    x.process.resume()
+    await pass(5000)
+    t.deepEqual(starts, [...isBusy ? ['long 1'] : [], 'short 1', 'short 1'])
+    t.deepEqual([await until(x.db.get('short')), (await until(x.jobs.counts())).running], ['done', Number(isBusy)])
+  })
+}
