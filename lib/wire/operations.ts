@@ -112,7 +112,9 @@ export function operationAt (operations: Operations): Operation {
 /** The inverse of `encodeOperations`. Throws a WireError on anything but a whole, valid encoding. */
 export function decodeOperations (body: Uint8Array): Operation[] {
   checkOperations(body)
-  return [...operationsOf(body)]
+  const [operations, decoded] = [new Operations(body), [] as Operation[]]
+  while (operations.next()) decoded.push(operationAt(operations))
+  return decoded
 }
 
 /** What one operation adds to a write, not counting the lengths and types. */

@@ -1,6 +1,7 @@
 /** The keys and values of a queue. See `spec/queues.md`. */
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { cheapToSpread } from '../../database/copy-options.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { crc32c } from '../../wire/crc32c.ts'
@@ -29,6 +30,8 @@ export const SAMPLE_RATE = 256
 /** A transaction takes no further job once it writes so many characters. An observer writes at most 1 MiB. */
 export const BATCH_CHARS = 128 * 1024
 
+/** Frozen, so that a write does not copy it first. */
+const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
 const encoder = new TextEncoder()
 
@@ -188,7 +191,7 @@ export class Storage {
     if (tx !== undefined) return tx.batch(operations, { db, ...TEXT })
     const [first] = operations
     const isOnePut = operations.length === 1 && first?.type === 'put' && first.ttlMs === undefined
-    return isOnePut ? db.put(first.key, first.value, TEXT) : db.batch(operations, TEXT)
+    return isOnePut ? db.put(first.key, first.value, WRITE_TEXT) : db.batch(operations, WRITE_TEXT)
   }
 
   async get (tx: Transaction, keys: string[]): Promise<Array<string | undefined>> {

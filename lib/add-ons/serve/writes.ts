@@ -9,6 +9,7 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
 import { nothingYielded } from '../../wire/client-messages.ts'
+import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX, TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
 import { ConnectionLeases } from './leases.ts'
@@ -50,7 +51,8 @@ export class Writes {
   async write ({ ticket, timeoutMs, idempotencyKey, bodies }: ArgsOf<'write'>): Promise<Yielded> {
     const { kernel: { env, settings }, serving } = this.#host
     const deadline = env.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
-    const operations = bodies.flatMap(body => this.#rights.operations(body))
+    const operations: Operation[] = []
+    for (const body of bodies) for (const operation of this.#rights.operations(body)) operations.push(operation)
     const preparing = this.prepare()
     if (preparing !== null) await preparing
     if (operations.length >= OPERATIONS_MAX) throw tooManyOperations(operations.length + 1)
@@ -60,8 +62,12 @@ export class Writes {
       return await this.leases.writeKeyed(ticket, operations, key, yielded, deadline)
     }
 
-    const deadlines = operations.flatMap((operation, index): Deadline[] =>
-      operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
+    const deadlines: Deadline[] = []
+    operations.forEach((operation, index) => {
+      if (operation.type === 'put' && operation.deadline !== undefined) {
+        deadlines.push({ index, age: operation.deadline })
+      }
+    })
     // A keyed write adds no receipt, so that its operations equal those of a repetition from any node or client.
     const body = encodeOperations(key === '' ? [...operations, this.#receipts.put(ticket, yielded)] : operations)
     if (bodies.length > 1 && body.length > settings.writeBytesMax) throw tooLarge('These writes are too large together')
