@@ -92,11 +92,13 @@ async function measureScale (bench: Bench, ours: System): Promise<Row[]> {
     bench.note('warming up the workers')
     for (const worker of [...ours.workers, ...workers]) await warmUp(bench, ours.adder, worker)
     bench.note('a long queue, many processes, and results')
+    // One length for all: LevelDB compacts every few seconds, and the median of shorter windows would leave that out.
+    const windowMs = bench.settings.roundMs * Math.sqrt(2 * queueProcesses)
     const [short, long, many, results] = await alternate(bench, [
-      workRounds(bench, ours, 'short'),
-      workRounds(bench, ours, 'long', { waiting: queueJobs }),
-      workRounds(bench, { ...ours, workers }, 'many'),
-      workRounds(bench, ours, 'results', { hasResult: true })
+      workRounds(bench, ours, 'short', { windowMs }),
+      workRounds(bench, ours, 'long', { windowMs, waiting: queueJobs }),
+      workRounds(bench, { ...ours, workers }, 'many', { windowMs }),
+      workRounds(bench, ours, 'results', { windowMs, hasResult: true })
     ])
     return [
       row(queueRatios.long.name, long, short),
@@ -116,9 +118,9 @@ async function warmUp ({ settings }: Bench, adder: Process, worker: Process): Pr
 }
 
 /** Returns a function that tops the queue up, starts the workers, and measures how many jobs they do a second. */
-function workRounds ({ settings }: Bench, { adder, workers }: System, name: string, { waiting = 0, hasResult = false } = {}) {
+function workRounds ({ settings }: Bench, { adder, workers }: System, name: string, { windowMs = 2 * settings.roundMs, waiting = 0, hasResult = false } = {}) {
   // New processes take a while to spread over the queue.
-  const [warmUpMs, windowMs] = [settings.warmUpMs * workers.length, settings.roundMs * Math.sqrt(2 * workers.length)]
+  const warmUpMs = settings.warmUpMs * workers.length
   const progress = () => Promise.all(workers.map(worker => worker.call('progress')))
   let needed = Math.ceil(2 * (warmUpMs + windowMs))
   return async function round (): Promise<number> {
