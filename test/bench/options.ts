@@ -38,7 +38,7 @@ const presets = {
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
   clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
-  tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and a tenth of that' },
+  tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and half of that' },
   queueJobs: { full: 1_000_000, quick: 50_000, about: 'that wait in a long queue' },
   queueProcesses: { full: 20, quick: 4, about: 'of workers that share a queue, beside two' },
   exchangeKeys: { full: 20_000, quick: 2000, about: 'that one site copies from another' },

@@ -34,7 +34,8 @@ export const tableRates = [
 export const tableRatios = {
   writers: { name: 'inserts/s during a build / before', target: { atLeast: 0.5 } },
   page: { name: 'µs per page, many rows / 10,000', target: { atMost: 1.25 } },
-  memory: { name: 'peak MB of a build, many rows / a tenth', target: { atMost: 1.5 } }
+  // Up to about 400,000 writes, a new node fills its history of recent writes, whatever it writes.
+  memory: { name: 'peak MB of a build, many rows / half', target: { atMost: 1.25 } }
 }
 
 export const tables: Scenario = {
@@ -122,7 +123,7 @@ async function measureSizes (bench: Bench): Promise<Row[]> {
   const { tableRows } = bench.settings
   const withNode = <T>(use: (node: ClusterNode) => Promise<T>): Promise<T> =>
     Cluster.use(bench, { count: 1, replicator: { minConsensus: 0 } }, ({ coordinator }) => use(coordinator))
-  const tenth = await withNode(node => fillAndBuild(bench, node, Math.ceil(tableRows / 10)))
+  const half = await withNode(node => fillAndBuild(bench, node, Math.ceil(tableRows / 2)))
   return await withNode(few => withNode(async many => {
     await few.call('openTickets', 'sized', indexes)
     await few.call('fillTickets', 'sized', fewRows)
@@ -135,7 +136,7 @@ async function measureSizes (bench: Bench): Promise<Row[]> {
     const [over, under] = rates.map(list => list.map(rate => 1e6 / rate))
     return [
       { name: tableRatios.page.name, values: divide(over!, under) },
-      { name: tableRatios.memory.name, values: { ...divide([megabytes], [tenth.megabytes]), builtPerSecond } }
+      { name: tableRatios.memory.name, values: { ...divide([megabytes], [half.megabytes]), builtPerSecond } }
     ]
   }))
 }
