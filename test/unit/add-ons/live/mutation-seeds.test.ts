@@ -168,25 +168,30 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     }
     const raw = { valueEncoding: 'utf8' }
     let backup: Array<[string, string]> | undefined
+    /** The tokens that each copy of the profile has made or inherited, the current copy last. A restore starts one. */
+    const histories: number[][] = [[]]
+    let backedUp: number[] = []
     const backUpOrRestore = async (): Promise<void> => {
       if (backup === undefined || random.chance(0.3)) {
         backup = await local.iterator(raw).all()
+        backedUp = [...histories.at(-1) ?? []]
         return
       }
       await Promise.all(tabs.map(copy => copy?.close()))
       await local.clear()
+      histories.push([...backedUp])
       await batch(backup.map(([key, value]) => ({ type: 'put', key: Buffer.from(key), value: Buffer.from(value) })), {})
       pending.clear()
       await check()
     }
-    return { name, made, pending, tab, tabs, backUpOrRestore }
+    return { name, made, pending, histories, tab, tabs, backUpOrRestore }
   })
 
   const failsAt = random.below(80)
   const port = random.pick(members).port
   for (let step = 0; step < 100 && wrong.length === 0; step++) {
     await setAside
-    const { name, tab, pending, backUpOrRestore } = random.pick(devices)
+    const { name, tab, pending, histories, backUpOrRestore } = random.pick(devices)
     const copy = await tab(random.below(2))
     const choice = random.below(23)
     if (step === failsAt) board.unplug(port)
@@ -195,6 +200,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     if (random.chance(0.08)) rule = rule === forGood ? drawRule(random.pick([0, PROXY_BYTES / 2])) : forGood
     const fate = random.chance(0.15) ? 'no' : random.chance(0.04) ? 'failed' : undefined
     const padding = name !== 'restored' && random.chance(0.03) ? 'x'.repeat(PROXY_BYTES) : undefined
+    if (choice < 12) histories.at(-1)?.push(step)
     if (choice < 12) await copy.mutate('add', { device: name, token: step, fate, padding }).catch(expected)
     else if (choice >= 20 && name === 'restored') await backUpOrRestore()
     else if (choice >= 21 && pending.size > 0) copy.cancel(random.pick([...pending])).catch(expected)
@@ -217,14 +223,18 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     for (const id of [...pending]) if (made.get(id)?.padding) (await tab(0)).cancel(id).catch(expected)
     await eventually(async () => wrong.length > 0 || (await (await tab(0)).outbox()).pending.length === 0)
   }
-  for (const { name, made, tab } of wrong.length === 0 ? devices : []) {
+  for (const { name, made, histories, tab } of wrong.length === 0 ? devices : []) {
     const outcomes = new Map<string, boolean>()
     for (const [id, { told }] of made) if (told === 'cancelled') outcomes.set(id, await (await tab(0)).cancel(id))
     await Promise.all(late.splice(0).map(send => send()))
     await eventually(async () => await (await tab(0)).sync().then(() => true, expected))
     const stored = await eventually(() => nodes[0]?.db.iterator().all().catch(() => null))
     const list: number[] = new Map(stored).get(name) ?? []
-    if (list.some((token, i) => token <= (list[i - 1] ?? -1))) wrong.push(`the server has ${list}, twice or out of order`)
+    // A late request of a discarded copy may run after what the restored copy has sent as a new device.
+    for (const history of histories) {
+      const own = list.filter(token => history.includes(token))
+      if (own.some((token, i) => token <= (own[i - 1] ?? -1))) wrong.push(`the server has ${list}, twice or out of order`)
+    }
     for (const [id, { token, fate, padding, told }] of made) {
       seen.add(told === 'cancelled' && outcomes.get(id) === false ? 'too late' : told)
       // A restore discards what was made after the backup, sent or not.
