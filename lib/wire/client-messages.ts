@@ -12,6 +12,8 @@ export const CLIENT_ID_BYTES = 16
 export const CALL_KEYS_MAX = 4096
 /** A node reads so many values at a time. For more, it needs a snapshot. */
 export const STEP_KEYS = 64
+/** The most entries of one `lookup`, and the most bytes of each text that it is given. */
+export const [LOOKUP_ENTRIES_MAX, LOOKUP_TEXT_BYTES] = [1024, 2048]
 /** The most amounts of one `increment`. */
 export const INCREMENTS_MAX = 256
 /** Slots are numbered below this. Plain writes use slot 0. */
@@ -91,6 +93,31 @@ export type Verdict = ValueOf<typeof verdict>
 const piece = struct({ entries: list(struct({ key: bytes, value: bytes }), CALL_KEYS_MAX), isEnd: flag })
 export type EntriesPiece = ValueOf<typeof piece>
 
+const lookupText = text(LOOKUP_TEXT_BYTES)
+const textLengths = list(optional(uint), 1 + 3 * LOOKUP_ENTRIES_MAX)
+
+/**
+ * The value of `first`, the rows, and each entry's key and value. Their lengths in UTF-16 code units come first, and
+ * then all in one text: each call of an encoder costs more than a row's bytes.
+ */
+const lookedUp: Codec<ReadonlyArray<string | undefined>> = {
+  write (writer, all) {
+    textLengths.write(writer, all.map(each => each?.length))
+    writer.text(all.join(''))
+  },
+  read (reader) {
+    const [lengths, joined] = [textLengths.read(reader), reader.text(reader.remaining)]
+    if (lengths.length % 3 !== 1) reader.fail('an entry lacks a text')
+    let at = 0
+    const all = lengths.map(length => {
+      if (length === undefined) return undefined
+      at += length
+      return joined.slice(at - length, at)
+    })
+    return at === joined.length ? all : reader.fail('the lengths are not those of the text')
+  }
+}
+
 const feedItem = struct({
   position: text(4 << 20),
   time: decimal,
@@ -142,7 +169,11 @@ export const calls = {
   settle: call(
     struct({ ticket, timeoutMs: uint }), struct({ is: oneOf('committed', 'void', 'forgotten'), yielded })
   ),
-  beginOnce: call(struct({ handle: uint, timeoutMs: uint, idempotencyKey }), verdict)
+  beginOnce: call(struct({ handle: uint, timeoutMs: uint, idempotencyKey }), verdict),
+  lookup: call(
+    struct({ gte: lookupText, lt: lookupText, reverse: flag, size: uint, first: lookupText, prefix: lookupText }),
+    lookedUp
+  )
 }
 
 export type CallName = keyof typeof calls

@@ -39,6 +39,7 @@ export class ClientMessages {
     const { random } = generator
     const key = (): Uint8Array => this.#key()
     const keys = (): Uint8Array[] => [key(), ...generator.list(key, 2)]
+    const text = (): string => new TextDecoder().decode(key())
     const use = (kind: 'state' | 'conversation' | 'cursor' | 'feed'): number => this.#usually(random.pick(this.#handles[kind].slice(-2)))
     const open = (...kinds: Array<'state' | 'conversation' | 'cursor' | 'feed'>): number => {
       for (const kind of kinds) this.#handles[kind].push(this.#lastNumber + 1)
@@ -75,7 +76,8 @@ export class ClientMessages {
         hasThrown: random.chance(0.1),
         write: random.chance(0.2) ? undefined : { ticket: ticket(), body: body(), deadlines: random.chance(0.2) ? [{ index: 0, age: generator.integer() }] : [] }
       }),
-      settle: () => ({ ticket: ticket(), timeoutMs })
+      settle: () => ({ ticket: ticket(), timeoutMs }),
+      lookup: () => ({ gte: random.pick(['', text()]), lt: random.pick(['\u{10ffff}', text()]), reverse: generator.flag(), size: this.#usually(random.pick([0, 1, 100])), first: text(), prefix: random.pick(['', text()]) })
     }
     return makers[name]()
   }
@@ -115,7 +117,8 @@ export class ClientMessages {
       begin: verdict,
       beginOnce: verdict,
       end: verdict,
-      settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded })
+      settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded }),
+      lookup: () => Array.from({ length: 1 + 3 * random.below(4) }, () => maybe(generator.text(20)))
     }
     return makers[name]()
   }

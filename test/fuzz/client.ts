@@ -89,7 +89,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
       ? (result as EntriesPiece).entries.map(({ key }) => key)
       : items.flatMap(({ changes }) => changes.map(({ key }) => key))
     if (keys.some(key => isReserved(key) && !(name === 'pull' && isOwnedBy('locks', key)))) problems.push(`${name} shows a reserved key`)
-    const found = ['get', 'has', 'timeLeft', 'deadlines', 'lastLock'].includes(name) ? [result].flat().filter(each => each !== undefined && each !== false) : keys
+    const found = ['get', 'has', 'timeLeft', 'deadlines', 'lastLock', 'lookup'].includes(name) ? [result].flat().filter(each => each !== undefined && each !== false) : keys
     if (root !== '' && access.readOnly === true && found.length > 0) problems.push(`${name} finds something in an empty sublevel`)
   }
   const onFrame = (payload: Uint8Array): void => {

@@ -6,10 +6,11 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
-import type { Handle, Outage } from '../handle/handle.ts'
+import type { Handle, Lookup, LookupResult, Outage } from '../handle/handle.ts'
 import { clientClosedError, isOfNode } from './errors.ts'
 import { follow } from './feed.ts'
 import type { Pipeline } from './pipeline.ts'
+import type { RemoteReads } from './reads.ts'
 import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import type { RunState } from './state.ts'
@@ -21,7 +22,7 @@ interface ClientHandleParts {
   readonly schema: ClientSchema
   connect (): Promise<void>
   /** Those of the current opening of the database; null while it is not open. */
-  current (): { readonly session: Session } | null
+  current (): { readonly session: Session, readonly reads: RemoteReads } | null
   /** The same, once the database has opened. Rejects if it is closed. */
   opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
 }
@@ -93,6 +94,10 @@ export class ClientHandle implements Handle {
   follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {
     const decoder = decoderOf<Uint8Array, Uint8Array>(this.db, this.db, { keyEncoding: 'view', valueEncoding: 'view' })
     return follow({ begin: async () => ({ ...await this.#parts.opened(), decoder, range }), live: true, signal })
+  }
+
+  async lookup (query: Lookup): Promise<LookupResult | undefined> {
+    return await this.#parts.current()?.reads.lookup(query)
   }
 
   /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */

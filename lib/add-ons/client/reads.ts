@@ -1,7 +1,8 @@
 import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
-import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, LOOKUP_ENTRIES_MAX, LOOKUP_TEXT_BYTES, STEP_KEYS } from '../../wire/client-messages.ts'
+import type { Lookup, LookupResult } from '../handle/handle.ts'
 import type { Connection } from './connection.ts'
 import type { Session } from './session.ts'
 import type { HeldState } from './state.ts'
@@ -73,6 +74,27 @@ export class RemoteReads {
   hasMany (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly boolean[]> {
     return this.#read(keys, held, (keys, held) => readState(this.#session, held,
       (connection, state, deadline) => connection.call('has', { state, keys }, deadline)))
+  }
+
+  /** See `Handle.lookup()`. */
+  async lookup (query: Lookup): Promise<LookupResult | undefined> {
+    const { gte, lt, first, prefix, size } = query
+    const length = Math.max(gte.length, lt.length, first.length, prefix.length)
+    // A character has at most three bytes.
+    if (size > LOOKUP_ENTRIES_MAX || 3 * length > LOOKUP_TEXT_BYTES) return undefined
+    const session = this.#session
+    const texts = await session.track(session.trace('iterator', () => {
+      const deadline = session.connector.deadline()
+      return session.connector.retry(async connection =>
+        connection.admission.revision === 0 ? undefined : await connection.call('lookup', query, deadline), deadline)
+    })).catch((error: ReplicatorError) => {
+      if (error.code !== codes.tooLarge) throw error
+    })
+    if (texts === undefined) return undefined
+    const count = (texts.length - 1) / 3
+    const entries: Array<[string, string]> = []
+    for (let at = 1 + count; at < texts.length; at += 2) entries.push([texts[at] as string, texts[at + 1] as string])
+    return { entries, values: texts.slice(0, 1 + count) }
   }
 
   async #expiryRecords (keys: readonly Uint8Array[], held: HeldState | null): Promise<Value[]> {

@@ -2,6 +2,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import type { ArgsOf } from '../../wire/client-messages.ts'
 
 /** A node that is not ready, or a client that no node admits. */
 export interface Outage {
@@ -17,6 +18,15 @@ export interface Outage {
 export interface Owner {
   readonly ownedMs: number
   owning (): Promise<AbortSignal>
+}
+
+/** A range of index entries, each of whose values, after `prefix`, is the key of a row. Keys are those of the root. */
+export type Lookup = ArgsOf<'lookup'>
+
+export interface LookupResult {
+  readonly entries: ReadonlyArray<readonly [key: string, value: string]>
+  /** Those of the key `first`, and of each entry's row. They are from one state, which is not before the entries'. */
+  readonly values: ReadonlyArray<string | undefined>
 }
 
 /**
@@ -44,6 +54,8 @@ export interface Handle {
     leaseOf? (key: Uint8Array): Owner
   }
   follow (range: Parameters<Kernel['follow']>[0], signal: AbortSignal): ReturnType<Kernel['follow']>
+  /** Only on a client, where it saves a round trip. Undefined if the node is older, or the data are too large. */
+  lookup? (query: Lookup): Promise<LookupResult | undefined>
   /** The present outage, if it has lasted at least `minMs`. */
   outage (minMs: number): Outage | null
   /** Whether the error tells of a cluster that may come back, and not of the call. */

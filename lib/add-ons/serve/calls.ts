@@ -1,17 +1,19 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { toBytes } from '../../database/formats.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, CallName, EntriesPiece, ResultOf, Verdict } from '../../wire/client-messages.ts'
-import { CALL_KEYS_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, LOOKUP_ENTRIES_MAX, STEP_KEYS } from '../../wire/client-messages.ts'
 import { Conversation } from './conversation.ts'
-import { Cursor, ENTRY_BYTES, PIECE_BYTES } from './cursor.ts'
+import { Cursor, ENTRY_BYTES, PIECE_BYTES, readTextPiece } from './cursor.ts'
 import { Feed } from './feed.ts'
 import type { HeldResource, HandleOwner } from './handles.ts'
 import { Handles } from './handles.ts'
 import type { Host } from './host.ts'
-import { asBytes } from './host.ts'
+import { asBytes, asText } from './host.ts'
 import type { ReadAccount } from './read-budget.ts'
 import type { Rights } from './rights.ts'
 import type { ValueSizes } from './value-sizes.ts'
@@ -78,7 +80,7 @@ export class Calls implements Methods {
   get ({ state, keys }: ArgsOf<'get'>): Promise<ResultOf<'get'>> {
     const stored = this.#keysOf(state, keys)
     return this.#read(state, this.#estimateOf(stored, keys.length), async (reader, options) => {
-      const values = await this.#values(state, reader, options, stored())
+      const values = await this.#values<Uint8Array | undefined>(state, reader, options, stored())
       assertFits(values.reduce((sum, value) => sum + (value?.length ?? 0), 0))
       return values
     })
@@ -144,6 +146,21 @@ export class Calls implements Methods {
   next ({ handle, target, size }: ArgsOf<'next'>): Promise<ResultOf<'next'>> {
     return this.#account.run(
       () => this.#pieceBytes(size), () => this.#piece(handle, this.handles.get(handle, Cursor), size, target))
+  }
+
+  /** Text is never a reserved key, so with the root before it, it is within the client's rights. */
+  lookup ({ gte, lt, reverse, size, first, prefix }: ArgsOf<'lookup'>): Promise<ResultOf<'lookup'>> {
+    if (size > LOOKUP_ENTRIES_MAX) throw new WireError('too many entries for a lookup')
+    const { root } = this.#rights
+    return this.#read(0, () => this.#pieceBytes(size) + size * this.#sizes.ofAny, async reader => {
+      const range = { gte: root + gte, lt: root + lt, reverse, limit: size, highWaterMarkBytes: PIECE_BYTES, ...asText }
+      const entries = await readTextPiece(reader.iterator<string, string>(range), size, this.#sizes)
+      const keys = [first, ...entries.map(([, value]) => prefix + value)].map(key => toBytes(root + key))
+      const texts = await this.#values<string | undefined>(0, reader, { ...asText, keyEncoding: 'view' }, keys)
+      assertFits(texts.reduce((sum, text) => sum + (text?.length ?? 0), 0))
+      for (const [key, value] of entries) texts.push(key.slice(root.length), value)
+      return texts
+    })
   }
 
   async follow (args: ArgsOf<'follow'>): Promise<null> {
@@ -229,14 +246,14 @@ export class Calls implements Methods {
   }
 
   /** Several steps need a snapshot, so a store without snapshots reads all keys at once. */
-  async #values (
-    state: number, reader: Reader, options: object, keys: Uint8Array[], keep?: (value: Value) => Value
-  ): Promise<Value[]> {
+  async #values<Item extends Value> (
+    state: number, reader: Reader, options: object, keys: Uint8Array[], keep?: (value: Item) => Item
+  ): Promise<Item[]> {
     const sizes = this.#sizes
     // Single gets of transactions that began together share one read of the store.
-    const getMany = (options: object): GetMany => async keys => keys.length === 1
-      ? [await reader.get<unknown, Uint8Array>(keys[0], options)]
-      : await reader.getMany<Uint8Array, Uint8Array>(keys, options)
+    const getMany = (options: object): GetMany<Item> => async keys => keys.length === 1
+      ? [await reader.get<unknown, Item>(keys[0], options) as Item]
+      : await reader.getMany<Uint8Array, Item>(keys, options) as Item[]
     if (!this.#db.supports.explicitSnapshots || stepEnd(keys, 0, sizes) >= keys.length) {
       return await readAtOnce(getMany(options), keys, sizes)
     }

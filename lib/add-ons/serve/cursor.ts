@@ -1,5 +1,6 @@
 import type { AbstractIterator } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { tooLarge } from '../../database/too-large.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
 import type { HeldResource } from './handles.ts'
@@ -18,6 +19,35 @@ export const ENTRY_BYTES = 512
 const FIRST_ENTRIES = 16
 
 const EMPTY = new Uint8Array(0)
+
+/**
+ * How many of a piece's `count` entries to read next, when it has so many with so many bytes. Not every store limits
+ * the bytes of a read, so the reads grow only while the entries turn out to be small.
+ */
+export function stepOf (count: number, entries: number, bytes: number, sizes: SizeEstimator): number {
+  if (entries > 0) return Math.min(count - entries, Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries)))
+  return count <= 2 * FIRST_ENTRIES && sizes.ofAny <= SMALL_BYTES ? count : Math.min(count, FIRST_ENTRIES)
+}
+
+/** Reads `count` entries, or all that are left, and closes the iterator. Throws if they do not fit into a piece. */
+export async function readTextPiece (
+  iterator: AbstractIterator<AnyLevel, string, string>, count: number, sizes: SizeEstimator
+): Promise<Array<[string, string]>> {
+  const entries: Array<[string, string]> = []
+  try {
+    for (let length = 0; entries.length < count;) {
+      const step = await iterator.nextv(stepOf(count, entries.length, length, sizes))
+      if (step.length === 0) break
+      sizes.onRead(step.map(([key]) => key), step.map(([, value]) => value))
+      for (const [key, value] of step) length += key.length + value.length
+      if (length >= PIECE_BYTES) throw tooLarge('These entries are too large for one call: use an iterator')
+      entries.push(...step)
+    }
+    return entries
+  } finally {
+    await iterator.close()
+  }
+}
 
 /** The node's side of a client's iterator. */
 export class Cursor implements HeldResource {
@@ -50,13 +80,8 @@ export class Cursor implements HeldResource {
     }
     const entries: Array<{ key: Uint8Array, value: Uint8Array }> = []
     const count = Math.min(size, CALL_KEYS_MAX)
-    const first = count <= 2 * FIRST_ENTRIES && this.#sizes.ofAny <= SMALL_BYTES ? count : FIRST_ENTRIES
     for (let bytes = 0; entries.length < count && bytes < PIECE_BYTES;) {
-      if (this.#ahead.length === 0) {
-        // Not every store limits the bytes of a read, so the reads grow only while the entries turn out to be small.
-        const step = entries.length === 0 ? first : Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries.length))
-        await this.#read(Math.min(step, count - entries.length))
-      }
+      if (this.#ahead.length === 0) await this.#read(stepOf(count, entries.length, bytes, this.#sizes))
       const entry = this.#ahead.pop()
       if (entry === undefined) return { entries, isEnd: true }
       const value = this.#hasValues ? entry[1] ?? EMPTY : EMPTY

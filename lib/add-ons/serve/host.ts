@@ -16,3 +16,5 @@ export interface Host {
 
 /** Only bytes travel: a client has its own encodings. */
 export const asBytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
+/** For `lookup`, whose data are text: classic-level hands out a string several times faster than a buffer. */
+export const asText = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const

@@ -1,4 +1,6 @@
 import { readHash } from '../../core/model/read-set.ts'
+import { toBytes } from '../../database/formats.ts'
+import type { Data } from '../../database/private-api.ts'
 
 /** Larger values are remembered. A read reserves this much for any other. */
 export const SMALL_BYTES = 128 * 1024
@@ -51,11 +53,14 @@ export class SizeEstimator {
   known (key: Uint8Array): number { return this.#sizes.of(key) }
 
   /** One read of the store has found these values. */
-  onRead (keys: readonly Uint8Array[], values: ReadonlyArray<Uint8Array | undefined>): void {
+  onRead (keys: readonly Data[], values: ReadonlyArray<Data | undefined>): void {
     let expected = Math.max(SMALL_BYTES, this.#unknown / 4)
     for (let i = 0; i < keys.length; i++) {
-      const bytes = values[i]?.length ?? 0
-      if (this.#sizes.note(keys[i] as Uint8Array, bytes)) expected = Math.max(expected, bytes)
+      const value = values[i] ?? ''
+      // A character has at most three bytes.
+      if (3 * value.length <= SMALL_BYTES) continue
+      const bytes = toBytes(value).length
+      if (this.#sizes.note(toBytes(keys[i] as Data), bytes)) expected = Math.max(expected, bytes)
     }
     this.#unknown = expected
   }

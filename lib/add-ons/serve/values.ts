@@ -1,14 +1,15 @@
 /** Point reads for clients, in steps of bounded size. */
 import { fixedLimits } from '../../config/limits.ts'
 import { readHash } from '../../core/model/read-set.ts'
+import type { Data } from '../../database/private-api.ts'
 import { tooLarge } from '../../database/too-large.ts'
 import { equalBytes } from '../../net/equal-bytes.ts'
 import { decode, STEP_KEYS } from '../../wire/client-messages.ts'
 import { bytes, encode, list } from '../../wire/codec.ts'
 import type { SizeEstimator } from './value-sizes.ts'
 
-export type Value = Uint8Array | undefined
-export type GetMany = (keys: Uint8Array[]) => Promise<Value[]>
+export type Value = Data | undefined
+export type GetMany<Item extends Value> = (keys: Uint8Array[]) => Promise<Item[]>
 
 /** One read of the store has one key, or values that are expected to fit into this. */
 const STEP_BYTES = 16 * 2 ** 20
@@ -36,10 +37,10 @@ export function stepEnd (keys: readonly Uint8Array[], start: number, sizes: Size
 }
 
 /** Reads step by step, and stops as soon as the values are too large for one answer. `keep` may drop a value. */
-export async function readInSteps (
-  getMany: GetMany, keys: Uint8Array[], sizes: SizeEstimator, keep = (value: Value): Value => value
-): Promise<Value[]> {
-  const values: Value[] = []
+export async function readInSteps<Item extends Value> (
+  getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator, keep = (value: Item): Item => value
+): Promise<Item[]> {
+  const values: Item[] = []
   for (let sum = 0; values.length < keys.length;) {
     const step = keys.slice(values.length, stepEnd(keys, values.length, sizes))
     for (const value of await readAtOnce(getMany, step, sizes)) {
@@ -53,7 +54,9 @@ export async function readInSteps (
 }
 
 /** One read of the store, in which a repeated key counts once. */
-export async function readAtOnce (getMany: GetMany, keys: Uint8Array[], sizes: SizeEstimator): Promise<Value[]> {
+export async function readAtOnce<Item extends Value> (
+  getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator
+): Promise<Item[]> {
   const [distinct, byHash] = [[] as Uint8Array[], new Map<number, number>()]
   const indexes = keys.map(key => {
     // Keys with equal hashes take the next free ones. Below 2^30, a number is no object.
@@ -66,7 +69,7 @@ export async function readAtOnce (getMany: GetMany, keys: Uint8Array[], sizes: S
   })
   const values = await getMany(distinct)
   sizes.onRead(distinct, values)
-  return distinct.length === keys.length ? values : indexes.map(index => values[index])
+  return distinct.length === keys.length ? values : indexes.map(index => values[index] as Item)
 }
 
 /** Throws before values are copied into an answer that could not be sent. */

@@ -1,7 +1,6 @@
 import type { Environment } from '../../base/env.ts'
-import type { Handle } from '../handle/index.ts'
 
-/** The range of the limit on a batch. A client keeps the minimum: for more keys, its node would take a snapshot. */
+/** The range of the limit on a batch. */
 const [KEYS_MIN, KEYS_MAX] = [64, 1024]
 /** After a batch that takes longer, the limit halves: reads from the disk are quicker in several threads. */
 const SLOW_MS = 40
@@ -25,14 +24,10 @@ export class ReadBatcher<Key> {
   readonly #env: Environment
   readonly #first: Key
   readonly #read: (keys: readonly Key[]) => Promise<Values>
-  readonly #keysMax: number
-  #limit: number
+  #limit = KEYS_MAX
   #open: Batch<Key> | null = null
 
-  constructor (
-    { env, isClient }: Pick<Handle, 'env' | 'isClient'>, first: Key, read: (keys: readonly Key[]) => Promise<Values>
-  ) {
-    this.#limit = this.#keysMax = isClient ? KEYS_MIN : KEYS_MAX
+  constructor (env: Environment, first: Key, read: (keys: readonly Key[]) => Promise<Values>) {
     this.#env = env
     this.#first = first
     this.#read = read
@@ -69,6 +64,6 @@ export class ReadBatcher<Key> {
     resolve(await this.#read(keys).catch(() => null))
     timer.cancel()
     const limit = this.#env.now() - started > SLOW_MS ? this.#limit / 2 : this.#limit * 2
-    this.#limit = Math.max(KEYS_MIN, Math.min(this.#keysMax, limit))
+    this.#limit = Math.max(KEYS_MIN, Math.min(KEYS_MAX, limit))
   }
 }

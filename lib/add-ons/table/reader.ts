@@ -38,7 +38,7 @@ export class RowReader {
 
   constructor (storage: TableStorage) {
     this.#storage = storage
-    this.#batcher = new ReadBatcher(storage.handle, DEFINITIONS, addresses => storage.read(undefined, addresses))
+    this.#batcher = new ReadBatcher(storage.handle.env, DEFINITIONS, addresses => storage.read(undefined, addresses))
   }
 
   /**
@@ -85,8 +85,11 @@ export class RowReader {
     const { name, reverse } = range
     const index = name === PRIMARY ? undefined : await this.#index(tx, name)
     if (range.isEmpty) return { matches: [], last: undefined, isExact: true }
-    const space = index === undefined ? 'rows' : 'meta'
-    const found = await storage.scan(tx, space, { ...keysOf(index, bounds), reverse, limit })
+    const [space, keys] = [index === undefined ? 'rows' : 'meta', keysOf(index, bounds)] as const
+    const joined = tx === undefined && index !== undefined
+      ? await storage.lookup(keys.gte as string, keys.lt as string, reverse, limit)
+      : undefined
+    const found = joined?.entries ?? await storage.scan(tx, space, { ...keys, reverse, limit })
     const skip = index === undefined ? 0 : entryPrefix(index.id).length
     const last = found.length < limit ? undefined : found.at(-1)?.[0].slice(skip)
     const matches: Match[] = []
@@ -97,8 +100,7 @@ export class RowReader {
       }
       return { matches, last, isExact: matches.length === found.length }
     }
-    const rows = found.map(pair => rowAt(pair[1]))
-    const texts = await (tx === undefined ? this.#batcher.read(rows) : storage.read(tx, [DEFINITIONS, ...rows]))
+    const texts = joined?.values ?? await this.#readRows(tx, found.map(pair => rowAt(pair[1])))
     found.forEach(([entry, key], i) => {
       const row = parseRow(texts[i + 1])
       if (row !== undefined && hasEntry(index, key, row, entry)) matches.push({ position: entry.slice(skip), key, row })
@@ -107,6 +109,12 @@ export class RowReader {
     if (tx === undefined) this.#committed = definitions
     const isSame = this.#ready(definitions, name).id === index.id
     return { matches, last, isExact: isSame && matches.length === found.length }
+  }
+
+  /** The texts of the definitions and of these rows, from one state. */
+  #readRows (tx: Transaction | undefined, rows: Address[]): Promise<Array<string | undefined>> {
+    if (tx === undefined && !this.#storage.handle.isClient) return this.#batcher.read(rows)
+    return this.#storage.read(tx, [DEFINITIONS, ...rows])
   }
 
   /** Without a transaction, the last known definitions will do: the read of the rows confirms them. */

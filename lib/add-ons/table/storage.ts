@@ -9,7 +9,7 @@ import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Handle } from '../handle/index.ts'
+import type { Handle, LookupResult } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 import type { Declaration, Definitions } from './definitions.ts'
 import { parseDefinitions } from './definitions.ts'
@@ -106,6 +106,16 @@ export class TableStorage {
   scan (tx: Transaction | undefined, space: Space, range: KeyRange): Promise<Array<[string, string]>> {
     const [db, options] = [this.level(space), { ...range, ...TEXT }]
     return (tx?.iterator<string, string>({ db, ...options }) ?? db.iterator<string, string>(options)).all()
+  }
+
+  /** The entries of a range, with the definitions and the entries' rows, if the handle can read them in one call. */
+  async lookup (gte: string, lt: string, reverse: boolean, size: number): Promise<LookupResult | undefined> {
+    if (this.handle.lookup === undefined || this.#parent.status !== 'open') return undefined
+    const parent = this.#parent.prefixKey('', 'utf8', false)
+    const [meta, prefix] = [parent + this.#prefixes.meta, parent + this.#prefixes.rows]
+    const first = meta + DEFINITIONS[1]
+    const result = await this.handle.lookup({ gte: meta + gte, lt: meta + lt, reverse, size, first, prefix })
+    return result && { ...result, entries: result.entries.map(([key, value]) => [key.slice(meta.length), value]) }
   }
 
   keys (tx: Transaction | undefined, space: Space, range: KeyRange): AbstractKeyIterator<unknown, string> {

@@ -6,7 +6,7 @@ import { releasedPackage } from '../../support/packages.ts'
 import { clients, secrets } from '../../support/served.ts'
 import { defer } from '../../support/toolkit.ts'
 
-test('inserts that are called together work through a node of 0.5.0', { timeout: 120_000 }, async (t) => {
+test('inserts that are called together, and pages, work through a node of 0.5.0', { timeout: 120_000 }, async (t) => {
   const released: any = await releasedPackage('0.5.0')
   const node = released.Replicator(new MemoryLevel(), { secret: secrets.members })
   released.serve(node, { clients })
@@ -24,5 +24,6 @@ test('inserts that are called together work through a node of 0.5.0', { timeout:
   const results = await Promise.allSettled([1, 2, 3, 4].map(id => users.insert({ id, email: `${id % 3}@x` })))
   t.deepEqual(results.flatMap(result => result.status === 'rejected' ? [result.reason.code] : []), ['LEVEL_CONDITION_FAILED'])
   t.equal(await users.count('byEmail'), 3)
+  t.deepEqual((await users.find('byEmail')).rows.map(({ id }) => id), [3, 1, 2])
   t.equal(connections, before, 'the node has got no call that it does not know')
 })

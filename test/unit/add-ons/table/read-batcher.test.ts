@@ -8,10 +8,10 @@ import { Random } from '../../../../lib/tools/sim/random.ts'
 const timeout = 10_000
 
 /** Its store fails for the key `bad`, never answers for `stuck`, and takes `clock.readMs`. */
-function batcherOf (isClient = false) {
+function batcherOf () {
   const [calls, clock] = [[] as string[][], { ms: 0, readMs: 0 }]
   const env = { ...realEnvironment, now: () => clock.ms, setTimer: (fn: () => void) => realEnvironment.setTimer(fn, 20) }
-  const batcher = new ReadBatcher<string>({ env, isClient }, 'head', async keys => {
+  const batcher = new ReadBatcher<string>(env, 'head', async keys => {
     calls.push([...keys])
     if (keys.includes('stuck')) await new Promise(() => {})
     if (keys.includes('bad')) throw new Error('a bad sector')
@@ -40,7 +40,7 @@ test('a page whose rows cannot be read, or not now, holds up no other', { timeou
   t.deepEqual(await Promise.race([batcher.read(['stuck']), batcher.read(['b'])]), ['HEAD', 'B'])
 })
 
-test('batches of rows shrink while the store is slow, and stay small on a client', { timeout }, async t => {
+test('batches of rows shrink while the store is slow', { timeout }, async t => {
   const { clock, pages } = batcherOf()
   t.deepEqual(await pages(50), [1009, 43])
   clock.readMs = 100
@@ -49,8 +49,6 @@ test('batches of rows shrink while the store is slow, and stay small on a client
   clock.readMs = 0
   for (let i = 0; i < 4; i++) await pages(6)
   t.deepEqual(await pages(50), [1009, 43])
-  const client = batcherOf(true)
-  t.deepEqual([await client.pages(6), await client.pages(6)], [[64, 64], [64, 64]])
 })
 
 test('hasEntry() agrees with entriesOf()', { timeout }, async t => {

@@ -289,7 +289,7 @@ test('concurrent inserts conflict neither with each other nor with a build', { t
   t.deepEqual([Math.max(...attempts), await tab.count('byEmail')], [1, 460])
 })
 
-test('an insert is one read, and a page is one range and one read', { timeout }, async (t) => {
+test('an insert is one read, and a page through a client is one call', { timeout }, async (t) => {
   const db = served(t).client()
   const tab = table(db, 'users', { key: ['id'], indexes: { byEmail } })
   await tab.ready()
@@ -302,8 +302,42 @@ test('an insert is one read, and a page is one range and one read', { timeout },
   }
   await tab.insert({ id: 1, email: 'b' })
   t.deepEqual(calls.splice(0), ['transaction', '_getMany'])
-  await tab.find('byEmail')
-  t.deepEqual(calls, ['_iterator', '_getMany'])
+  t.deepEqual([ids(await tab.find('byEmail')), calls], [[0, 1], []], 'neither an iterator nor a read')
+})
+
+test('a client finds the same pages as a node, also where they are too large for one call', { timeout }, async (t) => {
+  const { node, client } = served(t)
+  const db = client(secrets.sublevel)
+  const options = { key: ['id'], indexes: { byName: ['name'] } } as const
+  const remote = table(db, db.sublevel('a').sublevel('users', json), options) as Table
+  const local = table(node, node.db.sublevel(['app', 'a', 'users'], json), options) as Table
+  await Promise.all([local.ready(), remote.ready()])
+  const odd = ['', '\uFEFF', 'é', '日本', '😀', '\uD800', 'a\0b', '\u{10FFFF}']
+  const [long, wide] = ['日'.repeat(900), 'w'.repeat(600)]
+  await Promise.all([
+    ...odd.map((name, i) => ({ id: `😀é${i}`, name, text: `\uFEFF${name}` })),
+    { id: 'long', name: long },
+    ...Array.from({ length: 1100 }, (_, id) => ({ id, name: id < 600 ? 'many' : wide })),
+    // Fewer characters than an answer may have bytes, but more bytes.
+    ...Array.from({ length: 12 }, (_, i) => ({ id: `large${i}`, name: 'large', text: '日'.repeat(1e6) }))
+  ].map(row => local.insert(row)))
+  let iterators = 0
+  const original = (db as any)._iterator.bind(db)
+  Object.assign(db, { _iterator: (options: object) => { iterators++; return original(options) } })
+  const compare = async (query: object, count: number, isOneCall: boolean): Promise<void> => {
+    iterators = 0
+    const page = await remote.find('byName', query)
+    t.deepEqual([page.rows.length, iterators === 0], [count, isOneCall], JSON.stringify(query).slice(0, 40))
+    t.equal(JSON.stringify(page) === JSON.stringify(await local.find('byName', query)), true)
+  }
+  for (const name of odd) await compare({ eq: [name] }, 1, true)
+  await compare({ eq: ['none'] }, 0, true)
+  await compare({ eq: ['many'], limit: 500, reverse: true }, 500, true)
+  await compare({ eq: ['many'], limit: 500, after: (await local.find('byName', { eq: ['many'], limit: 550 })).cursor }, 50, true)
+  await compare({ eq: ['large'], limit: 2 }, 2, true)
+  await compare({ eq: [long] }, 1, false)
+  await compare({ eq: [wide], limit: 500 }, 500, false)
+  await compare({ eq: ['large'] }, 12, false)
 })
 
 test('clients with a limited secret', { timeout }, async (t) => {
