@@ -20,14 +20,11 @@ const warmUpRounds = 2
 /** Writers beside a build stop after so many times `windowMs`, if it has not ended by then. */
 const buildWindowsMax = 10
 
-/**
- * The rows beside PostgreSQL, with the least share of its rate. V8 optimises a function after a number of calls, so each contender
- * first makes `warmUpShare` times `warmUpWrites` calls of the row.
- */
+/** The rows beside PostgreSQL, with the least share of its rate. */
 export const tableRates = [
-  { name: 'page of 20 rows, c=64', call: 'page', callers: 64, warmUpShare: 1, atLeast: { client: 0.3, node: 0.6 } },
-  { name: 'insert, c=64', call: 'insert', callers: 64, warmUpShare: 1, atLeast: { client: 0.75, node: 1 } },
-  { name: 'insert, c=1', call: 'insert', callers: 1, warmUpShare: 0.25, atLeast: { client: 0.35, node: 0.7 } }
+  { name: 'page of 20 rows, c=64', call: 'page', callers: 64, atLeast: { client: 0.3, node: 0.6 } },
+  { name: 'insert, c=64', call: 'insert', callers: 64, atLeast: { client: 0.75, node: 1 } },
+  { name: 'insert, c=1', call: 'insert', callers: 1, atLeast: { client: 0.35, node: 0.7 } }
 ] as const
 
 /** The other rows, with the bounds of their ratios. */
@@ -81,7 +78,7 @@ async function measureRates (bench: Bench, callers: Callers, follower: Caller): 
   }
   const inserted = { ours: 0, postgres: 0 }
   const rows: Row[] = []
-  for (const { name, call, callers: count, warmUpShare } of tableRates) {
+  for (const { name, call, callers: count } of tableRates) {
     bench.note(name)
     const contenders = all.map(caller => async (ms: number) => {
       if (call === 'page') return await caller.call('pageRate', 'paged', fewRows, count, ms)
@@ -89,9 +86,6 @@ async function measureRates (bench: Bench, callers: Callers, follower: Caller): 
       inserted[caller === postgres ? 'postgres' : 'ours'] += rate.calls
       return rate
     })
-    for (const run of contenders) {
-      for (let left = bench.settings.warmUpWrites * warmUpShare; left > 0;) left -= (await run(bench.settings.roundMs)).calls
-    }
     const rates = await alternate(bench, contenders)
     rows.push(...['client', 'node'].map((place, i) => ({ name: `${name}, ${place}`, values: divide(rates[i]!, rates[2]) })))
   }
@@ -159,8 +153,14 @@ async function fillAndBuild ({ note }: Bench, node: ClusterNode, rows: number): 
   return { megabytes: (before.anonymousBytes + growth.anonymousBytes) / 1e6, builtPerSecond }
 }
 
-/** For each contender, its calls a second in each round. */
+/**
+ * For each contender, its calls a second in each round. V8 optimises a function after a number of calls, so each first
+ * makes `warmUpWrites` of them.
+ */
 async function alternate ({ settings }: Bench, contenders: Array<(ms: number) => Promise<Rate>>): Promise<number[][]> {
+  for (const run of contenders) {
+    for (let left = settings.warmUpWrites; left > 0;) left -= (await run(settings.roundMs)).calls
+  }
   const all = contenders.map(run => ({ run, rates: [] as number[] }))
   for (let round = -warmUpRounds; round < settings.rounds; round++) {
     for (const { run, rates } of round % 2 === 0 ? all : [...all].reverse()) {
