@@ -90,6 +90,10 @@ export const nothingYielded: Yielded = { deadline: 0, sums: [], lost: [] }
 const verdict = struct({ is: oneOf('done', 'again', 'repeated'), yielded })
 export type Verdict = ValueOf<typeof verdict>
 
+/** What the function of a transaction has written. */
+const runWrite = struct({ ticket, body: bytes, deadlines: list(struct({ index: uint, age: uint })) })
+export type RunWrite = ValueOf<typeof runWrite>
+
 const piece = struct({ entries: list(struct({ key: bytes, value: bytes }), CALL_KEYS_MAX), isEnd: flag })
 export type EntriesPiece = ValueOf<typeof piece>
 
@@ -161,11 +165,7 @@ export const calls = {
     keys: list(struct({ key: bytes, deadline: uint, checksum: uint }), CALL_KEYS_MAX)
   }), yielded),
   begin: call(struct({ handle: uint, timeoutMs: uint, idempotencyKey }), verdict),
-  end: call(struct({
-    handle: uint,
-    hasThrown: flag,
-    write: optional(struct({ ticket, body: bytes, deadlines: list(struct({ index: uint, age: uint })) }))
-  }), verdict),
+  end: call(struct({ handle: uint, hasThrown: flag, write: optional(runWrite) }), verdict),
   settle: call(
     struct({ ticket, timeoutMs: uint }), struct({ is: oneOf('committed', 'void', 'forgotten'), yielded })
   ),
@@ -173,7 +173,10 @@ export const calls = {
   lookup: call(
     struct({ gte: lookupText, lt: lookupText, reverse: flag, size: uint, first: lookupText, prefix: lookupText }),
     lookedUp
-  )
+  ),
+  writeIf: call(struct({
+    timeoutMs: uint, expected: list(struct({ key: bytes, value: optional(bytes) }), STEP_KEYS), write: runWrite
+  }), verdict)
 }
 
 export type CallName = keyof typeof calls

@@ -77,7 +77,8 @@ export class ClientMessages {
         write: random.chance(0.2) ? undefined : { ticket: ticket(), body: body(), deadlines: random.chance(0.2) ? [{ index: 0, age: generator.integer() }] : [] }
       }),
       settle: () => ({ ticket: ticket(), timeoutMs }),
-      lookup: () => ({ gte: random.pick(['', text()]), lt: random.pick(['\u{10ffff}', text()]), reverse: generator.flag(), size: this.#usually(random.pick([0, 1, 100])), first: text(), prefix: random.pick(['', text()]) })
+      lookup: () => ({ gte: random.pick(['', text()]), lt: random.pick(['\u{10ffff}', text()]), reverse: generator.flag(), size: this.#usually(random.pick([0, 1, 100])), first: text(), prefix: random.pick(['', text()]) }),
+      writeIf: () => ({ timeoutMs, expected: keys().map(key => ({ key, value: random.chance(0.2) ? utf8('1') : undefined })), write: { ticket: ticket(), body: body(), deadlines: [] } })
     }
     return makers[name]()
   }
@@ -117,6 +118,7 @@ export class ClientMessages {
       begin: verdict,
       beginOnce: verdict,
       end: verdict,
+      writeIf: verdict,
       settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded }),
       lookup: () => Array.from({ length: 1 + 3 * random.below(4) }, () => maybe(generator.text(20)))
     }

@@ -8,20 +8,27 @@ import { Call, contendedError } from '../../replicator/transactions/call.ts'
 import type { Ending } from '../../replicator/transactions/run.ts'
 import { TransactionRun } from '../../replicator/transactions/run.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Verdict } from '../../wire/client-messages.ts'
+import type { RunWrite, Verdict } from '../../wire/client-messages.ts'
 import { encodeOperations } from '../../wire/operations.ts'
+import { GUESS } from '../handle/handle.ts'
 import type { Connection } from './connection.ts'
 import { clientClosedError, withOutcome } from './errors.ts'
+import type { Guess } from './guessed-state.ts'
+import { GuessedState } from './guessed-state.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
 import type { ReadAhead } from './state.ts'
 import { RunState } from './state.ts'
 
-/** One conversation: the transaction of one node that stands for a call of the client. */
-interface Conversation {
+/** A call of the client, on the connection that it uses now. */
+interface Caller {
   readonly call: Call
   readonly slot: number
   readonly connection: Connection
+}
+
+/** One conversation: the transaction of one node that stands for a call of the client. */
+interface Conversation extends Caller {
   readonly handle: number
   /** The node has ended its transaction, or will without being told. */
   isOver: boolean
@@ -61,6 +68,7 @@ export class RemoteTransactions {
     const call = new Call(env, fn, options, connector.settings.timeoutMs, () => connector.waitingFor)
     const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
     let slot: number | undefined
+    let guess = call.idempotencyKey === '' ? (options as { [GUESS]?: Guess } | null)?.[GUESS] : undefined
     try {
       const earlier = this.#pipeline.settled()
       if (earlier !== null) await call.within(earlier)
@@ -72,8 +80,10 @@ export class RemoteTransactions {
           : await connector.connected(call.deadline, call.signal).catch(error => this.#giveUp(call, error))
         // A node of 0.5.0 lacks `beginOnce`.
         if (call.isOnce && connection.admission.revision === 0) throw contendedError()
-        const handle = connection.nextId()
-        const ending = await this.#converse({ call, slot, connection, handle, isOver: false, ahead: null })
+        const ending = guess !== undefined && connection.admission.revision > 0
+          ? await this.#runGuessed({ call, slot, connection }, guess)
+          : await this.#converse({ call, slot, connection, handle: connection.nextId(), isOver: false, ahead: null })
+        guess = undefined
         if (ending === null) continue
         if ('error' in ending) throw ending.error
         return ending.value
@@ -88,6 +98,25 @@ export class RemoteTransactions {
   #giveUp (call: Call, error: unknown): never {
     call.assertGoing()
     throw withOutcome(error, 'aborted')
+  }
+
+  /** Runs the function without the node, which then verifies the guess and commits. Null: nothing was written. */
+  async #runGuessed (caller: Caller, guess: Guess): Promise<Ending | null> {
+    const { call, connection } = caller
+    const state = new GuessedState(guess)
+    const run = new TransactionRun(call, this.#host, { snapshot: state }, null)
+    try {
+      await run.done
+      const { expected } = state
+      if (expected === null || !run.writes) return run.discard()
+      const is = await this.#write(caller, run, write => {
+        const timeoutMs = this.#session.connector.timeLeft(call.deadline)
+        return connection.call('writeIf', { timeoutMs, expected, write }, call.deadline)
+      })
+      return is === 'done' ? await run.settle(run.result).then(() => run.result) : run.discard()
+    } catch (error) {
+      return await this.#recover(caller, run, error)
+    }
   }
 
   /** Null: nothing was written, and the call goes on with another conversation. */
@@ -117,18 +146,26 @@ export class RemoteTransactions {
         if (is !== 'again') return is === 'repeated' ? repeated : null
         call.conflicts++
       }
-    } catch (caught) {
-      const error = (caught as ReplicatorError).outcome === 'unknown' ? caught : withOutcome(caught, 'aborted')
-      try {
-        if (call.isOver || (error as ReplicatorError).outcome === 'unknown') throw error
-        if ((error as ReplicatorError).code !== codes.snapshotLost) connector.moveOn(connection, error, deadline)
-        return run?.discard() ?? null
-      } catch (error) {
-        await run?.settle({ error })
-        return { error }
-      }
+    } catch (error) {
+      return await this.#recover(conversation, run, error)
     } finally {
       if (!conversation.isOver) connection.release(handle)
+    }
+  }
+
+  /** Null if the call can go on after this error. */
+  async #recover (
+    { call, connection }: Caller, run: TransactionRun | undefined, caught: unknown
+  ): Promise<Ending | null> {
+    const { connector } = this.#session
+    const error = (caught as ReplicatorError).outcome === 'unknown' ? caught : withOutcome(caught, 'aborted')
+    try {
+      if (call.isOver || (error as ReplicatorError).outcome === 'unknown') throw error
+      if ((error as ReplicatorError).code !== codes.snapshotLost) connector.moveOn(connection, error, call.deadline)
+      return run?.discard() ?? null
+    } catch (error) {
+      await run?.settle({ error })
+      return { error }
     }
   }
 
@@ -136,8 +173,7 @@ export class RemoteTransactions {
   async #end (
     conversation: Conversation, run: TransactionRun, state: RunState, isFirst: boolean
   ): Promise<Verdict['is'] | 'void'> {
-    const { call, slot, connection, handle } = conversation
-    const { tickets, leases } = this.#session
+    const { call, connection, handle } = conversation
     const hasThrown = 'error' in run.result
     if (!run.writes) {
       const ended = connection.call('end', { handle, hasThrown, write: undefined }, call.deadline)
@@ -148,6 +184,22 @@ export class RemoteTransactions {
       ended.catch(() => {})
       return 'done'
     }
+    const is = await this.#write(conversation, run, write => {
+      const ended = connection.call('end', { handle, hasThrown, write }, call.deadline)
+      // A further run has its turn, and nearly always commits.
+      const expectsRun = isFirst && this.#calmCommits < CALM_COMMITS
+      if (expectsRun) conversation.ahead = this.#readAhead(conversation, [...state.keys])
+      return ended
+    })
+    if (isFirst && is !== 'void') this.#calmCommits = is === 'again' ? 0 : this.#calmCommits + 1
+    return is
+  }
+
+  /** Sends the writes of a run with a ticket, and finds out what became of them. */
+  async #write (
+    { call, slot, connection }: Caller, run: TransactionRun, send: (write: RunWrite) => Promise<Verdict>
+  ): Promise<Verdict['is'] | 'void'> {
+    const { tickets, leases } = this.#session
     const opening = this.#session.opened()
     if (opening !== null) await call.within(opening)
     const refreshing = tickets.refresh(connection, call.deadline)
@@ -157,17 +209,10 @@ export class RemoteTransactions {
     const deadlines = operations.flatMap((operation, index) =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
     const [body, sending] = [encodeOperations(operations), leases.begin()]
-    const attempt = await tickets.attempt(connection, slot, call.deadline, ticket => {
-      const ended = connection.call('end', { handle, hasThrown, write: { ticket, body, deadlines } }, call.deadline)
-      // A further run has its turn, and nearly always commits.
-      const expectsRun = isFirst && this.#calmCommits < CALM_COMMITS
-      if (expectsRun) conversation.ahead = this.#readAhead(conversation, [...state.keys])
-      return ended
-    })
+    const attempt = await tickets.attempt(connection, slot, call.deadline, ticket => send({ ticket, body, deadlines }))
     if (attempt === 'void') return attempt
     const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
     if (is === 'done') leases.onWritten([body], yielded, sending)
-    if (isFirst) this.#calmCommits = is === 'again' ? 0 : this.#calmCommits + 1
     return is
   }
 

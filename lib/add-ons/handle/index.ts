@@ -2,6 +2,7 @@ import type { Handle } from './handle.ts'
 import { HANDLE } from './handle.ts'
 import { ReplicatorHandle } from './replicator-handle.ts'
 
+export { GUESS } from './handle.ts'
 export type { Handle, LookupResult, Outage, Owner } from './handle.ts'
 
 /** The handle of a client, of a replicator, or of a user's wrapper of one. It imports the code of neither. */

@@ -2,6 +2,7 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { toBytes } from '../../database/formats.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
@@ -191,6 +192,15 @@ export class Calls implements Methods {
     const bytes = this.#sizes.known(this.#rights.bound(args.key))
     const increment = (): Promise<ResultOf<'increment'>> => this.#writes.increment(args)
     return bytes === 0 ? increment() : this.#account.run(() => bytes, increment)
+  }
+
+  writeIf (args: ArgsOf<'writeIf'>): Promise<Verdict> {
+    const { expected } = args
+    const stored = this.#keysOf(0, expected.map(({ key }) => key))
+    return this.#writes.writeIf(args, tx => this.#account.run(this.#estimateOf(stored, expected.length), async () => {
+      const found = await readInSteps(keys => tx.getMany<Uint8Array, Uint8Array>(keys, asBytes), stored(), this.#sizes)
+      return expected.every(({ value }, i) => value && found[i] ? equalBytes(value, found[i]) : value === found[i])
+    }))
   }
 
   /** The handle stays after an error, so that the calls that the client has sent behind this one get it, too. */

@@ -7,7 +7,7 @@ import type { Mark } from '../../replicator/kernel/serving.ts'
 import { incrementing } from '../../replicator/transactions/increment.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
-import type { ArgsOf, ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
+import type { ArgsOf, ResultOf, RunWrite, Ticket, Verdict, Yielded } from '../../wire/client-messages.ts'
 import { nothingYielded } from '../../wire/client-messages.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX, TTL_MS_MAX } from '../../wire/operations.ts'
@@ -103,6 +103,13 @@ export class Writes {
     return result
   }
 
+  /** Commits what a client's function has written, if the values that it was given are the stored ones. */
+  writeIf ({ timeoutMs, write }: ArgsOf<'writeIf'>, holds: (tx: Transaction) => Promise<boolean>): Promise<Verdict> {
+    return this.#transact(timeoutMs, async (view, tx) => await holds(tx)
+      ? { is: 'done', yielded: await this.enter(view, write, false) }
+      : { is: 'again', yielded: nothingYielded })
+  }
+
   async renew (args: ArgsOf<'renew'>): Promise<Yielded> {
     const deadline = this.#host.kernel.env.now() + Math.min(args.timeoutMs, TIMEOUT_MS_MAX)
     await this.prepare()
@@ -115,7 +122,7 @@ export class Writes {
 
   /** Adds what a client's function has written to the node's transaction. `precedesTicket`: see `sign()`. */
   async enter (
-    view: TransactionView, { ticket, body, deadlines }: NonNullable<ArgsOf<'end'>['write']>, precedesTicket: boolean
+    view: TransactionView, { ticket, body, deadlines }: RunWrite, precedesTicket: boolean
   ): Promise<Yielded> {
     const operations = this.#rights.operations(body)
     for (const { index, age } of deadlines) {

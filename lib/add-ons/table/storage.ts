@@ -44,7 +44,8 @@ export class TableStorage {
   readonly name: string
   /** As last read, perhaps from a transaction that never committed: only a guess until a read confirms them. */
   lastDefinitions: Definitions | undefined
-  #lastText: string | undefined
+  /** Their stored form. */
+  lastText: string | undefined
   readonly #owner: TableOwner
   readonly #parent: AnyLevel
   readonly #path: readonly string[]
@@ -96,9 +97,9 @@ export class TableStorage {
 
   /** Returns the same object as long as the text is the same. */
   definitionsOf (text: string | undefined): Definitions | undefined {
-    if (text !== this.#lastText) {
+    if (text !== this.lastText) {
       this.lastDefinitions = text === undefined ? undefined : parseDefinitions(text, this.declared, this.name)
-      this.#lastText = text
+      this.lastText = text
     }
     return this.lastDefinitions
   }

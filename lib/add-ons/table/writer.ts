@@ -4,6 +4,7 @@ import { nameOf } from '../../database/conditions.ts'
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { GUESS } from '../handle/index.ts'
 import type { Definitions } from './definitions.ts'
 import { hasAll, withDeclared } from './definitions.ts'
 import { liveEntries } from './entries.ts'
@@ -104,7 +105,9 @@ export class RowWriter implements Inserter {
   }
 
   #put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row> {
-    return this.#run(call, key, (tx, serialize) => serialize('entries', async () => {
+    // The definitions are those of the last write, and the key and the unique values are free.
+    const guessing = isInsert && this.isDefined ? { ...call, [GUESS]: [this.#storage.lastText] } : call
+    return this.#run(guessing, key, (tx, serialize) => serialize('entries', async () => {
       const guessed = entriesOf(this.#storage.lastDefinitions?.indexes.filter(({ unique }) => unique) ?? [], key, row)
       const state = await this.#read(tx, key, [...guessed.keys()])
       if (isInsert && state.text !== undefined) {

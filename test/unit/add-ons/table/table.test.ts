@@ -1,5 +1,6 @@
 /** Tables, one rule at a time, on a node and on a client. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { Duplex } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -289,20 +290,57 @@ test('concurrent inserts conflict neither with each other nor with a build', { t
   t.deepEqual([Math.max(...attempts), await tab.count('byEmail')], [1, 460])
 })
 
-test('an insert is one read, and a page through a client is one call', { timeout }, async (t) => {
-  const db = served(t).client()
+test('through a client, an insert and a page are one call each', { timeout }, async (t) => {
+  const { node, server, client } = served(t)
+  const db = client()
   const tab = table(db, 'users', { key: ['id'], indexes: { byEmail } })
   await tab.ready()
   await tab.insert({ id: 0, email: 'a' })
   await tab.find('byEmail')
-  const calls: string[] = []
-  for (const name of ['_get', '_getMany', '_iterator', 'transaction']) {
-    const original = (db as any)[name].bind(db)
-    Object.assign(db, { [name]: (...args: unknown[]) => { calls.push(name); return original(...args) } })
+  const callsOf = async (call: () => Promise<unknown>): Promise<number> => {
+    const before = server.stats().calls
+    await call()
+    return server.stats().calls - before
   }
+  const events: unknown[] = []
+  db.on('write', (operations: unknown[]) => events.push(operations.length))
+  t.equal(await callsOf(() => tab.insert({ id: 1, email: 'b' }, { ttlMs: 3_600_000 })), 1)
+  t.equal(await callsOf(() => tab.find('byEmail')), 1)
+  t.ok(await node.timeLeft(tab.rows.prefixKey(tab.keyOf(1), 'utf8')) as number > 3_500_000)
+
+  const refusals = [await caught(tab.insert({ id: 1, email: 'c' })), await caught(tab.insert({ id: 2, email: 'b' }))]
+  t.deepEqual(refusals.map(({ code, index }) => [code, index]), [['LEVEL_CONDITION_FAILED', undefined], ['LEVEL_CONDITION_FAILED', 'byEmail']])
+  t.deepEqual(events, [1, 1], 'a wrong guess writes nothing')
+
+  const newer = table(node, 'users', { key: ['id'], indexes: { byEmail, byAge: ['age'] } })
+  await newer.ready()
+  await tab.insert({ id: 2, email: 'c', age: 9 })
+  t.deepEqual(ids(await newer.find('byAge', { eq: [9] })), [2], 'an index that was added since the last write')
+  t.equal(await callsOf(() => tab.insert({ id: 3, email: 'd', age: 9 })), 1)
+  t.deepEqual(await newer.check(), { rows: 4, ...clean })
+})
+
+test('an insert whose answer is lost does not find its own row in the way', { timeout }, async (t) => {
+  const { node } = served(t)
+  let losses = 0
+  const transport = () => {
+    const server = node.createServer()
+    const near = new Duplex({ read () {}, write (chunk, _, done) { server.write(chunk); done() } })
+    server.on('data', (chunk: Uint8Array) => {
+      if (losses === 0) return near.push(chunk)
+      losses--
+      for (const stream of [near, server]) stream.destroy()
+    })
+    return near
+  }
+  const db = connect({ secret: secrets.all, transport, timeoutMs: 60_000, failureTimeoutMs: 30_000 })
+  defer(t, () => db.close())
+  const tab = table(db, 'users', { key: ['id'], indexes: { byEmail } })
+  await tab.ready()
+  await tab.insert({ id: 0, email: 'a' })
+  losses = 1
   await tab.insert({ id: 1, email: 'b' })
-  t.deepEqual(calls.splice(0), ['transaction', '_getMany'])
-  t.deepEqual([ids(await tab.find('byEmail')), calls], [[0, 1], []], 'neither an iterator nor a read')
+  t.deepEqual([losses, ids(await tab.find('byEmail'))], [0, [0, 1]])
 })
 
 test('a client finds the same pages as a node, also where they are too large for one call', { timeout }, async (t) => {
