@@ -129,7 +129,13 @@ export class Tickets {
       const message = 'The answer to this write was lost, and no node knows its outcome: read its keys to find out'
       throw new ReplicatorError(codes.connectionLost, message)
     } catch (error) {
-      throw withOutcome(error, 'unknown')
+      const { code, outcome } = error as ReplicatorError
+      if (outcome !== 'aborted') throw withOutcome(error, 'unknown')
+      // The error tells that `settle` was not applied, which would be read as a statement about the write.
+      const message = 'The answer to this write was lost, and no node could find its outcome: read its keys to find out'
+      throw new ReplicatorError(code === codes.conflict ? codes.timeout : code, message, {
+        cause: error, outcome: 'unknown'
+      })
     }
   }
 
