@@ -7,6 +7,7 @@ import { isReserved } from '../../store/keys.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
 import { INCREMENTS_MAX } from '../../wire/client-messages.ts'
 import { toHex } from '../../wire/hex.ts'
+import { isWatched } from '../handle/hooks.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
 
@@ -90,11 +91,4 @@ export class Increments {
 function lateError (): ReplicatorError {
   const message = 'The increment timed out behind earlier calls of this client, and was not applied: try again'
   return new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
-}
-
-/** Whether a hook or a listener has to see the writes of `db`. */
-function isWatched (db: AnyLevel | null): boolean {
-  if (db === null) return false
-  const { noop } = db.hooks.prewrite as { noop?: boolean }
-  return noop !== true || db.listenerCount('write') > 0 || isWatched((db as { parent?: AnyLevel }).parent ?? null)
 }

@@ -3,6 +3,7 @@ import { HANDLE } from './handle.ts'
 import { ReplicatorHandle } from './replicator-handle.ts'
 
 export { GUESS } from './handle.ts'
+export { hasHooks } from './hooks.ts'
 export type { Handle, LookupResult, Outage, Owner } from './handle.ts'
 
 /** The handle of a client, of a replicator, or of a user's wrapper of one. It imports the code of neither. */

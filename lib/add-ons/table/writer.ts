@@ -4,7 +4,7 @@ import { nameOf } from '../../database/conditions.ts'
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import { GUESS } from '../handle/index.ts'
+import { GUESS, hasHooks } from '../handle/index.ts'
 import type { Definitions } from './definitions.ts'
 import { hasAll, withDeclared } from './definitions.ts'
 import { liveEntries } from './entries.ts'
@@ -105,9 +105,7 @@ export class RowWriter implements Inserter {
   }
 
   #put (call: WriteCall, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row> {
-    // The definitions are those of the last write, and the key and the unique values are free.
-    const guessing = isInsert && this.isDefined ? { ...call, [GUESS]: [this.#storage.lastText] } : call
-    return this.#run(guessing, key, (tx, serialize) => serialize('entries', async () => {
+    return this.#run(isInsert ? this.#withGuess(call) : call, key, (tx, serialize) => serialize('entries', async () => {
       const guessed = entriesOf(this.#storage.lastDefinitions?.indexes.filter(({ unique }) => unique) ?? [], key, row)
       const state = await this.#read(tx, key, [...guessed.keys()])
       if (isInsert && state.text !== undefined) {
@@ -117,6 +115,17 @@ export class RowWriter implements Inserter {
       await this.#change(tx, state, key, row, ttlMs === undefined ? null : { leftMs: ttlMs }, true)
       return row
     }))
+  }
+
+  /**
+   * Guesses that the definitions are the last ones, and that nothing is in the way of the row. A hook must not see a
+   * row that is refused, and a signal cannot end a write that is sent.
+   */
+  #withGuess (call: WriteCall): WriteCall {
+    const storage = this.#storage
+    const mayGuess = storage.handle.isClient && this.isDefined && call.signal === undefined &&
+      !hasHooks(storage.level('rows')) && !hasHooks(storage.level('meta'))
+    return mayGuess ? { ...call, [GUESS]: [storage.lastText] } as WriteCall : call
   }
 
   del (call: WriteCall, key: string): Promise<boolean> {

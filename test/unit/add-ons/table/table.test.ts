@@ -13,6 +13,7 @@ import { Replicator as EventualReplicator } from '../../../../lib/add-ons/eventu
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import type { Table } from '../../../../lib/add-ons/table/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
+import { ReplicatorError } from '../../../../lib/base/errors.ts'
 import { clients, secrets } from '../../../support/served.ts'
 import { defer, errorCode, eventually } from '../../../support/toolkit.ts'
 
@@ -318,6 +319,11 @@ test('through a client, an insert and a page are one call each', { timeout }, as
   t.deepEqual(ids(await newer.find('byAge', { eq: [9] })), [2], 'an index that was added since the last write')
   t.equal(await callsOf(() => tab.insert({ id: 3, email: 'd', age: 9 })), 1)
   t.deepEqual(await newer.check(), { rows: 4, ...clean })
+
+  t.ok(await callsOf(() => tab.insert({ id: 4 }, { signal: new AbortController().signal })) > 1, 'a signal can end the read')
+  let hooked = 0
+  db.hooks.prewrite.add(() => { hooked++ })
+  t.deepEqual([await errorCode(tab.insert({ id: 4 })), hooked], ['LEVEL_CONDITION_FAILED', 0], 'a hook sees no refused row')
 })
 
 test('an insert whose answer is lost does not find its own row in the way', { timeout }, async (t) => {
@@ -341,6 +347,14 @@ test('an insert whose answer is lost does not find its own row in the way', { ti
   losses = 1
   await tab.insert({ id: 1, email: 'b' })
   t.deepEqual([losses, ids(await tab.find('byEmail'))], [0, [0, 1]])
+
+  losses = 1
+  const transaction = node.transaction.bind(node) as any
+  const conflict = new ReplicatorError('LEVEL_CONFLICT', 'The transaction was not applied', { outcome: 'aborted' })
+  Object.assign(node, { transaction: (...args: unknown[]) => losses === 0 ? Promise.reject(conflict) : transaction(...args) })
+  const { code, outcome, message } = await caught(tab.insert({ id: 2, email: 'c' }))
+  t.deepEqual([code, outcome, /not applied/.test(message)], ['LEVEL_TIMEOUT', 'unknown', false], 'if the ticket cannot be settled')
+  t.deepEqual(ids(await tab.find('byEmail')), [0, 1, 2])
 })
 
 test('a client finds the same pages as a node, also where they are too large for one call', { timeout }, async (t) => {
