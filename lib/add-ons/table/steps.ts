@@ -7,7 +7,7 @@ const [FIRST_KEYS, KEYS_MAX] = [16, 512]
 /** About how many characters a step may read, and how many it may write. An observer writes at most 1 MiB. */
 export const STEP_SIZE = 256 * 1024
 /** The pause after a step, as a multiple of the time that the step took. */
-const PAUSE_FACTOR = 2
+const PAUSE_FACTOR = 3
 const FAILURES_MAX = 8
 
 const transient = new Set<unknown>([

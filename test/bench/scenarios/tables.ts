@@ -17,8 +17,8 @@ type Callers = Record<'client' | 'node', Caller> & { postgres?: Caller }
 const fewRows = 10_000
 const indexes = ['byAgent', 'byMail'] as const
 const warmUpRounds = 2
-/** Writers beside a build stop after so many times `windowMs`, if it has not ended by then. */
-const buildWindowsMax = 10
+/** Writers run for so many times `windowMs` before a build, and as long beside it, unless it ends earlier. */
+const buildWindows = 20
 
 /** The rows beside PostgreSQL, with the least share of its rate. */
 export const tableRates = [
@@ -102,11 +102,11 @@ function builtRows ({ settings }: Bench): number {
 async function measureWriters (bench: Bench, { client, node }: Callers): Promise<Row> {
   bench.note('inserts during a build')
   const [{ settings }, filled] = [bench, builtRows(bench)]
-  const before = await client.call('insertRate', 'built', 64, 2 * settings.windowMs)
+  const before = await client.call('insertRate', 'built', 64, buildWindows * settings.windowMs)
   await client.call('startInserts', 'built', 64)
   const begun = performance.now()
   const building = node.call('openTickets', 'built', [...indexes, 'byStatus']).then(() => performance.now() - begun)
-  await Promise.race([building, delay(buildWindowsMax * settings.windowMs, undefined, { ref: false })])
+  await Promise.race([building, delay(buildWindows * settings.windowMs, undefined, { ref: false })])
   const during = await client.call('stopInserts')
   const builtPerSecond = (filled + before.calls) / await building * 1000
   await node.call('verifyTickets', 'built', filled + before.calls + during.calls)
