@@ -6,11 +6,11 @@
  * has lost its node; or to go on alone, if it may be what delays or fails the others. No call enters a chain after
  * `begin`, so each reads a state from after it was made. See `spec/client.md`, "Transactions".
  */
-import type { Environment } from '../../base/env.ts'
+import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { Overlay } from '../../database/overlay.ts'
-import { DEADLINE_SHARE, PATIENCE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
+import { PATIENCE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { TransactionRun } from '../../replicator/transactions/run.ts'
 import type { RunWrite, RunVerdict } from '../../wire/client-messages.ts'
@@ -253,9 +253,20 @@ export class Chain implements CacheSource {
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
     if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
-    const cancels = writers.map(([caller, run]) => this.#holdUntilVerdict(caller, run))
+    const timers = writers.flatMap(([caller, run]) => this.#holdUntilVerdict(caller, run) ?? [])
+    const cancelTimers = (): void => { for (const timer of timers.splice(0)) timer.cancel() }
+    const onConflict = (hasConflict: boolean): void => {
+      if (!hasConflict || timers.length === 0) return
+      cancelTimers()
+      for (const caller of this.#callers) caller.wait()
+    }
     try {
       const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
+        // `again` comes only with the chain's next turn, which may be after an early deadline. If this call fails, the
+        // timers stay, and `end` reports any error of the transaction.
+        if (timers.length > 0 && connection.admission.revision >= 2) {
+          connection.call('conflicts', { handle: this.handle }, this.deadline).then(onConflict, () => {})
+        }
         const ended = this.#end({ ticket, body, deadlines })
         // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
         const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
@@ -268,22 +279,21 @@ export class Chain implements CacheSource {
       if (isFirst) prefetcher.onFirstVerdict(is === 'again')
       return is
     } finally {
-      for (const cancel of cancels) cancel?.()
+      cancelTimers()
     }
   }
 
   /** A submitted call ignores its signal. It keeps its deadline, unless the node's is about the same. */
-  #holdUntilVerdict (caller: Caller, run: TransactionRun): (() => void) | null {
+  #holdUntilVerdict (caller: Caller, run: TransactionRun): Timer | null {
     const { call } = caller
     call.interrupts(() => {})
-    if (call.deadline + DEADLINE_SHARE * call.timeoutMs >= this.deadline) return null
-    const timer = this.env.setTimer(() => {
+    if (caller.deadlineMax >= this.deadline) return null
+    return this.env.setTimer(() => {
       const message = 'The transaction timed out while its commit was under way: read its keys to find the outcome'
       const error = new ReplicatorError(codes.timeout, message, { outcome: 'unknown' })
       void run.settle({ error })
       caller.end({ error })
     }, Math.max(0, call.deadline - this.env.now()))
-    return () => { timer.cancel() }
   }
 
   #end (write: RunWrite | undefined): Promise<RunVerdict> {

@@ -1,7 +1,7 @@
 import { captureContext } from '../../base/context.ts'
 import { readHash } from '../../core/model/read-set.ts'
 import type { Call, Progress } from '../../replicator/transactions/call.ts'
-import { BACKLOG_MIN } from '../../replicator/transactions/call.ts'
+import { BACKLOG_MIN, DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
 import type { CallResult, TransactionRun } from '../../replicator/transactions/run.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { ReadList } from './read-cache.ts'
@@ -29,6 +29,9 @@ export class Caller {
     call.joins = call.idempotencyKey === '' && !call.isOnce
     call.context = captureContext()
   }
+
+  /** The latest deadline that is near enough to count as its own. */
+  get deadlineMax (): number { return this.call.deadline + DEADLINE_SHARE * this.call.timeoutMs }
 
   end (ending: CallResult): void {
     this.isEnded = true

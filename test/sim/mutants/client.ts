@@ -147,6 +147,14 @@ export const clientMutants: readonly Mutant[] = [
     slow: true
   },
   {
+    name: 'client chains: a run that may still commit is reported as discarded',
+    file: 'lib/add-ons/serve/conversation.ts',
+    find: 'if (this.#told === null) return false',
+    replace: 'return true',
+    test: chains,
+    slow: true
+  },
+  {
     name: 'client chains: a reader does not wait for the verdict',
     file: 'lib/add-ons/client/chain.ts',
     find: 'this.#runs.set(caller, run)',
