@@ -62,7 +62,8 @@ export class DataTokens {
       if (isReserved(token) || entries.some(({ isToken }) => isToken(token))) {
         throw new TypeError(`The option '${name}' must differ from the admin token and from the others`)
       }
-      const [rights, root] = [readOnly ? 'read' : 'write', sublevelPrefix(sublevel) ?? ''] as const
+      const rights = readOnly ? 'read' : 'write'
+      const root = sublevelPrefix(sublevel) ?? ''
       const kept = this.#entries.find(old => old.isToken(token) && old.rights === rights && old.root === root)
       const revoker = new AbortController()
       entries.push(kept ?? {

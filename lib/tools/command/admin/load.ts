@@ -29,7 +29,8 @@ export const load = command({
     ['load db1:9000 - --yes < shop.ndjson', 'from standard input']
   ],
   async run ([node = '', file = ''], options, output) {
-    const [keys, client] = [new Keys(options), await AdminClient.forChange(node, options, 'data')]
+    const keys = new Keys(options)
+    const client = await AdminClient.forChange(node, options, 'data')
     const ifAbsent = options['if-absent']
     const name = file === '-' ? 'standard input' : file
     if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')

@@ -86,7 +86,8 @@ export const rows = command({
     if (key.length === 0) {
       const end = { cursor: null }
       const count = await printRows(output, format, pagesOf(session, format === 'table' && output.isTerminal, end))
-      if (count === 0) output.note('No row matches')
+      const isByKey = query !== undefined && options.index === undefined
+      if (count === 0) output.note(`No row matches${isByKey ? '. Without --index, the search is by the key.' : ''}`)
       if (end.cursor !== null) output.note(`There are more rows: raise --limit, or add --after ${end.cursor}`)
       return true
     }

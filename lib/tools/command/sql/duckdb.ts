@@ -72,6 +72,10 @@ export async function withDatabase<Value> (
       set lock_configuration = true
     `)
     return await fn(connection).finally(() => { connection.closeSync() })
+  } catch (error) {
+    // DuckDB indents its messages with tabs, which the command would print as escapes.
+    if (error instanceof Error && error.message.includes('\t')) error.message = error.message.replaceAll('\t', ' ')
+    throw error
   } finally {
     instance.closeSync()
   }

@@ -22,6 +22,8 @@ test('rows reads by key and by index', { timeout }, async (t) => {
   const { run, token, rows, orders, replicator, node } = await start(t)
   t.deepEqual(await run(`${rows} 17`), { code: 0, stdout: 'id  status  total\n17  paid       30\n', stderr: '' })
   t.deepEqual(await run(`${rows} 19`), { code: 1, stdout: '', stderr: 'There is no row 19\n' })
+  t.equal((await run(`${rows} --eq paid`)).stderr, 'No row matches. Without --index, the search is by the key.\n')
+  t.equal((await run(`${rows} --index byStatus --eq lost`)).stderr, 'No row matches\n')
   t.match((await run(`${rows} --index unknown`)).stderr, /no index .unknown.\. Indexes: .primary., .byStatus., .byMail.*LEVEL_NOT_SUPPORTED/s)
   /** The exact output of both streams. */
   async function printed (line: string, isTTY: boolean): Promise<string> {

@@ -146,6 +146,7 @@ test('sql: wrong queries fail, and reach no file or extension', { timeout }, asy
   for (const [words, message] of [
     [[], /Give a query/], [[''], /one SELECT/], [['selec 1'], /syntax error/], [['select 1; select 2'], /one SELECT/],
     [['delete from orders'], /one SELECT/], [[`copy orders to '${folder}/a.csv'`], /one SELECT/],
+    [["select date_trunc('month', 1.5)"], /\n Candidate functions:\n date_trunc/],
     [['from ordres'], /no table 'ordres'.*orders/], [['select totl from orders'], /totl/],
     [[`from read_text('${folder}/token')`], /disabled/], [['from orders', '--output', join(folder, 'a.xlsx')], /must end in/],
     [["select if(range = 30000, error('late'), repeat('x', 500)) from range(40000)", '--output', join(folder, 'a.csv')], /late/],
