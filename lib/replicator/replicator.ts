@@ -87,6 +87,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
         ;(this as EventEmitter).emit(event, ...args)
       },
       listenerCount: event => this.listenerCount(event),
+      watchListeners: fn => {
+        ;(this as EventEmitter).on('newListener', fn)
+        return () => { (this as EventEmitter).off('newListener', fn) }
+      },
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey })
     })
     this.#lifecycle = this.#runner.lifecycle

@@ -15,6 +15,7 @@ import { BusyWait } from './life/busy-wait.ts'
 import { Lifecycle } from './life/lifecycle.ts'
 import { Ports } from './life/ports.ts'
 import type { Restarter } from './life/restarter.ts'
+import type { RestarterHost } from './life/shortage-restarter.ts'
 import { Run } from './life/run.ts'
 import type { ClientAcceptor } from '../net/client-acceptor.ts'
 import type { Address } from '../net/network.ts'
@@ -39,6 +40,8 @@ import { sameAddress } from '../wire/identity.ts'
 
 /** The key under which an unfinished `restore()` records its progress. */
 const RESTORING = new TextEncoder().encode('!quorum-level-archive!restoring')
+
+type RunnerProgram = Program & Pick<NodeGate, 'transact'> & Pick<RestarterHost, 'watchListeners'>
 
 /**
  * Assembles a replicator, and holds the parts that outlive a node:
@@ -81,7 +84,7 @@ export class Runner {
   /** Replaces a node that has failed, if that can help. */
   readonly #restarter: Restarter | null
 
-  constructor (db: AnyLevel, settings: Settings, internals: Internals, program: Program & Pick<NodeGate, 'transact'>) {
+  constructor (db: AnyLevel, settings: Settings, internals: Internals, program: RunnerProgram) {
     this.db = db
     this.#internals = internals
     this.#env = inContext(internals.env, this.#context)
@@ -132,6 +135,7 @@ export class Runner {
       interception,
       isNetworked: () => this.#ports.size + this.#addedPeers.length > 0 || this.clients !== null,
       readyListeners: () => program.listenerCount('ready'),
+      watchListeners: program.watchListeners,
       warn: this.#warner('storage')
     }) ?? this.autopilot
     this.gate = new NodeGate({
@@ -239,6 +243,7 @@ export class Runner {
     this.#context(() => { this.node.addPeer(address) })
     // A program with its own discovery may add the same peer repeatedly.
     if (!this.#addedPeers.some(other => sameAddress(other, address))) this.#addedPeers.push(address)
+    this.lifecycle.run.changed.check()
   }
 
   /** Deletes the replicator's own records and files, after it has closed. `force`: even if writes are unapplied. */

@@ -40,7 +40,10 @@ export class Serving {
 
   /** Gets the clients that connect to the members' port. */
   get acceptor (): ClientAcceptor | null { return this.#runner.clients }
-  set acceptor (acceptor: ClientAcceptor | null) { this.#runner.clients = acceptor }
+  set acceptor (acceptor: ClientAcceptor | null) {
+    this.#runner.clients = acceptor
+    this.#runner.lifecycle.run.changed.check()
+  }
 
   /** The age of the log, by which keys expire. Never less than that of the applied data. */
   get age (): number {

@@ -43,10 +43,12 @@ export interface RestarterHost {
   readonly trust: Trust
   directory (): Directory | null
   interception (): Interception
-  /** Whether the program listens, serves clients, or has added peers. */
+  /** Whether the program listens, serves clients, or has added peers. The last two check the run's `changed`. */
   isNetworked (): boolean
   /** How many listeners the event `ready` has. */
   readyListeners (): number
+  /** Calls `fn` before any event gets a listener, until the returned function is called. */
+  watchListeners (fn: () => void): () => void
   warn (message: string, fields?: LogFields): void
 }
 
@@ -187,7 +189,7 @@ export class ShortageRestarter implements Restarter {
     if (this.#needsReopening && !this.#canReopen) throw error
     let isFull = [error, ...node.laterFailures].some(isFullDisk)
     if (isFull) await this.#deleteSpares(error)
-    while (await this.#pause(run, node.isRestarting || await this.#isAwaited(node))) {
+    while (await this.#pause(run, node.isRestarting || this.#isAwaited || await this.#mayHaveMembers(node))) {
       this.#pauseMs = Math.min(isFull ? ROOM_POLL_MS : PAUSE_MS.max, 2 * this.#pauseMs)
       if (isFull && (!await this.#watcher.hasRoom() || run.stopping)) continue
       // Under a sublevel, a write of the program to the root may have failed meanwhile.
@@ -206,30 +208,41 @@ export class ShortageRestarter implements Restarter {
     }
   }
 
-  /** Resolves with false if the run stops. */
+  /**
+   * Resolves with false if the run stops. A pause that lets the process exit ends as soon as the restart is awaited,
+   * so that the next one keeps the process alive.
+   */
   async #pause (run: RestartableRun, keepsAlive: boolean): Promise<boolean> {
     let isOver = false
     const timer = this.#host.env.setTimer(() => {
       isOver = true
       run.changed.check()
     }, this.#pauseMs, keepsAlive)
-    await run.changed.until(() => isOver || run.stopping).finally(() => { timer.cancel() })
+    const checkSoon = (): void => { queueMicrotask(() => { run.changed.check() }) }
+    const unwatch = keepsAlive ? null : this.#host.watchListeners(checkSoon)
+    await run.changed.until(() => isOver || run.stopping || (!keepsAlive && this.#isAwaited)).finally(() => {
+      timer.cancel()
+      unwatch?.()
+    })
     return !run.stopping
   }
 
   /**
-   * Whether peers, clients or the program wait for the restart of a node that has reported its failure. Only then does
-   * it keep the process alive: a job has to exit.
+   * Whether peers, clients or the program wait for the restart of a node that has reported its failure. Only then, or
+   * for other members, does it keep the process alive: a job has to exit.
    */
-  async #isAwaited (node: Node): Promise<boolean> {
-    const { settings, isNetworked, readyListeners, directory } = this.#host
+  get #isAwaited (): boolean {
+    const { settings, isNetworked, readyListeners } = this.#host
     if (isNetworked() || settings.peers.length + settings.discovery.length > 0) return true
     // A job may have begun its work in such a listener. It then reports its failure by the exit code.
-    if (readyListeners() > (Number(process.exitCode ?? 0) === 0 ? 0 : this.#readyListeners)) return true
+    return readyListeners() > (Number(process.exitCode ?? 0) === 0 ? 0 : this.#readyListeners)
+  }
+
+  async #mayHaveMembers (node: Node): Promise<boolean> {
     const view = node.core?.knownView
     if (view != null) return view.members.some(id => id !== node.id)
     // A failed read does not show that the node is alone.
-    return await directory()?.guard?.mayHavePeers().catch(() => true) ?? false
+    return await this.#host.directory()?.guard?.mayHavePeers().catch(() => true) ?? false
   }
 
   /** Only if no other process can be using them: this one has LevelDB's lock, or had it when LevelDB gave `error`. */
