@@ -38,9 +38,9 @@ export function readTlsConfig (options: TlsOptions): TlsConfig {
   const ca = options.ca && trusted.map(({ pem }) => pem).join('')
   // An array in `cert` has a chain for each key, and so is not joined.
   const cert = Array.isArray(options.cert) ? options.cert : options.cert && chain.map(({ pem }) => pem).join('')
-  // A chain that ends before its root would hide that the root has revoked an intermediate.
-  const allowPartialTrustChain =
-    options.allowPartialTrustChain ?? (options.crl == null && lacksRoot(authorities) ? true : undefined)
+  // A chain that ends before its root would hide that the root has revoked an intermediate. `pfx` may have a root.
+  const needsPartialChain = options.crl == null && options.pfx == null && hasNoRoot(authorities)
+  const allowPartialTrustChain = options.allowPartialTrustChain ?? (needsPartialChain ? true : undefined)
   const contextOptions = Object.fromEntries(Object.entries({ ...options, ca, cert, key, allowPartialTrustChain })
     .filter(([name, value]) => value != null && (contextOptionNames as readonly string[]).includes(name)))
   const context = explained('cannot be used', () => nodeTls().createSecureContext(contextOptions))
@@ -70,10 +70,9 @@ export function createTlsServer ({ contextOptions, requestCert }: TlsConfig): Se
   return server
 }
 
-/** Whether an authority is listed without its issuer. By default, OpenSSL trusts nothing that it has issued. */
-function lacksRoot (authorities: readonly X509Certificate[]): boolean {
-  return authorities.some(subject =>
-    subject.ca && subject.issuer !== subject.subject && !authorities.some(issuer => isIssuedBy(subject, issuer)))
+/** Whether there are authorities, but nothing that is self-signed. By default, OpenSSL then trusts nobody. */
+function hasNoRoot (authorities: readonly X509Certificate[]): boolean {
+  return authorities.some(({ ca }) => ca) && authorities.every(({ issuer, subject }) => issuer !== subject)
 }
 
 function isIssuedBy (subject: X509Certificate, issuer: X509Certificate): boolean {

@@ -99,13 +99,24 @@ test('certificates that are joined without a line break all count', { timeout },
 
 test('an issuing authority without its root is trusted on both sides, and its siblings are not', { timeout }, async (t) => {
   const issuing = root.intermediate('issuing')
-  const tls = { ...issuing.issue('node', { names: [host] }), ca: alien.cert + issuing.cert }
+  const tls = { ...issuing.issue('node', { names: [host] }), ca: issuing.cert }
   const { attempt } = await served(t, { ...tls, requestCert: true })
   t.equal(await attempt({ tls }), 'ok')
   const sibling = root.intermediate('sibling')
   const { cert, key } = sibling.issue('app')
   t.match(await attempt({ tls: { ...tls, cert: cert + sibling.cert + ca, key } }), /this side's TLS certificate is not from a trusted/)
   t.match(await attempt({ tls: { ...tls, allowPartialTrustChain: false } }), /its TLS certificate is not from a trusted/)
+})
+
+test('beside a root, an authority without its own root is trusted only by opt-in', { timeout }, async (t) => {
+  const foreign = alien.intermediate('foreign')
+  const stranger = { ...foreign.issue('stranger'), ca }
+  const tls = { ...good, ca: ca + foreign.cert, requestCert: true }
+  const strict = await served(t, tls)
+  t.equal(await strict.attempt({ tls: good }), 'ok')
+  t.match(await strict.attempt({ tls: stranger }), /this side's TLS certificate is not from a trusted/)
+  const lenient = await served(t, { ...tls, allowPartialTrustChain: true })
+  t.equal(await lenient.attempt({ tls: stranger }), 'ok')
 })
 
 test('a hang-up in the handshake, as by a node of 0.5.0 or a load balancer, is no lasting refusal', { timeout }, async (t) => {
