@@ -38,7 +38,8 @@ export interface ServeOptions {
   /** Who may connect. Give every member the same list. */
   clients: readonly ClientAccess[]
   /**
-   * How many clients may be connected to this node.
+   * How many clients may be connected to this node. A limit that is given is never exceeded. The default one is, by
+   * up to 64 clients, if the iterators of another secret fill the node.
    *
    * @defaultValue 4096
    */
@@ -64,7 +65,7 @@ const clientsOption = checked(
 
 const readOptions = optionsOf<ServeOptions>()({
   clients: unchecked,
-  clientsMax: optional(integer({ min: 1 }), fixedLimits.clients.value)
+  clientsMax: optional(integer({ min: 1 }))
 })
 
 const readAccess = optionsOf<ClientAccess>()({
