@@ -27,7 +27,7 @@ export class KnownObservers implements ObserverRecords {
 
   constructor (host: ExtensionHost) {
     this.#host = host
-    this.#isPermanent = host.settings.name !== '' && host.settings.address !== null
+    this.#isPermanent = host.settings.name !== '' || host.settings.address !== null
   }
 
   load (sightings: Map<MemberId, Sighting>): void {

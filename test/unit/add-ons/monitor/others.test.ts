@@ -102,18 +102,20 @@ test('a dead observer is a warning on a monitor that has never asked it, also af
   t.equal(remarksOnAnswers([{ url: 'x', error: '', isSilent: true, last: peer('old') }] as Answer[], statsWith(), true)[0]?.health, 'good', 'a former member is told apart')
 })
 
-for (const name of [undefined, 'report']) {
-  test(`an observer ${name ? 'with' : 'without'} a name and with no port is missed only if it had a monitor`, { timeout }, async t => {
+for (const sign of ['name', 'port', 'monitor']) {
+  test(`an observer with only a ${sign} is missed, and a one-off observer is not`, { timeout }, async t => {
     const nodes = await cluster(t)
     const { urlOf, listen } = await loopback(t)
     for (const { port, replicator } of nodes.nodes) await listen(port, monitor(replicator, { others: [1, 2, 3, 4].map(urlOf) }))
     const { db, replicator } = nodes.a
     const isObserved = (): boolean => replicator.stats().peers.some(({ observer }) => observer)
-    const visit = async (hasMonitor: boolean): Promise<void> => {
-      const observer = nodes.start('observer', { role: 'observer', name, host: undefined, port: undefined })
+    const visit = async (has: string): Promise<void> => {
+      const name = has === 'name' ? 'web1' : undefined
+      const address = has === 'port' ? {} : { host: undefined, port: undefined }
+      const observer = nodes.start('observer', { role: 'observer', name, ...address })
       await observer.replicator.ready()
       await eventually(isObserved)
-      if (hasMonitor) monitor(observer.replicator)
+      if (has === 'monitor') monitor(observer.replicator)
       await observer.db.put('key', 'value')
       await observer.db.close()
     }
@@ -125,10 +127,10 @@ for (const name of [undefined, 'report']) {
       }
     }
 
-    await visit(false)
+    await visit('nothing')
     await assertRemark(/^No member is at /m)
-    await visit(true)
-    await visit(false)
+    await visit(sign)
+    await visit('nothing')
     await assertRemark(/^No answer from the monitor at /m)
   })
 }
