@@ -69,8 +69,8 @@ test('a secret that is given alone may look like a heading', { timeout }, async 
   const file = join(await tempDirectory(t), 'clients')
   const cases: Array<[text: string, inVariable: boolean, inFile: boolean]> = [
     ['**my-long-password**', true, true], ['(my-long-password)', true, true], ['my-long-password:', true, true],
-    ['[my-long-password]', true, false], ['//my-long-password', true, false], ['*'.repeat(20), true, false],
-    [`**billing-services**\n${token}`, false, false], ['{{client.secret.name}}', false, false]
+    ['[my-long-password]', true, false], ['//my-long-password', true, true], ['*'.repeat(20), true, false],
+    [`[billing-services]\n${token}`, false, false], ['{{client.secret.name}}', false, false]
   ]
   for (const [text, ...expected] of cases) {
     await writeFile(file, `${text}\n`)

@@ -1,6 +1,6 @@
 /**
  * Who may use `quorum-level serve`: lists with a line `SECRET [read-only] [sublevel=NAME]…` for each secret of clients,
- * or for each data token. A list with a line that may not mean what it says is refused whole.
+ * or for each data token. A list with a malformed line is refused whole, and a doubtful line is logged.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { readToken, TOKEN_RULE } from '../../../add-ons/monitor/admin/token.ts'
@@ -8,7 +8,7 @@ import { fixedLimits } from '../../../config/limits.ts'
 import { UsageError } from '../command.ts'
 import type { TextEncoding } from '../secret.ts'
 import { decode, encode, encodingOf, unique } from '../secret.ts'
-import { isEmptyTemplate, readLine } from './access-line.ts'
+import { readLine } from './access-line.ts'
 import type { NodeLog } from './logger.ts'
 import type { Saved } from './secrets.ts'
 import { checkedSecret, fromFile, fromVariables } from './secrets.ts'
@@ -23,6 +23,8 @@ export interface ListKind {
   readonly title: string
   readonly option: string
   readonly variables: readonly string[]
+  /** Whether a line that may be the beginning of a wrapped secret is left out. Otherwise it has all rights. */
+  readonly omitsWrapped: boolean
   /** Throws unless the word can be a secret of this kind. */
   readonly check: (secret: Buffer, source: string) => void
 }
@@ -31,6 +33,7 @@ export const clientSecrets: ListKind = {
   title: "The clients' secrets",
   option: 'clients-file',
   variables: [SECRET_VARIABLE, 'QUORUM_LEVEL_CLIENTS'],
+  omitsWrapped: false,
   check: checkedSecret
 }
 
@@ -38,6 +41,7 @@ export const dataTokens: ListKind = {
   title: 'The data tokens',
   option: 'data-tokens-file',
   variables: ['QUORUM_LEVEL_DATA_TOKENS'],
+  omitsWrapped: true,
   check (secret, source) {
     if (readToken(secret) === null) throw new UsageError(`The token in ${source} must have ${TOKEN_RULE}`)
   }
@@ -53,6 +57,12 @@ export interface Access {
   readonly source: string
 }
 
+/** A line that may not mean what it says. `line` counts from 1. */
+interface Doubt {
+  readonly message: string
+  readonly line: number
+}
+
 /** The lines of a file and of the environment. */
 export class AccessList {
   readonly #kind: ListKind
@@ -61,6 +71,8 @@ export class AccessList {
   readonly #reserved: readonly Buffer[]
   /** The content of the file that is in force. */
   #applied: Buffer | undefined
+  /** The doubts about the lines that were read last. */
+  #doubts: Doubt[] = []
 
   /** `reserved`: the members' secrets and the admin token, which would give their holder all rights. */
   constructor (kind: ListKind, file: string | undefined, reserved: readonly Buffer[], env = process.env) {
@@ -81,10 +93,12 @@ export class AccessList {
   /**
    * Passes on each change of the file, until `signal` aborts. It polls the content, since Kubernetes and editors
    * replace the file. A content counts once it was read twice: half a line might lack its restrictions.
+   * Logs the doubtful lines at once, and after each change.
    */
   async follow (update: (entries: Access[]) => void, logger: NodeLog, signal: AbortSignal): Promise<void> {
     const { title, option } = this.#kind
     let previous = this.#applied
+    this.#logDoubts(logger)
     while (this.#file !== undefined && await delay(POLL_MS, true, { signal }).catch(() => false)) {
       try {
         const saved = await fromFile(option, this.#file)
@@ -95,6 +109,7 @@ export class AccessList {
         update(this.#entries(saved))
         this.#applied = saved.bytes
         logger.info(`${title} of ${this.#file} are in force`, { event: 'list-applied', file: this.#file })
+        this.#logDoubts(logger)
       } catch (error) {
         const message = `${(error as Error).message}. ${title} stay as they were`
         logger.error(message, { event: 'list-refused', file: this.#file })
@@ -102,9 +117,14 @@ export class AccessList {
     }
   }
 
+  #logDoubts (logger: NodeLog): void {
+    for (const { message, line } of this.#doubts) logger.warn(message, { event: 'list-doubtful', line })
+  }
+
   #entries (file: Saved | undefined): Access[] {
+    this.#doubts = []
     const lists = [...file === undefined ? [] : [file], ...this.#variables]
-    const entries = lists.flatMap(list => entriesOf(list, this.#kind))
+    const entries = lists.flatMap(list => entriesOf(list, this.#kind, this.#doubts))
     if (entries.length === 0) {
       const hasCrLines = lists.some(({ bytes }) => /\r[^\r\n]/.test(decode(bytes) ?? ''))
       const hint = hasCrLines ? '. Its lines must end with LF or CRLF, not with CR alone' : ''
@@ -123,19 +143,24 @@ export class AccessList {
   }
 }
 
-function entriesOf ({ source: list, bytes }: Saved, kind: ListKind): Access[] {
+/** Adds to `doubts`. */
+function entriesOf ({ source: list, bytes }: Saved, kind: ListKind, doubts: Doubt[]): Access[] {
   const [text, encoding] = [decode(bytes), encodingOf(bytes) as TextEncoding]
   // One shell may have appended UTF-16 to a file in UTF-8, or the other way round.
   if (text === null || (encoding === 'utf-8' ? bytes.includes(0) : /[\w+/=-]{16}/.test(bytes.toString('latin1')))) {
     throw new UsageError(`${list} must be text in one encoding, with a secret on each line`)
   }
   const lines = text.split(/(?<=\n)/)
-  const isOneSecret = !text.trim().includes('\n') && (list === SECRET_VARIABLE || !isEmptyTemplate(text))
+  const isOneSecret = list === SECRET_VARIABLE && !text.trim().includes('\n')
   return lines.flatMap((line, i): Access[] => {
     const source = `line ${i + 1} of ${list}`
     const read = readLine(lines, i, source, isOneSecret)
     if (read === null) return []
-    const { word, readOnly, sublevel } = read
+    const { word, readOnly, sublevel, doubt, mayBeWrapped } = read
+    const isOmitted = mayBeWrapped && kind.omitsWrapped
+    const message = isOmitted ? `${doubt}. Until then, this line has no rights` : doubt
+    if (message !== undefined) doubts.push({ message, line: i + 1 })
+    if (isOmitted) return []
     const secret = Buffer.from(word)
     kind.check(secret, source)
     const saved = line.trim() === word ? [encode(aloneIn(lines, i), encoding)] : []

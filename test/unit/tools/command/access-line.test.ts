@@ -17,37 +17,52 @@ function refusalOf (text: string): string {
   }
 }
 
-test('headings, rules and the comments of other formats are no secrets', { timeout }, async (t) => {
-  const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'k8s/geschäftskunden']
-  const frames = ['[@]', '[[@]]', '<@>', '(@)', '@:', '//@', ';@', '/*@*/', '<!--@-->', '---@---', '==@==', '**@**']
+/** The numbers of the lines that are accepted with a doubt. */
+function doubtsOf (text: string): number[] {
+  const lines = text.split(/(?<=\n)/)
+  return [...lines.keys()].flatMap(i => readLine(lines, i, `line ${i + 1}`)?.doubt === undefined ? [] : i + 1)
+}
+
+const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'shop/geschäftskunden']
+
+test('sections and rules are no secrets', { timeout }, async (t) => {
   const lines = [
-    ...frames.flatMap(frame => names.map(name => frame.replace('@', name))),
-    ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20)),
-    `//${secret}`, `;${secret} read-only`
+    ...names.flatMap(name => [`[${name}]`, `[[${name}]]`]),
+    ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20))
   ]
   t.deepEqual(lines.filter(line => !refusalOf(line).includes('Begin it with #')), [])
   t.deepEqual(lines.filter(line => refusalOf(`#${line}`) !== ''), [])
+  t.deepEqual(lines.filter(line => doubtsOf(`${line} read-only`).length !== 1), [], 'with rights, they are doubtful')
+})
+
+test('the headings and comments of other formats may be secrets, and are doubtful', { timeout }, async (t) => {
+  const frames = ['{@}', '<@>', '(@)', '@:', '//@', ';@', '/*@*/', '<!--@-->', '---@---', '==@==', '**@**']
+  const words = [...frames.flatMap(frame => names.map(name => frame.replace('@', name))), `//${secret}`, `[${secret}]`, 'BILLING_SERVICES=']
+  t.deepEqual(words.flatMap(word => [word, `${word} read-only`]).filter(line => doubtsOf(line).length !== 1), [])
+  t.deepEqual([...names, secret].flatMap(doubtsOf), [])
 })
 
 test('a right is not taken for a part of a name', { timeout }, async (t) => {
   const joined = [...',;|&+'].flatMap(mark => ['read-only', 'readOnly', 'sublevel=b'].map(right => `a${mark}${right}`))
   const isAccepted = (name: string): boolean => refusalOf(`${secret} sublevel=${name}`) === ''
-  t.deepEqual([...joined, 'a, read-only', '{{tenant}}', 'a!b'].filter(isAccepted), [])
-  t.deepEqual(['read-only', 'users-read-only', 'a,b', 'a:b', '[a]', '$SYS_A'].filter(name => !isAccepted(name)), [])
+  const isDoubtful = (name: string): boolean => doubtsOf(`${secret} sublevel=${name}`).length > 0
+  t.deepEqual([...joined, '{{tenant}}', 'a!b'].filter(isAccepted), [])
+  t.deepEqual(['a, read-only', 'a;', 'en,ro'].filter(name => !isDoubtful(name)), [])
+  t.deepEqual(['read-only', 'users-read-only', 'a,b', 'a:b', '[a]', '$SYS_A'].filter(isDoubtful), [])
 })
 
-test('wrapped base64 is refused, and separate secrets are not', { timeout }, async (t) => {
+test('wrapped base64 is doubtful, and separate secrets are not', { timeout }, async (t) => {
   for (const size of [64, 128, 256]) {
     for (const width of [64, 76]) {
       const parts = bytesOf(1, size).toString('base64').match(new RegExp(`.{1,${width}}`, 'g'))!
-      t.match(refusalOf(`${parts.join('\r\n')} read-only`), /continue the line above/)
-      t.equal(refusalOf(`${parts.join('\n\n')} read-only`), '')
+      t.deepEqual(doubtsOf(`${parts.join('\r\n')} read-only`), [...parts.keys()].slice(1))
+      t.deepEqual(doubtsOf(`${parts.join('\n\n')} read-only`), [])
     }
   }
   for (const size of [24, 32, 48, 64]) {
-    t.equal(refusalOf(`${bytesOf(1, 48).toString('base64')}\n${bytesOf(2, size).toString('base64')} read-only`), '')
+    t.deepEqual(doubtsOf(`${bytesOf(1, 48).toString('base64')}\n${bytesOf(2, size).toString('base64')} read-only`), [])
   }
-  t.equal(refusalOf(`${secret}${secret}\n${bytesOf(2, 16).toString('base64')} read-only`), '')
+  t.deepEqual(doubtsOf(`${secret}${secret}\n${bytesOf(2, 16).toString('base64')} read-only`), [])
 })
 
 test('the secrets of generators and of people are accepted', { timeout }, async (t) => {
@@ -60,9 +75,4 @@ test('the secrets of generators and of people are accepted', { timeout }, async 
     )
   }
   t.deepEqual(secrets.filter(word => refusalOf(word) !== ''), [])
-})
-
-test('a word with rights is no heading, but may be a comment or a label', { timeout }, async (t) => {
-  const isAccepted = (frame: string): boolean => refusalOf(`${frame.replace('@', 'my-long-password')} read-only`) === ''
-  t.deepEqual(['[@]', '(@)', '**@**', '==@', '//@', ';@', '--@', '@:', '<@>'].filter(isAccepted), ['[@]', '(@)', '**@**', '==@'])
 })

@@ -1,4 +1,5 @@
 /** The lists of secrets and the log of `quorum-level serve`. */
+import { randomBytes } from 'node:crypto'
 import { appendFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
@@ -81,6 +82,49 @@ test('a list with a malformed line is refused whole', { timeout }, async (t) => 
   const unusual = ['the-secret-for-read-only', '$2b$10$N9qo8uLOickgx2ZMRZo', '<k3J9x_Qp7Lm2Zr8Vt>', 'bG9uZyBlbm91Z2ggc2VjcmV0Cg==', 'a#secret#with#hashes']
   const read = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: unusual.join('\n') }).read()
   t.deepEqual(read.map(({ secret }) => String(secret)), unusual)
+})
+
+test('a list that may be correct is in force, and its doubtful lines are logged', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'clients')
+  const base64 = (bytes: number): string => randomBytes(bytes).toString('base64')
+  const cases: Array<[entries: string[], doubtful: number[]]> = [
+    [[base64(48), `${base64(16)} read-only`], [1]],
+    [[base64(48), base64(48), `${base64(32)} read-only`], [1, 2]],
+    [[old, '{reporting-service-2026}'], [2]],
+    [[old, 'correct-horse-battery: read-only'], [2]],
+    [[`${old} sublevel=tenant;`], [1]],
+    [[old, `${base64(32)} read-only`], []]
+  ]
+  for (const [entries, doubtful] of cases) {
+    await writeFile(file, `${entries.join('\n')}\n`)
+    const list = new AccessList(clientSecrets, file, [], {})
+    const { log, lines } = logOf()
+    const words = entries.map(entry => entry.split(' ')[0]!)
+    const read = await list.read()
+    t.deepEqual(read.map(({ secret }) => String(secret)), words)
+    t.deepEqual(read.map(({ readOnly }) => readOnly), entries.map(entry => entry.endsWith('read-only')))
+    await list.follow(() => {}, log, AbortSignal.abort())
+    t.deepEqual(lines.map(({ level, event, line }) => [level, event, line]), doubtful.map(line => ['warn', 'list-doubtful', line]))
+    t.notOk(words.some(word => JSON.stringify(lines).includes(word)), 'no secret is logged')
+  }
+})
+
+test('the beginning of a wrapped data token gets no rights, also in a changed file', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'tokens')
+  const token = randomBytes(64).toString('base64')
+  const list = new AccessList(dataTokens, file, [], {})
+  const { log, lines } = logOf()
+  const stop = new AbortController()
+  await writeFile(file, `${old}\n`)
+  await list.read()
+  await appendFile(file, `${token.slice(0, 64)}\n${token.slice(64)} read-only\n`)
+  let tokens: string[] = []
+  const following = list.follow(entries => { tokens = entries.map(({ secret }) => String(secret)) }, log, stop.signal)
+  await eventually(() => lines.length > 0)
+  stop.abort()
+  await following
+  t.deepEqual(tokens, [old, token.slice(64)])
+  t.deepEqual(lines.map(({ event, line }) => [event, line]), [['list-applied', undefined], ['list-doubtful', 2]])
 })
 
 test('a secret that is appended to a line without its newline changes nothing', { timeout }, async (t) => {
