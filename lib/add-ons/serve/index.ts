@@ -38,8 +38,7 @@ export interface ServeOptions {
   /** Who may connect. Give every member the same list. */
   clients: readonly ClientAccess[]
   /**
-   * How many clients may be connected to this node. A limit that is given is never exceeded. The default one is, by
-   * up to 64 clients, if the iterators of another secret fill the node.
+   * How many clients may be connected to this node.
    *
    * @defaultValue 4096
    */
@@ -65,7 +64,7 @@ const clientsOption = checked(
 
 const readOptions = optionsOf<ServeOptions>()({
   clients: unchecked,
-  clientsMax: optional(integer({ min: 1 }))
+  clientsMax: optional(integer({ min: 1 }), fixedLimits.clients.value)
 })
 
 const readAccess = optionsOf<ClientAccess>()({

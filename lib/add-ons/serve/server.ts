@@ -29,7 +29,7 @@ const BYTES_MAX = fixedLimits.clientsBytes.value
 const FEEDS_HEAP_SHARE = 0.4
 /** On a full node, a connection that holds nothing and was silent for so long gives way to a new one. */
 const SPARE_MS = 10_000
-/** The most connections beyond the default limit. There are none beyond a `clientsMax` that the program has set. */
+/** The most connections beyond `clientsMax`. */
 const RESERVE_MAX = 64
 const SWEEP_MS = 1000
 
@@ -58,7 +58,6 @@ export class Server implements SessionOwner {
   /** Resolves after `close()`, or when the replicator has closed. */
   readonly stopped: Promise<void>
   readonly #clientsMax: number
-  readonly #hasReserve: boolean
   readonly #heldBytesMax: Record<Pool, number>
   readonly #sessions = new Map<ClientSession, Grant>()
   readonly #stop = new AbortController()
@@ -68,10 +67,9 @@ export class Server implements SessionOwner {
   #unreadBytes = 0
   #sweeper: Timer | null = null
 
-  constructor (host: Host, grants: readonly Grant[], clientsMax: number | undefined) {
+  constructor (host: Host, grants: readonly Grant[], clientsMax: number) {
     this.host = host
-    this.#clientsMax = clientsMax ?? fixedLimits.clients.value
-    this.#hasReserve = clientsMax === undefined
+    this.#clientsMax = clientsMax
     const heapBytes = host.kernel.internals.heapLimit?.() ?? Infinity
     this.#heldBytesMax = {
       feeds: Math.min(fixedLimits.clientsFeedBytes.value, FEEDS_HEAP_SHARE * heapBytes),
@@ -220,8 +218,7 @@ export class Server implements SessionOwner {
       const why = kernel.status === 'ready' ? 'it is closing' : `it is not ready: ${kernel.waitingFor}`
       return new ReplicatorError(codes.unreachable, why)
     }
-    if (this.#sessions.size < this.#clientsMax || this.#dropSpare(grant, true)) return null
-    if (this.#hasReserve ? this.#mayUseReserve(grant) : this.#dropSpare(grant, false)) return null
+    if (this.#sessions.size < this.#clientsMax || this.#dropSpare(grant) || this.#mayUseReserve(grant)) return null
     refusals.limit++
     return new ReplicatorError(codes.queueFull, `it has ${this.#clientsMax} clients: raise clientsMax of serve()`)
   }
@@ -266,16 +263,15 @@ export class Server implements SessionOwner {
   /**
    * Makes room for a new client of `grant`, so that clients that were never closed lock nobody out. The connection that
    * was silent for longest gives way: one that holds nothing, or else one of a secret that has more connections.
-   * Calls and feeds resume on another connection. Iterators, snapshots and transactions cannot, so with `keepsStates`
-   * theirs stays.
+   * Calls and feeds resume on another connection. Iterators, snapshots and transactions cannot, so theirs stays.
    */
-  #dropSpare (grant: Grant, keepsStates: boolean): boolean {
+  #dropSpare (grant: Grant): boolean {
     const counts = this.#sumsBySecret(() => 1)
     const own = counts.get(this.#current(grant)) ?? 0
     const silentSince = this.host.kernel.env.now() - SPARE_MS
     const isUnused = (session: ClientSession): boolean => session.pending + session.handles.size === 0
     const rankOf = (session: ClientSession, other: Grant): number => {
-      if (keepsStates && session.handles.counts.states > 0) return 0
+      if (session.handles.counts.states > 0) return 0
       if (isUnused(session) && session.heardAt <= silentSince) return 3
       return (counts.get(other) ?? 0) <= own + 1 ? 0 : isUnused(session) ? 2 : 1
     }

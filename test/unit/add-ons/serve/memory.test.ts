@@ -7,7 +7,6 @@ import test from 'tape'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { realEnvironment } from '../../../../lib/base/env.ts'
-import { fixedLimits } from '../../../../lib/config/limits.ts'
 import { realInternals } from '../../../../lib/replicator/internals.ts'
 import { DatabaseReplicator } from '../../../../lib/replicator/replicator.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
@@ -154,30 +153,8 @@ test('iterators that hold too much are suspended, and go on in the state that th
   t.equal(server.stats().refusals.limit, 0)
 })
 
-test('clientsMax is a hard limit, at which iterators give way last, and only to another secret', { timeout }, async (t) => {
-  const { db, server, clock, client } = await servedNode(t, 4)
-  await db.put('a', 'value')
-  const iterators = [client().keys(), client().keys(), client().keys()]
-  for (const iterator of iterators) await iterator.next()
-  const outcomes = () => Promise.all(iterators.map(iterator => {
-    iterator.seek('a')
-    return errorCode(iterator.next())
-  }))
-  await client().get('a')
-  t.equal(await client(secrets.reading).keys().next(), 'a')
-  t.deepEqual(await outcomes(), ['resolved', 'resolved', 'resolved'], 'the connection without an iterator gave way')
-  clock.aheadMs += 60_000
-  t.equal(await errorCode(client().get('a')), 'LEVEL_QUEUE_FULL')
-  t.equal(await client(secrets.reading).keys().next(), 'a', 'another secret is not locked out')
-  t.equal(server.stats().clients, 4)
-  t.equal(await errorCode(client(secrets.reading).get('a')), 'LEVEL_QUEUE_FULL', 'it gets no more than its share')
-  t.deepEqual((await outcomes()).sort(), ['LEVEL_SNAPSHOT_LOST', 'resolved', 'resolved'])
-})
-
-test('without clientsMax, a full node keeps the connections that have iterators', { timeout }, async (t) => {
-  const { value } = fixedLimits.clients
-  Object.assign(fixedLimits.clients, { value: 2 })
-  const { db, clock, client } = await servedNode(t).finally(() => Object.assign(fixedLimits.clients, { value }))
+test('a full node keeps the connections that have iterators', { timeout }, async (t) => {
+  const { db, clock, client } = await servedNode(t, 2)
   await db.put('a', 'value')
   const iterators = [client().keys(), client().keys()]
   for (const iterator of iterators) await iterator.next()
