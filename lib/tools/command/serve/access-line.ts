@@ -32,8 +32,9 @@ const VARIABLES = [
   /^(%[A-Z\d]+(_[A-Z\d]+)+%|\$[A-Z\d]+(_[A-Z\d]+)+)$/,
   /^<[\w-]*(secret|token)[\w-]*>$/i
 ]
-/** The heading of a section, as in an INI file. */
-const SECTION = /^\[+[\p{L}_.:/-]+\d*\]+$/u
+/** The forms of a heading: `[name]`, `name:` and `==name==`. */
+const HEADING = /^(?:\[+([^[\]]+)\]+|(.+):|[=*~─═-]{2,}(.+?)[=*~─═-]{2,})$/
+const NAME_PART = /^\p{L}*\d{0,4}$/u
 /** A line across the page: up to four different characters, none of which is a letter or a digit. */
 const RULE_CHARACTERS_MAX = 4
 /** The punctuation with which other formats mark a heading, a comment, a label or an empty variable. */
@@ -55,7 +56,7 @@ export function readLine (lines: readonly string[], i: number, source: string, i
   if (VARIABLES.some(pattern => pattern.test(unquoted))) {
     throw new UsageError(`The secret in ${source} is the name of a variable, not its value`)
   }
-  if (!isSecret && rights.length === 0 && (SECTION.test(word) || isRule(word))) {
+  if (!isSecret && rights.length === 0 && (isHeading(word) || isRule(word))) {
     throw new UsageError(`There is a heading or a rule in ${source}, not a secret. Begin it with #`)
   }
   const names = rights.filter(right => right !== 'read-only').map(right => sublevelOf(right, source))
@@ -75,6 +76,12 @@ export function readLine (lines: readonly string[], i: number, source: string, i
 
 function wordsOf (line: string): string[] {
   return line.replace(/(^|\s)#.*/s, '').trim().split(/\s+/)
+}
+
+/** The words of a name are letters, which a short number may follow. A generated secret mixes them. */
+function isHeading (word: string): boolean {
+  const name = HEADING.exec(word)?.slice(1).find(Boolean)
+  return name?.split(/[-_.:/]/).every(part => NAME_PART.test(part)) === true
 }
 
 function isRule (word: string): boolean {

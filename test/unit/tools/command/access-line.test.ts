@@ -23,11 +23,11 @@ function doubtsOf (text: string): number[] {
   return [...lines.keys()].flatMap(i => readLine(lines, i, `line ${i + 1}`)?.doubt === undefined ? [] : i + 1)
 }
 
-const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'shop/geschäftskunden']
+const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'shop/geschäftskunden', 'team-2026-reports']
 
-test('sections and rules are no secrets', { timeout }, async (t) => {
+test('headings and rules are no secrets', { timeout }, async (t) => {
   const lines = [
-    ...names.flatMap(name => [`[${name}]`, `[[${name}]]`]),
+    ...names.flatMap(name => ['[@]', '[[@]]', '@:', '---@---', '==@==', '**@**'].map(frame => frame.replace('@', name))),
     ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20))
   ]
   t.deepEqual(lines.filter(line => !refusalOf(line).includes('Begin it with #')), [])
@@ -35,8 +35,8 @@ test('sections and rules are no secrets', { timeout }, async (t) => {
   t.deepEqual(lines.filter(line => doubtsOf(`${line} read-only`).length !== 1), [], 'with rights, they are doubtful')
 })
 
-test('the headings and comments of other formats may be secrets, and are doubtful', { timeout }, async (t) => {
-  const frames = ['{@}', '<@>', '(@)', '@:', '//@', ';@', '/*@*/', '<!--@-->', '---@---', '==@==', '**@**']
+test('the placeholders and comments of other formats may be secrets, and are doubtful', { timeout }, async (t) => {
+  const frames = ['{@}', '<@>', '(@)', '//@', ';@', '/*@*/', '<!--@-->']
   const words = [...frames.flatMap(frame => names.map(name => frame.replace('@', name))), `//${secret}`, `[${secret}]`, 'BILLING_SERVICES=']
   t.deepEqual(words.flatMap(word => [word, `${word} read-only`]).filter(line => doubtsOf(line).length !== 1), [])
   t.deepEqual([...names, secret].flatMap(doubtsOf), [])
