@@ -2,7 +2,7 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { z } from 'zod'
 import { errorCode } from '../support/toolkit.ts'
-import { onBoth } from '../unit/add-ons/table/support.ts'
+import { caught, onBoth } from '../unit/add-ons/table/support.ts'
 
 const id = z.number()
 
@@ -10,6 +10,16 @@ onBoth('the function of update() sees which fields an old row lacks', async (t, 
   await users().put({ id: 1 })
   const tab = users({ schema: z.object({ id, priority: z.number().default(3) }) })
   t.deepEqual(await tab.update(1, row => { row.priority ??= 1 }), { id: 1, priority: 1 })
+})
+
+onBoth('neither the word "undefined" nor a TypeError of its own gives that function the defaults', async (t, { users }) => {
+  await users().putMany([{ id: 1 }, { id: 2 }, { id: 3 }])
+  const tab = users({ schema: z.object({ id, title: z.string().default(''), priority: z.number().default(3) }) })
+  const title = 'It says undefined'
+  t.deepEqual(await tab.update(1, row => ({ priority: 1, ...row, title })), { id: 1, title, priority: 1 })
+  t.equal((await tab.update(2, row => { row.title += title })).title, title, 'but a missing field does')
+  const refusal = new TypeError('not migrated')
+  t.equal(await caught(tab.update(3, row => { if (!('priority' in row)) throw refusal })), refusal)
 })
 
 onBoth('a required field gets a long random stamp at each write', async (t, { users }) => {

@@ -2,6 +2,9 @@
  * Orders the concurrent calls on one table or queue within one transaction. Each call has a subject, such as a row.
  * It begins when the earlier calls on its subject have ended, reads beside all others, and writes when all earlier
  * calls have ended. So the calls share their round trips, and take effect as if each had been awaited.
+ *
+ * The exception is asynchronous code of the user, which may await any other call of the transaction. While a call waits
+ * for such code, it holds up only the later writes of its own subject.
  */
 
 /** The calls on one subject that have not ended. */
@@ -10,8 +13,8 @@ interface Subject {
   last: Promise<unknown> | null
   /** The first call waits for code of the user. */
   isSuspended: boolean
-  /** That code is a function that may read the subject. */
-  isCallingBack: boolean
+  /** For each read that waits for these calls, the function that starts it. */
+  readonly reads: Set<() => void>
 }
 
 /** The place of one call in the order of writes. */
@@ -31,28 +34,19 @@ export class Turn {
 
   /**
    * Waits for code of the user, which may itself await later calls. Meanwhile the calls on this subject give up their
-   * places, and afterwards they take the last ones.
+   * places, and its reads go ahead. Afterwards the calls take the last places.
    */
   async suspend<Result> (pending: Result | PromiseLike<Result>): Promise<Result> {
     if (typeof (pending as PromiseLike<Result> | undefined)?.then !== 'function') return pending as Result
     const subject = this.#subject
     subject.isSuspended = true
     for (const turn of subject.turns) turn.#leave?.()
+    for (const start of subject.reads) start()
     try {
       return await pending
     } finally {
       subject.isSuspended = false
       for (const turn of subject.turns) turn.#enter()
-    }
-  }
-
-  /** Like `suspend()`, for a function whose reads of the subject must not wait for this call. */
-  async callBack<Result> (fn: () => Result | PromiseLike<Result>): Promise<Result> {
-    this.#subject.isCallingBack = true
-    try {
-      return await this.suspend(fn())
-    } finally {
-      this.#subject.isCallingBack = false
     }
   }
 
@@ -76,7 +70,7 @@ export class CallOrder {
   /** Gives a call its places before this returns. */
   write<Result> (name: string, call: (turn: Turn) => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name) ??
-      { turns: new Set(), last: null, isSuspended: false, isCallingBack: false }
+      { turns: new Set(), last: null, isSuspended: false, reads: new Set() }
     this.#subjects.set(name, subject)
     const turn = new Turn(this, subject)
     const result = subject.last?.then(() => call(turn)) ?? call(turn)
@@ -90,11 +84,20 @@ export class CallOrder {
   }
 
   /** Whether a read of this subject has to wait. */
-  isWriting (name: string): boolean { return this.#subjects.get(name)?.isCallingBack === false }
+  isWriting (name: string): boolean { return this.#subjects.get(name)?.isSuspended === false }
 
-  /** Calls `read` after the earlier calls on its subject, and before the later ones. */
+  /** Calls `read` when the earlier calls on its subject have ended or are suspended, and before the later ones. */
   read<Result> (name: string, read: () => Promise<Result>): Promise<Result> {
-    return (this.isWriting(name) ? this.#subjects.get(name)?.last?.then(read) : null) ?? read()
+    const subject = this.#subjects.get(name)
+    if (subject?.last == null || subject.isSuspended) return read()
+    const { last, reads } = subject
+    return new Promise(resolve => {
+      const start = (): void => {
+        if (reads.delete(start)) resolve((async () => await read())())
+      }
+      reads.add(start)
+      void last.then(start)
+    })
   }
 }
 

@@ -16,12 +16,13 @@ export function addMissingFields (stored: unknown, output: unknown): void {
   }
 }
 
-/** Whether `given` has a new `NaN`, or a new text with "undefined", as a computation with a missing field gives. */
-export function hasTraceOfUndefined (given: unknown, stored: unknown, seen = new Set<unknown>()): boolean {
-  if (typeof given === 'string') return given !== stored && given.includes('undefined')
-  if ((!Array.isArray(given) && !isPlain(given)) || seen.has(given)) return Number.isNaN(given)
+/** Counts each `NaN` in `given`, and each "undefined" in a new text, which computations with a missing field give. */
+export function countTracesOfUndefined (given: unknown, stored: unknown, seen = new Set<unknown>()): number {
+  if (typeof given === 'string') return given === stored ? 0 : given.split('undefined').length - 1
+  if ((!Array.isArray(given) && !isPlain(given)) || seen.has(given)) return Number.isNaN(given) ? 1 : 0
   seen.add(given)
-  return Object.entries(given).some(([name, value]) => hasTraceOfUndefined(value, (stored as Row)?.[name], seen))
+  return Object.entries(given)
+    .reduce((sum, [name, value]) => sum + countTracesOfUndefined(value, (stored as Row)?.[name], seen), 0)
 }
 
 /** A schema may have sorted an array, and an element must not get the fields of another. */

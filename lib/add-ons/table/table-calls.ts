@@ -20,29 +20,13 @@ export class TableCalls {
   /** The place of the newest `lookUp()`, and what it waits for. */
   #lookup: { readonly place: unknown, readonly earlier: unknown } | undefined
   #lookups = 0
-  /** The number of asynchronous schemas that are validating a new row. */
-  #validations = 0
-
-  /** Runs a schema. It may read rows whose writes wait for it, so from its first `await` on, no read waits. */
-  validate<Result> (validate: () => Result): Result {
-    let pending: Promise<unknown> | null = null
-    // This callback precedes any continuation of the schema, and follows the calls that are made together.
-    void Promise.resolve().then(() => {
-      if (pending === null) return
-      this.#validations++
-      void Promise.allSettled([pending]).then(() => this.#validations--)
-    })
-    const result = validate()
-    if (result instanceof Promise) pending = result
-    return result
-  }
 
   write<Result> (key: string, write: (turn: Turn) => Promise<Result>): Promise<Result> {
     return this.#enter(() => this.#order.write(key, write))
   }
 
   read<Result> (key: string, read: () => Promise<Result>): Promise<Result> {
-    return this.#validations > 0 ? read() : this.#enter(() => this.#order.read(key, read))
+    return this.#enter(() => this.#order.read(key, read))
   }
 
   /** Whether a read of this row has to wait. */

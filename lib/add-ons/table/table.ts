@@ -323,8 +323,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     call: WriteCall, given: Input, key: unknown, ttlMs: number | undefined, isInsert: boolean, onLoss: OnLoss
   ): Promise<JsonRow | undefined> {
     const named = this.#storage.declared.key === null ? this.#keyFor(given, key) : undefined
-    const validate = (): JsonRow | Promise<JsonRow> => this.#validator.validateNew(given, onLoss)
-    const row = call.tx === undefined ? validate() : callsIn(call.tx, this.#storage).validate(validate)
+    const row = this.#validator.validateNew(given, onLoss)
     return this.#writer.put(call, named ?? this.#keyFor(row instanceof Promise ? given : row), row, ttlMs, isInsert)
   }
 

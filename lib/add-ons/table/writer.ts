@@ -147,13 +147,13 @@ export class RowWriter {
         throw invalidRow([{ message: `The value at ${describeKey(this.#storage.declared, key)} is no JSON object` }])
       }
       const given = await (isNew
-        ? turn.callBack(() => change(undefined))
+        ? turn.suspend(change(undefined))
         : applyChange(validator, turn, stored as Row, change, withDefaults))
       if (given === undefined) throw invalidRow([{ message: 'The function of upsert() must return the new row' }])
       // A schema may change its input, which is compared with its output below.
       const input = schema === undefined ? given : copyOf(given)
-      let valid: Row | Promise<Row> | undefined
-      const row = await turn.callBack(() => (valid = validator[isNew ? 'validateNew' : 'validate'](input, onLoss)))
+      const valid = validator[isNew ? 'validateNew' : 'validate'](input, onLoss)
+      const row = await turn.suspend(valid)
       if (fields !== null && keyOfRow(fields, row) !== key) {
         const message = isUpsert
           ? 'It must have the key that upsert() was given'
@@ -161,9 +161,9 @@ export class RowWriter {
         throw invalidRow([{ message }])
       }
       if (schema !== undefined && !isNew) {
-        const reconcile = (): Promise<void> => validator.reconcile(schema, stored as Row, given, row)
+        const reconciled = validator.reconcile(schema, stored as Row, given, row)
         // An asynchronous schema may read this table.
-        await (valid instanceof Promise ? turn.callBack(reconcile) : reconcile())
+        await (valid instanceof Promise ? turn.suspend(reconciled) : reconciled)
       }
       const keepsTtl = ttlMs === undefined && !isNew
       const next = keepsTtl ? ttl : ttlMs == null ? null : { leftMs: ttlMs }

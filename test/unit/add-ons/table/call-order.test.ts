@@ -12,22 +12,27 @@ const timeout = 120_000
 const turn = () => new Promise(resolve => setImmediate(resolve))
 const lateSchema = { '~standard': { version: 1, vendor: 'test', validate: (value: any) => turn().then(() => ({ value })) } } as const
 
-function randomCall (random: Random, isAsync: boolean): (rows: Table, tx: Transaction) => Promise<unknown> {
+type Call = (rows: Table, tx: Transaction) => Promise<unknown>
+
+function randomCall (random: Random, isAsync: boolean): Call {
   const id = random.pick([1, 2, 3, 4])
-  // Code that awaits gives up its place among other rows, so then no two rows want one value.
+  // Code that awaits gives up its place among other rows and reads, so then no two rows want one value, and none is read.
   const email = random.pick(['a', 'b', 'c']) + (isAsync ? id : '')
   const change = (row: any) => ({ ...row, email, changes: (row.changes ?? 0) + 1 })
-  return random.pick<ReturnType<typeof randomCall>>([
+  const reads: Call[] = [
+    (rows, tx) => rows.getBy('byEmail', email, { tx }),
+    (rows, tx) => rows.delMany('byEmail', { gte: email, tx }),
+    (rows, tx) => rows.get(id, { tx }),
+    (rows, tx) => rows.getMany([1, id], { tx })
+  ]
+  return random.pick<Call>([
     (rows, tx) => rows.put({ id, email }, { tx }),
     (rows, tx) => rows.insert({ id, email }, { tx }),
     (rows, tx) => rows.update(id, isAsync ? row => turn().then(() => change(row)) : change, { tx }),
     (rows, tx) => rows.upsert(id, row => change({ id, ...row }), { tx }),
     (rows, tx) => rows.putMany([{ id }, { id: 5 - id }], { tx }),
-    (rows, tx) => isAsync ? rows.get(id, { tx }) : rows.getBy('byEmail', email, { tx }),
-    (rows, tx) => isAsync ? rows.del(id, { tx }) : rows.delMany('byEmail', { gte: email, tx }),
     (rows, tx) => rows.del(id, { tx }),
-    (rows, tx) => rows.get(id, { tx }),
-    (rows, tx) => rows.getMany([1, id], { tx })
+    ...isAsync ? [] : reads
   ])
 }
 
@@ -57,6 +62,44 @@ test('random calls in Promise.all() equal the same calls in a loop', { timeout }
       return [results, await rows.find('byEmail'), await rows.check()]
     }))
     t.deepEqual(together, awaited, `seed ${seed}`)
+  }
+})
+
+test('functions and schemas may await any read of the transaction, whoever has made it', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  const owners = [a.replicator, client()]
+  const ids = [1, 2, 3]
+  for (let seed = 0; seed < scaled(100); seed++) {
+    const random = new Random(seed)
+    const owner = owners[seed % 2] as typeof a.replicator
+    const names = ['left', 'right'].map(name => `${name}${seed}`)
+    const plain = names.map(name => table(owner, name, { key: ['id'], indexes: { byId: { fields: ['id'], unique: true } } }) as Table)
+    for (const rows of plain) await rows.ready().then(() => rows.putMany(ids.map(id => ({ id, count: 0 }))))
+    const updates = await owner.transaction(async tx => {
+      const cache = new Map<string, Promise<unknown>>()
+      function load (): Promise<unknown> {
+        const at = random.pick([0, 1])
+        const rows = plain[at]!
+        const id = random.pick(ids)
+        const kind = random.pick(['get', 'getMany', 'getBy'] as const)
+        const reads = { get: () => rows.get(id, { tx }), getMany: () => rows.getMany(ids, { tx }), getBy: () => rows.getBy('byId', id, { tx }) }
+        const key = `${at} ${id} ${kind}`
+        if (!cache.has(key)) cache.set(key, reads[kind]())
+        return cache.get(key)!
+      }
+      const schema = { '~standard': { version: 1, vendor: 'test', validate: (value: any) => load().then(() => ({ value })) } }
+      const tables = [...plain, ...names.map(name => table(owner, name, { key: ['id'], schema } as any) as Table)]
+      const increment = async (row: any) => { await load(); row.count++ }
+      let updates = 0
+      await Promise.all(Array.from({ length: 12 }, () => random.pick([
+        load,
+        () => random.pick(tables).put({ id: 4, count: 0 }, { tx }),
+        () => random.pick(tables).update(random.pick(ids), increment, { tx }).then(() => updates++)
+      ])()))
+      return updates
+    }, { timeoutMs: 20_000 })
+    const rows = (await Promise.all(plain.map(rows => rows.getMany(ids)))).flat()
+    t.equal(rows.reduce((sum, row) => sum + row.count, 0), updates, `seed ${seed}`)
   }
 })
 
