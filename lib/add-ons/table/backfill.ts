@@ -59,7 +59,7 @@ export async function backfill (storage: TableStorage, tx: Transaction, job: Bac
   for (const [i, [key, text]] of found.entries()) {
     if (!isRowKey(key)) continue
     const row = parseRow(text)
-    const over = overBudget(job.stored, key, row, budget)
+    const over = overBudget(job.stored, key, row, budget).filter(({ id }) => indexes.some(index => index.id === id))
     let tooLarge = over[0] && tooManyEntries(storage.declared, over[0].name, key, budget.bytes)
     const entries = entriesOf(without(indexes, over), key, row, ({ name }) => {
       tooLarge ??= tooLong(storage.declared, name, key)

@@ -9,7 +9,7 @@ import { liveEntries } from './entries.ts'
 import { TableError, tooLong, tooManyEntries } from './errors.ts'
 import type { Entry, Index, Row } from './keys.ts'
 import type { EntryBudget } from './row-entries.ts'
-import { entriesOf, haveSameEntries, overBudget, without } from './row-entries.ts'
+import { entriesOf, entriesOnlyIn, overBudget, without } from './row-entries.ts'
 import type { TableStorage } from './storage.ts'
 import { entryAt } from './storage.ts'
 
@@ -112,28 +112,41 @@ function differencesOf (table: Declaration, request: PlanRequest, budget: EntryB
   })
 }
 
-/** A row that was too large for an index already stops the build of that index, and stays writable meanwhile. */
+/**
+ * A stored row may be over its budget already. In an index that is ready, an update then writes only what differs, if
+ * that fits. An index that is being built cannot get ready, and the row stays writable meanwhile.
+ */
 function differenceOf (
   table: Declaration,
   { indexes, rewritesAll, toClean }: PlanRequest, budget: EntryBudget, { key, row }: RowWrite, old: Row | undefined
 ): EntryDifference {
   const wasOver = overBudget(indexes, key, old, budget)
   const isOver = overBudget(indexes, key, row, budget)
-  for (const index of isOver) {
-    const mayStay = wasOver.includes(index) &&
-      (!index.ready || (!rewritesAll && haveSameEntries(index, old as Row, row as Row)))
-    if (!mayStay) throw tooManyEntries(table, index.name, key, budget.bytes)
+  const removed: Array<[string, Entry]> = []
+  const added: Array<[string, Entry]> = []
+  const patched: Index[] = []
+  for (const index of rewritesAll || row === undefined ? [] : wasOver.filter(({ ready }) => ready)) {
+    const lost = entriesOnlyIn(index, key, old as Row, row as Row, budget)
+    const gained = lost && entriesOnlyIn(index, key, row as Row, old as Row, budget)
+    if (lost === undefined || gained === undefined) continue
+    for (const entry of lost) removed.push(entry)
+    for (const entry of gained) added.push(entry)
+    patched.push(index)
   }
-  for (const index of without(wasOver, isOver)) {
+  for (const index of without(isOver, patched)) {
+    if (index.ready || !wasOver.includes(index)) throw tooManyEntries(table, index.name, key, budget.bytes)
+  }
+  for (const index of without(wasOver, [...isOver, ...patched])) {
     if (toClean !== undefined) toClean.push(index)
     else if (index.ready) throw tooManyEntries(table, index.name, key, budget.bytes, "change or delete it without 'tx'")
   }
   const skipped = row === undefined ? toClean ?? wasOver : wasOver
   const blocked = [...wasOver]
   const before = entriesOf(without(indexes, skipped), key, old, index => blocked.push(index))
-  const after = entriesOf(without(indexes, isOver), key, row, index => {
+  const after = entriesOf(without(indexes, [...isOver, ...patched]), key, row, index => {
     if (index.ready || !blocked.includes(index)) throw tooLong(table, index.name, key)
   })
-  const removed = [...before].filter(([entry]) => !after.has(entry))
-  return { key, before, removed, added: [...after].filter(([entry]) => rewritesAll || !before.has(entry)) }
+  for (const entry of before) if (!after.has(entry[0])) removed.push(entry)
+  for (const entry of after) if (rewritesAll || !before.has(entry[0])) added.push(entry)
+  return { key, before, removed, added }
 }

@@ -124,10 +124,27 @@ export function someEntry (index: Index, key: string, row: Row, test: (entry: st
   return [...tuplesOf(index, row)].some(([, terms]) => test(encodeEntry(index, key, terms)))
 }
 
-/** Whether two rows agree in all fields that the index looks at. */
-export function haveSameEntries ({ fields, each, where = {} }: Index, a: Row, b: Row): boolean {
-  return [...fields, ...each === undefined ? [] : [each], ...Object.keys(where)]
-    .every(field => JSON.stringify(fieldOf(a, field)) === JSON.stringify(fieldOf(b, field)))
+/**
+ * The entries that `row` has in the index, and `other` lacks. Undefined if they exceed the budget. It builds no other
+ * entries, so both rows may be beyond the budget.
+ */
+export function entriesOnlyIn (
+  index: Index, key: string, row: Row, other: Row, budget: EntryBudget
+): Array<[string, Entry]> | undefined {
+  const paths = index.each === undefined ? [] : elementPaths(index)
+  const agreeOutsideElements = index.fields.every((field, i) => (paths[i] ?? null) !== null ||
+    folded(index, field, fieldOf(row, field)) === folded(index, field, fieldOf(other, field)))
+  const shared = new Map(agreeOutsideElements ? tuplesOf(index, other) : [])
+  const entries: Array<[string, Entry]> = []
+  let bytes = 0
+  for (const [element, terms] of tuplesOf(index, row)) {
+    if (shared.has(element)) continue
+    const entry = encodeEntry(index, key, terms)
+    bytes += budget.overhead + byteLength(entry) + byteLength(key)
+    if (bytes > budget.bytes || entry.length > ENTRY_LENGTH_MAX) return undefined
+    entries.push([entry, { index, terms, isExclusive: isExclusive(index, terms) }])
+  }
+  return entries
 }
 
 /** Tells whether rows of one state have given entries of one index. It goes through the array of each row once. */

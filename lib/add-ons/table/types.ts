@@ -179,10 +179,15 @@ type Bound<Row, Fields> = 0 extends 1 & Fields ? Term | Date
   : Fields extends readonly [] ? string
     : Fields extends readonly unknown[] ? TermOf<ValueAt<Row, Fields[number]>> : never
 
-/** The values of the field after those of `Eq`; `unknown` if the types do not tell. */
+/** A bound need not be a value that the field can hold, so literal and branded types become their primitive. */
+type Widened<Value> = Value extends string ? string | Date
+  : Value extends number ? number
+    : Value extends boolean ? boolean : Value
+
+/** The bounds of the field after those of `Eq`; `unknown` if the types do not tell. */
 type NextTerm<Row, Fields, Eq> = 0 extends 1 & (Fields | Eq) ? unknown
   : Eq extends readonly unknown[]
-    ? `${Eq['length']}` extends infer At extends keyof Fields ? TermOf<ValueAt<Row, Fields[At]>> : unknown
+    ? `${Eq['length']}` extends infer At extends keyof Fields ? Widened<TermOf<ValueAt<Row, Fields[At]>>> : unknown
     : NextTerm<Row, Fields, []>
 
 type BoundsOf<Names, Next> = {

@@ -1,7 +1,9 @@
-// A program of 0.6.0 that uses what the program of 0.5.0 leaves out: the ranges of a mutator's `tx`, and URLs.
+// A program of 0.6.0 that uses what the program of 0.5.0 leaves out: the ranges of a mutator's `tx`, URLs and tables.
 import type { Client } from 'quorum-level/client'
 import { connect } from 'quorum-level/client'
 import type { MutatorIterator, Mutators, MutatorTransaction } from 'quorum-level/live/client'
+import type { Schema } from 'quorum-level/table'
+import { table } from 'quorum-level/table'
 
 type Tx = MutatorTransaction<string, number>
 
@@ -33,3 +35,16 @@ export const wrappers: Array<typeof connect> = [
   },
   target => typeof target === 'object' && 'secret' in target ? connect(target) : connect(target, { readOnly: true })
 ]
+
+// A bound need not be a value that its field can hold.
+interface Item { tenant: string, id: string, priority: 1 | 2 | 3, status: 'open' | 'closed', sku: string & { brand: 'sku' }, at: number }
+declare const schema: Schema<Item, Item>
+const items = table(plain, 'items', {
+  schema,
+  key: ['tenant', 'id'],
+  indexes: { byPriority: ['tenant', 'priority', 'at'], bySku: ['tenant', 'sku'], byStatus: ['tenant', 'status'] }
+})
+export const fromPriority = (min: number) => items.find('byPriority', { eq: ['acme'], gte: min })
+export const withPriority = () => items.count('byPriority', { eq: ['acme'], gt: 0 })
+export const bySku = (prefix: string) => items.find('bySku', { eq: ['acme'], gte: prefix, lt: `${prefix}\uffff` })
+export const beforeStatus = () => items.iterate('byStatus', { eq: ['acme'], lt: 'd' })
