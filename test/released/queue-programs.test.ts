@@ -27,7 +27,7 @@ test('a job with one attempt does not run again after a crash', { timeout }, asy
   t.deepEqual(await afterSharedCrash({ attempts: 1, retrySharedCrashes: true }), [[1], [1, 1]])
 })
 
-test('the failure of the attempt whose number equals the option is the last', { timeout }, async (t) => {
-  t.deepEqual(await afterSharedCrash({ attempts: 3 }), [[2, 2, 3], [3, 3]])
-  t.deepEqual(await afterSharedCrash({ attempts: 3, retrySharedCrashes: false }), [[2, 3], [3, 3]])
+test('a crash spends an attempt, and the one whose number equals the option is the last', { timeout }, async (t) => {
+  t.deepEqual(await afterSharedCrash({ attempts: 3 }), [[2, 3], [3, 3]])
+  t.deepEqual(await afterSharedCrash({ attempts: 3, retrySharedCrashes: true }), [[2, 2, 3], [3, 3]])
 })

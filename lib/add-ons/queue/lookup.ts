@@ -32,14 +32,30 @@ export async function findSuccessor (draft: QueueDraft, id: string): Promise<Pla
   return place === undefined ? undefined : await read(draft, 'waiting', place)
 }
 
-/** Like `findDead()`, for any number of concurrent calls in one transaction. */
-export async function findDeadInTurn (draft: QueueDraft, idOrCursor: string): Promise<FoundJob | undefined> {
+/** Runs a search when there is room for its iterator, so that a transaction can have any number of them at once. */
+export function searchInTurn<Found> (draft: QueueDraft, find: () => Promise<Found>): Promise<Found> {
   const searches = lastSearches.get(draft.tx) ?? []
   const earlier = searches.length < SEARCHES_MAX ? undefined : searches.shift()
-  const search = Promise.allSettled([earlier]).then(() => findDead(draft, idOrCursor))
+  const search = Promise.allSettled([earlier]).then(find)
   lastSearches.set(draft.tx, [...searches, search])
-  const found = await search
+  return search
+}
+
+/** Like `findDead()`, for any number of concurrent calls in one transaction. */
+export async function findDeadInTurn (draft: QueueDraft, idOrCursor: string): Promise<FoundJob | undefined> {
+  const found = await searchInTurn(draft, () => findDead(draft, idOrCursor))
   return found && toFound(found)
+}
+
+/** The place of the dead job with this cursor, or those of all that have died with this id. */
+export async function findDeadPlaces (draft: QueueDraft, idOrCursor: string): Promise<string[]> {
+  const { storage, tx } = draft
+  const place = deadPlaceOf(idOrCursor)
+  const [first, others] = await Promise.all([
+    read(draft, 'dead', place),
+    idOrCursor.includes(DEATH_SEPARATOR) ? [] : storage.keysIn(tx, within(storage.deadPrefix + place + DEATH_SEPARATOR))
+  ])
+  return [...first === undefined ? [] : [place], ...others.map(key => key.slice(storage.deadPrefix.length))]
 }
 
 /** The dead job with this cursor, or the last that has died with this id. */

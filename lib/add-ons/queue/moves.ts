@@ -10,7 +10,7 @@ import {
   DEATH_SEPARATOR, dueKeyOf, groupPrefix, isDying, laneOf, lanePrefix, parseJob, PLAIN, publicJob
 } from './job.ts'
 import type { Placed } from './lookup.ts'
-import { findDead, findHolder, findSuccessor } from './lookup.ts'
+import { findDead, findDeadPlaces, findHolder, findSuccessor } from './lookup.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf, isDueKey, isPlain, timeOf, timingOf, within } from './storage.ts'
 import type { Added } from './types.ts'
@@ -209,7 +209,7 @@ export async function putDead (draft: QueueDraft, job: StoredJob, keepMs: number
   await release(draft, job)
 }
 
-function delDead (draft: QueueDraft, place: string): void {
+export function delDead (draft: QueueDraft, place: string): void {
   const sample = draft.storage.deadSample(place)
   draft.del(draft.storage.deadPrefix + place)
   if (sample !== undefined) draft.del(sample)
@@ -225,10 +225,11 @@ export async function revive (draft: QueueDraft, idOrCursor: string): Promise<bo
   return added
 }
 
+/** Deletes the dead job with this cursor, or all with this id. False if there is none. */
 export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
-  const dead = await findDead(draft, idOrCursor)
-  if (dead !== undefined) delDead(draft, dead.place)
-  return dead !== undefined
+  const places = await findDeadPlaces(draft, idOrCursor)
+  for (const place of places) delDead(draft, place)
+  return places.length > 0
 }
 
 /** False unless a job with this id was waiting to run. */

@@ -13,8 +13,8 @@ import { DELAY_MS_MAX, invalidJob, stackOf, textOf } from './errors.ts'
 import { countJobs, removeQueue } from './inspect.ts'
 import type { StoredJob } from './job.ts'
 import { DEATH_SEPARATOR } from './job.ts'
-import { findDeadInTurn, findHolder, getJob, listDead, listJobs } from './lookup.ts'
-import { addJob, cancel, deleteDead, keysToAdd, revive } from './moves.ts'
+import { findDeadInTurn, findDeadPlaces, findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
+import { addJob, cancel, delDead, keysToAdd, revive } from './moves.ts'
 import { listSchedules, putSchedule, ticksOf } from './schedules.ts'
 import type { Operation, OperationSink } from './storage.ts'
 import { Storage, TEXT } from './storage.ts'
@@ -46,7 +46,7 @@ const rateObject = checked('an object, such as { max: 10, perMs: 1000 }', rate =
 const readQueue = optionsOf<QueueOptions>()({
   schema: optional(checked('a Standard Schema', schema => typeof schema?.['~standard']?.validate === 'function')),
   attempts: optional(integer({ min: 1, max: 1e9 }), 5),
-  retrySharedCrashes: optional(boolean),
+  retrySharedCrashes: optional(boolean, false),
   backoffMs: optional(delay, 1000),
   backoffMaxMs: optional(delay, 3_600_000),
   leaseMs: optional(number({ min: 100, max: 86_400_000 }), 30_000),
@@ -101,7 +101,7 @@ export class Queue<Payload = any, Input = Payload> {
   constructor (owner: QueueOwner, name: string, options: QueueOptions, root = '') {
     const { schema, ...policy } = readQueue(options)
     this.#storage = new Storage(owner, name, root)
-    this.#policy = { ...policy, retrySharedCrashes: policy.retrySharedCrashes ?? policy.attempts > 1 }
+    this.#policy = policy
     this.#schema = schema
   }
 
@@ -226,12 +226,23 @@ export class Queue<Payload = any, Input = Payload> {
 
   /** Gives a dead job all its attempts again. False if there is none, or another job has its id now. */
   revive (id: string, options: ChangeOptions = {}): Promise<boolean> {
-    return this.#changeDead(id, options, revive)
+    return this.#changeDead(id, options, async (search, turn) => {
+      const dead = await findDeadInTurn(search, id)
+      if (dead === undefined) return false
+      const keys = keysToAdd(this.#storage, dead)
+      return await this.#move(search.tx, turn, draft => draft.load(keys), draft => revive(draft, dead.cursor))
+    })
   }
 
-  /** Deletes a dead job. False if there is none. */
+  /** Deletes all dead jobs with this id, or the one with this cursor. False if there is none. */
   deleteDead (id: string, options: ChangeOptions = {}): Promise<boolean> {
-    return this.#changeDead(id, options, deleteDead)
+    return this.#changeDead(id, options, async (search, turn) => {
+      const places = await searchInTurn(search, () => findDeadPlaces(search, id))
+      await turn?.earlier
+      for (const place of places) delDead(search, place)
+      await search.flush()
+      return places.length > 0
+    })
   }
 
   /** Deletes a waiting job. False if there is none, as when it is running. */
@@ -241,16 +252,14 @@ export class Queue<Payload = any, Input = Payload> {
       this.#move(tx, turn, draft => findHolder(draft, id), draft => cancel(draft, id)))
   }
 
-  async #changeDead (idOrCursor: string, options: ChangeOptions, change: typeof revive): Promise<boolean> {
+  /** Calls on other ids change no death of this one, so `change` can search without waiting for them. */
+  async #changeDead (
+    idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: Turn) => Promise<boolean>
+  ): Promise<boolean> {
     const id = typeof idOrCursor === 'string' ? idOrCursor.split(DEATH_SEPARATOR)[0] as string : idOrCursor
     assertName(id, 'An id')
-    return await this.#within(readChange(options).tx, id, undefined, async (tx, _, turn) => {
-      // Calls on other ids change no death of this one, so the search need not wait for them.
-      const dead = await findDeadInTurn(new QueueDraft(this.#storage, tx), idOrCursor)
-      if (dead === undefined) return false
-      const keys = keysToAdd(this.#storage, dead)
-      return await this.#move(tx, turn, draft => draft.load(keys), draft => change(draft, dead.cursor))
-    })
+    return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
+      change(new QueueDraft(this.#storage, tx), turn))
   }
 
   /** Adds a job that does not go to the plain lane. */

@@ -244,6 +244,10 @@ export class Storage {
     return await tx.iterator<string, string>({ db: this.handle.db, ...range, ...TEXT }).all()
   }
 
+  async keysIn (tx: Transaction, range: Range): Promise<string[]> {
+    return await tx.keys<string>({ db: this.handle.db, ...range, keyEncoding: 'utf8' }).all()
+  }
+
   /** A transaction that only reads, and sees all acknowledged writes, on an observer too. */
   async read<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
     if (this.handle.isObserver) await this.owner.sync()

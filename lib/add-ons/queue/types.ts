@@ -74,7 +74,7 @@ export interface QueueOptions<Input = any, Output = Input> {
   attempts?: number | undefined
   /**
    * True: a crash spends no attempt of a job that shared its worker with others. False: each crash spends one.
-   * @defaultValue true, unless `attempts` is 1
+   * @defaultValue false
    */
   retrySharedCrashes?: boolean | undefined
   /**

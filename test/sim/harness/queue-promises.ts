@@ -102,7 +102,7 @@ export class QueuePromises {
   crashWorkers (connect: () => { db: QueueOwner, process: SimProcess }): void {
     const { db, process } = connect()
     const running = new Set<string>()
-    queue(db, 'crashing', { attempts: 2, leaseMs: 1600 }).work(async ({ id, attempts }) => {
+    queue(db, 'crashing', { attempts: 2, retrySharedCrashes: true, leaseMs: 1600 }).work(async ({ id, attempts }) => {
       this.#witnessed.delete(`${id} ${attempts}`)
       running.add(`${id} ${attempts}`)
       await new Promise<void>(resolve => { process.setTimer(resolve, id === 'poison' ? 10 : 50) })

@@ -130,17 +130,20 @@ export const dead: Route = ({ replicator }, request) => {
   }
 }
 
-export const revive = changing(reviveOne)
-export const discard = changing(deleteDead)
+export const revive = changing(reviveOne, idsOf)
+export const discard = changing(deleteDead, pagesOf)
+
+/** Jobs by their id, or by their cursor if they have one. */
+type Selection = AsyncGenerator<Array<{ id: string, cursor?: string }>>
 
 /** Each job has a transaction of its own. */
-function changing (change: typeof deleteDead): Route {
+function changing (change: typeof deleteDead, selectAll: (storage: Storage) => Selection): Route {
   return ({ replicator }, request) => {
     const shape = { ...queueFields, ids: optional(list(text)), all: flag }
     const { queue, sublevel, ids, all } = object(shape)(request, 'request')
     if ((ids !== undefined) === all) throw new ReplicatorError(codes.protocol, "Give either 'ids' or 'all'")
-    async function * chunks (storage: Storage): AsyncGenerator<Array<{ id: string, cursor?: string }>> {
-      if (ids === undefined) yield * pagesOf(storage)
+    async function * chunks (storage: Storage): Selection {
+      if (ids === undefined) yield * selectAll(storage)
       else for (let i = 0; i < ids.length; i += PAGE_JOBS) yield ids.slice(i, i + PAGE_JOBS).map(id => ({ id }))
     }
     return {
@@ -159,6 +162,15 @@ function changing (change: typeof deleteDead): Route {
         return { changed }
       }
     }
+  }
+}
+
+/** Each id of the dead jobs once. Only one job with an id can wait, so it stands for its latest death. */
+async function * idsOf (storage: Storage): Selection {
+  let last: string | undefined
+  for await (const page of pagesOf(storage)) {
+    yield page.filter(({ id }, i) => id !== (page[i - 1]?.id ?? last)).map(({ id }) => ({ id }))
+    last = page.at(-1)?.id
   }
 }
 

@@ -8,28 +8,32 @@ import { never, quiet, simulatedQueue } from './support.ts'
 const timeout = 120_000
 const YEAR_MS = 365 * 86_400_000
 
-test('only the job that crashes its process dies, also beside another queue, and its death is told', { timeout }, async (t) => {
-  const options = { attempts: 1, retrySharedCrashes: true, leaseMs: 400 }
-  const { db, jobs, open, until, pass, sleep } = await simulatedQueue(options)
-  const told: unknown[] = []
-  for (const id of ['a', 'poison', 'b', 'c']) await until(jobs.add(1, { id }))
-  await until(queue(db, 'others').add(1, { id: 'd' }))
-  function spawn (): void {
-    const { db, process } = open()
-    for (const name of ['jobs', 'others']) {
-      queue(db, name, options).work(async ({ id }) => {
-        await sleep(id === 'poison' ? 50 : 150)
-        if (id !== 'poison') return tx => tx.put(`ended/${id}`, 'done')
-        process.kill()
-        spawn()
-        return await never
-      }, { concurrency: 8, onError: (_, job) => told.push(job?.id), onDead: ({ id }, tx) => tx.put(`ended/${id}`, 'dead') })
+for (const policy of [{}, { attempts: 1, retrySharedCrashes: true }]) {
+  test(`only the job that crashes its process dies, also beside another queue, with ${JSON.stringify(policy)}`, { timeout }, async (t) => {
+    const options = { ...policy, leaseMs: 400 }
+    const { db, jobs, open, until, pass, sleep } = await simulatedQueue(options)
+    const told: unknown[] = []
+    for (const id of ['a', 'poison', 'b', 'c']) await until(jobs.add(1, { id }))
+    await until(queue(db, 'others').add(1, { id: 'd' }))
+    function spawn (): void {
+      const { db, process } = open()
+      for (const name of ['jobs', 'others']) {
+        queue(db, name, options).work(async ({ id }) => {
+          await sleep(id === 'poison' ? 50 : 150)
+          if (id !== 'poison') return tx => tx.put(`ended/${id}`, 'done')
+          process.kill()
+          spawn()
+          return await never
+        }, { concurrency: 8, onError: (_, job) => told.push(job?.id), onDead: ({ id }, tx) => tx.put(`ended/${id}`, 'dead') })
+      }
     }
-  }
-  spawn()
-  await pass(3000)
-  t.deepEqual([await until(db.values({ gt: 'ended/' }).all()), told], [['done', 'done', 'done', 'done', 'dead'], ['poison']])
-})
+    spawn()
+    await pass(6000)
+    t.deepEqual(await until(db.values({ gt: 'ended/' }).all()), ['done', 'done', 'done', 'done', 'dead'])
+    const failed = policy.retrySharedCrashes === true ? ['poison'] : ['a', 'b', 'c', 'd', 'poison']
+    t.deepEqual([...new Set(told)].sort(), failed, 'each crash that spends an attempt is told')
+  })
+}
 
 test('each death of one id is kept, with its causes', { timeout }, async (t) => {
   const { jobs, open, until, pass } = await simulatedQueue()
@@ -43,6 +47,14 @@ test('each death of one id is kept, with its causes', { timeout }, async (t) => 
   t.deepEqual([(await until(jobs.list('dead', { after: dead[0]!.cursor }))).length, await until(jobs.dead({ after: 'x' }))], [2, []])
   await until(jobs.deleteDead(dead[0]!.cursor).then(() => jobs.revive('x')))
   t.deepEqual([(await until(jobs.get('x')))?.payload, (await until(jobs.dead())).map(({ payload }) => payload)], [3, [2]])
+})
+
+test('deleteDead() with an id leaves no death of it, and those of other ids', { timeout }, async (t) => {
+  const { jobs, open, until, pass } = await simulatedQueue()
+  open().jobs.work(() => { throw new PermanentError('no') }, quiet)
+  for (const id of ['x', 'x', 'xy', 'x', 'xy']) await until(jobs.add(1, { id })).then(() => pass(100))
+  t.deepEqual([await until(jobs.deleteDead('x')), await until(jobs.deleteDead('x'))], [true, false])
+  t.deepEqual((await until(jobs.dead())).map(({ id }) => id), ['xy', 'xy'])
 })
 
 test('one transaction changes more dead jobs than its client may have iterators', { timeout }, async (t) => {

@@ -69,6 +69,21 @@ test('the command lists, revives and deletes dead jobs', { timeout }, async (t) 
   t.deepEqual([await hooks.counts(), await mails.counts()].map(({ waiting, dead }) => [waiting, dead]), [[1, 1], [40, 0]])
 })
 
+test('the command revives the latest death of an id, and deletes all', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  const { run } = await deskOf(t)
+  const syncs = queue(replicator, 'syncs')
+  const worker = syncs.work(() => { throw new PermanentError('no') }, { onError () {} })
+  for (const count of [1, 2, 3]) {
+    await syncs.add(count, { id: 'x' })
+    await eventually(async () => (await syncs.counts()).dead === count)
+  }
+  await worker.close()
+  const { code, stdout } = await run(`queues ${node} syncs --revive --all --yes`)
+  t.deepEqual([code, stdout, (await syncs.get('x'))?.payload], [0, 'Revived 1 job\n', 3])
+  t.deepEqual([(await run(`queues ${node} syncs --delete x`)).code, await syncs.dead()], [0, []])
+})
+
 test('too many queues in one sublevel hide none of another, and the status says so', { timeout }, async (t) => {
   const { db, node, mails } = await setUp(t)
   await mails.pause()
