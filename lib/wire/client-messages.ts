@@ -177,8 +177,7 @@ export const calls = {
   writeIf: call(struct({
     timeoutMs: uint, expected: list(struct({ key: bytes, value: optional(bytes) }), STEP_KEYS), write: runWrite
   }), verdict),
-  followKeys: call(struct({ handle: uint, range, since: optional(text(4 << 20)), live: flag }), nothing),
-  conflicts: call(struct({ handle: uint }), flag)
+  followKeys: call(struct({ handle: uint, range, since: optional(text(4 << 20)), live: flag }), nothing)
 }
 
 export type CallName = keyof typeof calls

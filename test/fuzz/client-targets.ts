@@ -72,7 +72,6 @@ export class ClientMessages {
       renew: () => ({ ticket: ticket(), timeoutMs, isRelease: generator.flag(), keys: keys().map(key => ({ key, deadline: generator.integer(), checksum: this.#usually(0) })) }),
       begin: () => ({ handle: open('state', 'conversation'), timeoutMs, idempotencyKey }),
       beginOnce: () => ({ handle: open('state', 'conversation'), timeoutMs, idempotencyKey }),
-      conflicts: () => ({ handle: use('conversation') }),
       end: () => ({
         handle: use('conversation'),
         hasThrown: random.chance(0.1),
@@ -120,7 +119,6 @@ export class ClientMessages {
       renew: () => yielded,
       begin: verdict,
       beginOnce: verdict,
-      conflicts: () => generator.flag(),
       end: verdict,
       writeIf: verdict,
       settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded }),

@@ -103,6 +103,27 @@ tape('backlog of a client: contending functions that each read a new key', timeo
   t.deepEqual([codes, ms > 5000], [{ ok: 200 }, true], `${ms} ms`)
 })
 
+for (const kind of ['contending transactions', 'writes with idempotency keys']) {
+  tape(`backlog of a client: under a steady overload, ${kind} time out`, timeout, async (t) => {
+    const timeoutMs = 2000
+    const { cluster, db, settle, sleep } = await distantClient(TRIP_MS, { timeoutMs })
+    const { world } = cluster
+    const call = (id: string): Promise<unknown> => kind === 'contending transactions'
+      ? db.transaction(tx => addOne(tx).then(() => sleep(40)))
+      : db.put('key', 'value', { idempotencyKey: id })
+    const calls: Array<Promise<unknown>> = []
+    let longestMs = 0
+    for (let i = 0; i < 1000; i++) {
+      const began = world.now
+      calls.push(call(`call${i}`).finally(() => { longestMs = Math.max(longestMs, world.now - began) }))
+      void Promise.allSettled(calls.slice(-1))
+      await cluster.until(sleep(10))
+    }
+    const { codes } = await settle(calls)
+    t.ok(codes.ok! > 30 && codes.ok! < 1000 && longestMs < 4 * timeoutMs, `${JSON.stringify(codes)}, the longest in ${longestMs} ms`)
+  })
+}
+
 for (const isOutage of [false, true]) {
   tape(`backlog of a client: the writes of a table ${isOutage ? 'fail in an outage' : 'wait for plain writes'}`, timeout, async (t) => {
     const { cluster, db, settle } = await distantClient(TRIP_MS, { timeoutMs: timeouts.client })

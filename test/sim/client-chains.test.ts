@@ -2,8 +2,8 @@
 import tape from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
-import { CLIENT_REVISION, greeting } from '../../lib/wire/client-messages.ts'
 import { ChainWorkload } from './harness/chain-workload.ts'
+import type { Transacting } from './harness/distant-client.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
 import { runClients } from './harness/run-clients.ts'
 
@@ -26,35 +26,47 @@ tape('chains: shared table writes whose answer is lost have an unknown outcome',
   t.deepEqual([await cluster.until(outcomes), await cluster.until(rows.count('primary'))], [times(3, () => 'unknown'), 3])
 })
 
-for (const revision of [1, CLIENT_REVISION]) {
-  tape(`chains: a call that times out in the node's queue is aborted, at revision ${revision}`, { timeout: 600_000 }, async (t) => {
-    const { write } = greeting
-    greeting.write = (writer, value) => { write(writer, { ...value, revision }) }
-    t.teardown(() => { greeting.write = write })
-    for (let seed = 1; seed <= 10; seed++) {
-      const random = new Random(seed)
-      const { cluster, db, sleep } = await distantClient(1)
-      const { world } = cluster
-      let rivals: Promise<unknown> | undefined
-      // These slow transactions of the node get ahead of the first chain, which then has to queue.
-      const startRivals = () => Promise.all(times(6, () => cluster.machine('a').replicator.transaction(async tx => {
+tape("chains: a call that times out in the node's queue is aborted", { timeout: 600_000 }, async (t) => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const random = new Random(seed)
+    const { cluster, db, sleep } = await distantClient(1)
+    const { world } = cluster
+    let rivals: Promise<unknown> | undefined
+    // These slow transactions of the node get ahead of the first chain, which then has to queue.
+    const startRivals = () => Promise.all(times(6, () => cluster.machine('a').replicator.transaction(async tx => {
+      await addOne(tx)
+      if (tx.attempt > 1) await sleep(40)
+    })))
+    const began = world.now
+    const outcomes = await cluster.until(Promise.all(times(12, () => {
+      const timeoutMs = random.pick([60, 100, 5000, 10_000])
+      return db.transaction(async tx => {
         await addOne(tx)
-        if (tx.attempt > 1) await sleep(40)
-      })))
-      const began = world.now
-      const outcomes = await cluster.until(Promise.all(times(12, () => {
-        const timeoutMs = random.pick([60, 100, 5000, 10_000])
-        return db.transaction(async tx => {
-          await addOne(tx)
-          if (tx.attempt > 1) rivals ??= startRivals()
-        }, { timeoutMs }).then(() => 'ok', error => timeoutMs <= 100 && world.now - began < 1.1 * timeoutMs ? error.outcome : 'late')
-      })))
-      await cluster.until(rivals!)
-      const sum = 6 + outcomes.filter(outcome => outcome === 'ok').length
-      t.deepEqual([[...new Set(outcomes)].sort(), await cluster.until(db.get('n'))], [['aborted', 'ok'], `${sum}`], `seed ${seed}`)
-    }
-  })
-}
+        if (tx.attempt > 1) rivals ??= startRivals()
+      }, { timeoutMs }).then(() => 'ok', error => timeoutMs <= 100 && world.now - began < 1.1 * timeoutMs ? error.outcome : 'late')
+    })))
+    await cluster.until(rivals!)
+    const sum = 6 + outcomes.filter(outcome => outcome === 'ok').length
+    t.deepEqual([[...new Set(outcomes)].sort(), await cluster.until(db.get('n'))], [['aborted', 'ok'], `${sum}`], `seed ${seed}`)
+  }
+})
+
+tape('chains: on a healthy cluster, no contending call has an unknown outcome', { timeout: 600_000 }, async (t) => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const random = new Random(seed)
+    const { cluster, db, sleep } = await distantClient(20)
+    const endings = new Set<string>()
+    const until = cluster.world.now + 3000
+    await cluster.until(Promise.all(times(24, async i => {
+      const options = i % 2 === 0 ? {} : { timeoutMs: 200 + random.below(400) }
+      const on: Transacting = i < 4 ? cluster.machine('a').replicator : db
+      while (cluster.world.now < until) {
+        endings.add(await on.transaction(tx => addOne(tx).then(() => sleep(15)), options).then(() => 'ok', error => error.outcome))
+      }
+    })))
+    t.deepEqual([...endings].sort(), ['aborted', 'ok'], `seed ${seed}`)
+  }
+})
 
 tape('chains: under faults, transactions are strictly serializable, and take effect once', { timeout: 3_600_000 }, async (t) => {
   const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, 6]

@@ -17,6 +17,15 @@ for (const place of ['node', 'client'] as const) {
     t.deepEqual(codes, { LEVEL_CONFLICT: 3 })
   })
 
+  tape(`endings on a ${place}: a repeated run that outlasts the timeout is LEVEL_CONFLICT`, timeout, async (t) => {
+    const { cluster, on, settle, sleep } = await distantCallers(place, 10, 1000)
+    const call = on.transaction(async tx => {
+      await addOne(tx)
+      await (tx.attempt === 1 ? cluster.machine('b').db.put('n', '7') : sleep(5000))
+    })
+    t.deepEqual((await settle([call])).codes, { LEVEL_CONFLICT: 1 })
+  })
+
   tape(`endings on a ${place}: a wait for one's turn is LEVEL_TIMEOUT`, timeout, async (t) => {
     const { on, settle, sleep } = await distantCallers(place, 10, 1000)
     const { codes } = await settle(times(30, () => on.transaction(tx => addOne(tx).then(() => sleep(100)))))

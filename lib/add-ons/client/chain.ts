@@ -6,8 +6,9 @@
  * has lost its node; or to go on alone, if it may be what delays or fails the others. No call enters a chain after
  * `begin`, so each reads a state from after it was made. See `spec/client.md`, "Transactions".
  */
-import type { Environment, Timer } from '../../base/env.ts'
-import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { Environment } from '../../base/env.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import { codes } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { Overlay } from '../../database/overlay.ts'
 import { PATIENCE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
@@ -46,7 +47,7 @@ export class Chain implements CacheSource {
   readonly env: Environment
   readonly connection: Connection
   readonly handle: number
-  /** The latest deadline of the calls. */
+  /** The latest deadline of the calls, which all have about the same. */
   readonly deadline: number
   readonly #host: ChainHost
   readonly #slot: number
@@ -122,7 +123,7 @@ export class Chain implements CacheSource {
     }
     if (is === 'done') {
       this.#isOver = true
-      this.#lane?.onCommit(this.env.now())
+      this.#lane?.onCommit(this.#callers[0] as Caller, this.env.now())
       await this.#settle(run => run.result)
     }
     this.#discardRuns()
@@ -253,47 +254,20 @@ export class Chain implements CacheSource {
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
     if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
-    const timers = writers.flatMap(([caller, run]) => this.#holdUntilVerdict(caller, run) ?? [])
-    const cancelTimers = (): void => { for (const timer of timers.splice(0)) timer.cancel() }
-    const onConflict = (hasConflict: boolean): void => {
-      if (!hasConflict || timers.length === 0) return
-      cancelTimers()
-      for (const caller of this.#callers) caller.wait()
-    }
-    try {
-      const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
-        // `again` comes only with the chain's next turn, which may be after an early deadline. If this call fails, the
-        // timers stay, and `end` reports any error of the transaction.
-        if (timers.length > 0 && connection.admission.revision >= 2) {
-          connection.call('conflicts', { handle: this.handle }, this.deadline).then(onConflict, () => {})
-        }
-        const ended = this.#end({ ticket, body, deadlines })
-        // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
-        const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
-        if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
-        return ended
-      })
-      if (attempt === 'void') return attempt
-      const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
-      if (is === 'done') leases.onWritten([body], yielded, sending)
-      if (isFirst) prefetcher.onFirstVerdict(is === 'again')
-      return is
-    } finally {
-      cancelTimers()
-    }
-  }
-
-  /** A submitted call ignores its signal. It keeps its deadline, unless the node's is about the same. */
-  #holdUntilVerdict (caller: Caller, run: TransactionRun): Timer | null {
-    const { call } = caller
-    call.interrupts(() => {})
-    if (caller.deadlineMax >= this.deadline) return null
-    return this.env.setTimer(() => {
-      const message = 'The transaction timed out while its commit was under way: read its keys to find the outcome'
-      const error = new ReplicatorError(codes.timeout, message, { outcome: 'unknown' })
-      void run.settle({ error })
-      caller.end({ error })
-    }, Math.max(0, call.deadline - this.env.now()))
+    // A submitted call ignores its signal, and the node keeps its deadline.
+    for (const [{ call }] of writers) call.interrupts(() => {})
+    const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
+      const ended = this.#end({ ticket, body, deadlines })
+      // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
+      const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
+      if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
+      return ended
+    })
+    if (attempt === 'void') return attempt
+    const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
+    if (is === 'done') leases.onWritten([body], yielded, sending)
+    if (isFirst) prefetcher.onFirstVerdict(is === 'again')
+    return is
   }
 
   #end (write: RunWrite | undefined): Promise<RunVerdict> {

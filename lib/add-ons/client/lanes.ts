@@ -1,7 +1,7 @@
 import { captureContext } from '../../base/context.ts'
 import { readHash } from '../../core/model/read-set.ts'
-import type { Call, Progress } from '../../replicator/transactions/call.ts'
-import { BACKLOG_MIN, DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
+import type { Call } from '../../replicator/transactions/call.ts'
+import { BACKLOG_MIN, DEADLINE_SHARE, QueueProgress } from '../../replicator/transactions/call.ts'
 import type { CallResult, TransactionRun } from '../../replicator/transactions/run.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { ReadList } from './read-cache.ts'
@@ -40,7 +40,7 @@ export class Caller {
 
   /** None of its writes can commit now, so its timeout or signal ends it at once. */
   wait (lane: ClientLane | null = null): void {
-    if (!this.isEnded) this.call.waitBehind(lane)
+    if (!this.isEnded) this.call.waitBehind(lane?.progress ?? null)
     this.call.interrupts(error => { this.end({ error }) })
   }
 }
@@ -49,8 +49,8 @@ export class Caller {
  * The calls of a client that wait for one commit of that client, because they have read a key that it writes. Lanes
  * only spare conflicts: the node checks every commit.
  */
-export class ClientLane implements Progress {
-  progressAt = -Infinity
+export class ClientLane {
+  readonly progress = new QueueProgress()
   /** The lane that owns a key, by its hash. All lanes of a client share this map. */
   readonly #owners: Map<number, ClientLane>
   #owned: number[] = []
@@ -66,21 +66,42 @@ export class ClientLane implements Progress {
     if (callers.length > 0) this.#queue = [...callers, ...this.#queue]
   }
 
-  /** Takes the calls of the next chain, and gives up the keys for which no call waits. */
+  /**
+   * Takes the calls of the next chain, and gives up the keys for which no call waits. It takes the first call, and
+   * others with about its deadline, because only the node can abort a commit, and it has one deadline for a chain.
+   */
   take (): Caller[] {
     const queue = this.#queue = this.#queue.filter(({ isEnded }) => !isEnded)
     for (const hash of this.#owned) this.#owners.delete(hash)
     this.#owned = []
     for (const { contendedKey, call } of queue) if (contendedKey !== null && call.joins) this.#own(contendedKey)
+    const callers: Caller[] = []
     let bytes = 0
-    const count = queue.findIndex(({ reads }, i) => (bytes += reads?.bytes ?? 0) > CACHE_BYTES_MAX || i === CHAIN_MAX)
-    const callers = queue.splice(0, count === -1 ? queue.length : count)
-    for (const caller of callers) caller.wait()
+    let deadline = -Infinity
+    let deadlineMax = Infinity
+    this.#queue = []
+    for (const caller of queue) {
+      const size = caller.reads?.bytes ?? 0
+      const hasRoom = callers.length === 0 || (callers.length < CHAIN_MAX && bytes + size <= CACHE_BYTES_MAX)
+      // This brings its deadline up to date.
+      if (hasRoom) caller.wait(this)
+      if (!hasRoom || Math.max(deadline, caller.call.deadline) > Math.min(deadlineMax, caller.deadlineMax)) {
+        this.#queue.push(caller)
+        continue
+      }
+      caller.wait()
+      callers.push(caller)
+      bytes += size
+      deadline = Math.max(deadline, caller.call.deadline)
+      deadlineMax = Math.min(deadlineMax, caller.deadlineMax)
+    }
     return callers
   }
 
-  onCommit (now: number): void {
-    if (this.#queue.length > BACKLOG_MIN) this.progressAt = now
+  /** `first` is the first call of the chain that has committed. */
+  onCommit (first: Caller, now: number): void {
+    if (this.#queue.length > BACKLOG_MIN) this.progress.onCommit(first.call.calledAt, now)
+    else this.progress.endBacklog()
   }
 
   /** These writes are being committed. */

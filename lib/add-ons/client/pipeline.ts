@@ -2,7 +2,7 @@ import type { Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { optionLimits } from '../../config/limits.ts'
-import { BACKLOG_MIN } from '../../replicator/transactions/call.ts'
+import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'
 import type { Ticket } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import { refuseLater, withOutcome } from './errors.ts'
@@ -18,6 +18,7 @@ const TIMER_SLACK_MS = 5
 interface Write {
   readonly body: Uint8Array
   readonly idempotencyKey: string
+  readonly calledAt: number
   readonly deadline: number
   /** An attempt may have committed it. */
   isInDoubt: boolean
@@ -31,8 +32,7 @@ interface Write {
  * deadlines rise. See `spec/client.md`, "Batches".
  */
 export class Pipeline {
-  /** When a batch of a backlog has last committed. The time of the writes behind it counts from then. */
-  progressAt = -Infinity
+  readonly #progress = new QueueProgress()
   readonly #session: Session
   readonly #schema: ClientSchema
   /** The unsettled writes of the current attempt. They precede those of the queue. */
@@ -54,6 +54,9 @@ export class Pipeline {
     this.#schema = schema
   }
 
+  /** When a batch of a backlog has last committed. The time of the writes behind it counts from then. */
+  get progressAt (): number { return this.#progress.progressAt }
+
   write (body: Uint8Array, idempotencyKey: string): Promise<void> {
     if (this.#schema.holdsWrites()) return this.#schema.defer(() => this.write(body, idempotencyKey))
     const session = this.#session
@@ -65,8 +68,9 @@ export class Pipeline {
     if (this.#last === null) void session.track(this.#pump())
     this.#queueBytes += body.length
     this.#last = new Promise((resolve, reject) => {
+      const calledAt = session.env.now()
       const deadline = session.connector.deadline()
-      this.#queue.push({ body, idempotencyKey, deadline, isInDoubt: false, resolve, reject })
+      this.#queue.push({ body, idempotencyKey, calledAt, deadline, isInDoubt: false, resolve, reject })
     })
     return this.#last
   }
@@ -89,6 +93,7 @@ export class Pipeline {
     }
     this.#batchMax = BATCH_WRITES
     this.#last = null
+    this.#progress.endBacklog()
   }
 
   /** Resolves with null if no write is left. */
@@ -111,6 +116,7 @@ export class Pipeline {
   async #sendBatch (connection: Connection): Promise<void> {
     const batch = this.#batch = this.#take()
     this.#hasBacklog = this.#queue.length > (this.#hasBacklog ? 0 : BACKLOG_MIN) || this.#queueBytes > BATCH_BYTES
+    if (!this.#hasBacklog) this.#progress.endBacklog()
     // The node gets the latest deadline, and `#watch()` keeps the earlier ones.
     const deadline = this.#deadlineOf(batch.at(-1) as Write)
     const { idempotencyKey } = batch.at(-1) as Write
@@ -138,7 +144,7 @@ export class Pipeline {
   /** `batch` loses the writes that expire meanwhile. */
   async #attempt (connection: Connection, batch: Write[], deadline: number): Promise<void> {
     const { env, connector, tickets, leases } = this.#session
-    const { idempotencyKey, isInDoubt: wasInDoubt } = batch[0] as Write
+    const { idempotencyKey, calledAt, isInDoubt: wasInDoubt } = batch[0] as Write
     const [bodies, sending, unsettled] = [batch.map(({ body }) => body), leases.begin(), this.#unsettled]
     try {
       const attempt = await tickets.attempt(connection, PLAIN_SLOT, deadline, ticket => {
@@ -154,7 +160,7 @@ export class Pipeline {
         return
       }
       this.#unsettled = null
-      if (this.#hasBacklog) this.progressAt = env.now()
+      if (this.#hasBacklog) this.#progress.onCommit(calledAt, env.now())
       this.#batchMax = Math.min(BATCH_WRITES, 2 * this.#batchMax)
       // The ephemeral keys of a write that has been rejected are not renewed.
       const awaited = bodies.slice(bodies.length - batch.length)

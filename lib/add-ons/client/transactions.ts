@@ -76,8 +76,6 @@ export class RemoteTransactions implements ChainHost {
         : await connector.connected(call.deadline, call.signal)
       // A node of 0.5.0 lacks `beginOnce`.
       if (call.isOnce && connection.admission.revision === 0) throw contendedError()
-      // A node of 0.6.0 or earlier lacks `conflicts`, so a call with an earlier deadline could not learn its outcome.
-      if (connection.admission.revision < 2) lane.unshift(callers.splice(countSharingDeadline(callers)))
       await new Chain(this, lane, callers, connection, slot).run()
     } catch (error) {
       first.end({ error: withOutcome(error, 'aborted') })
@@ -87,16 +85,4 @@ export class RemoteTransactions implements ChainHost {
       if (slot !== undefined) tickets.free(slot)
     }
   }
-}
-
-/** How many of the first calls have about the same deadline. */
-function countSharingDeadline (callers: readonly Caller[]): number {
-  let deadline = -Infinity
-  let deadlineMax = Infinity
-  for (const [count, caller] of callers.entries()) {
-    deadline = Math.max(deadline, caller.call.deadline)
-    deadlineMax = Math.min(deadlineMax, caller.deadlineMax)
-    if (deadline > deadlineMax) return count
-  }
-  return callers.length
 }

@@ -244,10 +244,6 @@ export class Calls implements Methods {
 
   beginOnce (args: ArgsOf<'beginOnce'>): Promise<RunVerdict> { return this.begin(args, true) }
 
-  conflicts ({ handle }: ArgsOf<'conflicts'>): Promise<boolean> {
-    return this.handles.get(handle, Conversation).conflicts()
-  }
-
   async end (args: ArgsOf<'end'>): Promise<RunVerdict> {
     const verdict = await this.#orClose(args.handle, this.handles.get(args.handle, Conversation).end(args))
     if (verdict.is !== 'again') this.handles.close(args.handle)

@@ -79,13 +79,6 @@ export class Conversation implements HeldResource {
     throw new ReplicatorError(codes.transactionEnded, 'The transaction has ended', { outcome: 'aborted' })
   }
 
-  /** Resolves with true as soon as the current run is discarded, which may be long before the next run begins. */
-  async conflicts (): Promise<boolean> {
-    if (this.#told === null) return false
-    const { settled } = Transaction.viewOf(this.#told.tx)
-    return await settled.then(() => false, (error: ReplicatorError) => error.code === codes.conflict)
-  }
-
   async end ({ hasThrown, write }: ArgsOf<'end'>): Promise<RunVerdict> {
     if (this.#isEnding) throw new WireError('a run ends twice')
     this.#isEnding = true

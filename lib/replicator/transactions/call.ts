@@ -59,12 +59,31 @@ export interface Progress {
   readonly progressAt: number
 }
 
+/**
+ * The progress of a queue through its backlog: the calls that had been made when it first committed with many waiting.
+ * Later calls make no progress, so under a steady overload the calls time out, and the queue stops growing.
+ */
+export class QueueProgress implements Progress {
+  progressAt = -Infinity
+  /** When the backlog was found; null if there is none. */
+  #foundAt: number | null = null
+
+  /** The queue has committed a call that was made at `calledAt`, and many still wait. */
+  onCommit (calledAt: number, now: number): void {
+    this.#foundAt ??= now
+    if (calledAt <= this.#foundAt) this.progressAt = now
+  }
+
+  endBacklog (): void { this.#foundAt = null }
+}
+
 /** One call of `transaction()`, from its first run to its end. */
 export class Call {
   readonly fn: (tx: Transaction) => unknown
   readonly idempotencyKey: string
   readonly timeoutMs: number
   readonly hasOwnTimeout: boolean
+  readonly calledAt: number
   /** By the clock of this node. */
   deadline: number
   /** See `ONCE`. */
@@ -111,7 +130,8 @@ export class Call {
     this.attempts = (options as { [EARLIER_RUNS]?: number } | null)?.[EARLIER_RUNS] ?? 0
     this.#env = env
     this.timeoutMs = timeoutMs
-    this.deadline = env.now() + timeoutMs
+    this.calledAt = env.now()
+    this.deadline = this.calledAt + timeoutMs
     this.#waitingFor = waitingFor
     this.hasOwnTimeout = options?.timeoutMs !== undefined
     this.#timer = this.#setTimer(timeoutMs)
@@ -211,8 +231,8 @@ export class Call {
   }
 
   /**
-   * Conflicts are the cause if they have recurred into the second half of the time, or if their runs took a third of
-   * it. Else the call has waited.
+   * Conflicts are the cause if they have recurred into the second half of the time, or if their runs and the current
+   * one took a third of it. Else the call has waited.
    */
   #lateError (): ReplicatorError {
     const count = this.#conflicts
@@ -220,7 +240,8 @@ export class Call {
     const after = count === 0 ? '' : ` after ${count} conflict${count === 1 ? '' : 's'}`
     const what = `The transaction timed out${after}, and was not applied${reason === '' ? '' : ` (${reason})`}. `
     const hasRecurred = count > 1 && this.deadline - this.#lastConflictAt < this.timeoutMs / 2
-    const isContended = reason === '' && (hasRecurred || this.#conflictedMs > this.timeoutMs / 3)
+    const runningMs = count === 0 ? 0 : Math.max(0, this.#env.now() - this.runningSince)
+    const isContended = reason === '' && (hasRecurred || this.#conflictedMs + runningMs > this.timeoutMs / 3)
     const advice = isContended
       ? 'Read fewer keys, raise timeoutMs, and in the function write through tx, not through db'
       : 'Try again, or raise timeoutMs'

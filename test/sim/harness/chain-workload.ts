@@ -87,7 +87,8 @@ export class ChainWorkload extends ClientWorkload {
       this.#writtenAt.set(token, this.#world.now)
       return { reads, token }
     }
-    const timeoutMs = random.chance(0.3) ? random.skewed(20, 3000) : undefined
+    // Only calls with about the same deadline share a chain.
+    const timeoutMs = random.chance(0.4) ? random.pick([100, 400, 400, 2000]) : undefined
     const ended = client.db.transaction(fn, { timeoutMs, signal: controller.signal }).then(told => { call.told = told }, error => {
       if (error.reads === undefined) throw error
       call.told = { reads: error.reads }

@@ -139,18 +139,10 @@ export const clientMutants: readonly Mutant[] = [
     slow: true
   },
   {
-    name: 'client chains: a submitted call that times out is reported as aborted',
-    file: 'lib/add-ons/client/chain.ts',
-    find: "message, { outcome: 'unknown' })",
-    replace: "message, { outcome: 'aborted' })",
-    test: chains,
-    slow: true
-  },
-  {
-    name: 'client chains: a run that may still commit is reported as discarded',
-    file: 'lib/add-ons/serve/conversation.ts',
-    find: 'if (this.#told === null) return false',
-    replace: 'return true',
+    name: 'client chains: a call shares the commit of one with a later deadline',
+    file: 'lib/add-ons/client/lanes.ts',
+    find: 'deadlineMax = Math.min(deadlineMax, caller.deadlineMax)',
+    replace: '',
     test: chains,
     slow: true
   },
