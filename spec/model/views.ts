@@ -161,7 +161,7 @@ export class ViewModel extends Model {
     const { promised, log } = this.disk(view.coordinator)
     this.require('open-chosen', this.of(view).isChosen)
     this.require('open-once', this.of(view).opened === null)
-    this.require('keep-promise', promised === view.epoch)
+    this.require('open-unpromised', promised === view.epoch)
     this.persist(view.coordinator, { installed: view.epoch })
     this.advance(view, { opened: log, log, votes: [] })
   }

@@ -165,6 +165,7 @@ export const bugs = named({
   },
   'lease-free-all-live': { search: 'leases-few-members', text: 'A view is lease-free although a member is not live.' },
   'leave-lease-free': { search: 'leases', text: 'A majority leaves a lease-free view.' },
+  'open-unpromised': { search: 'leases', text: 'A coordinator opens its view after it has promised a later epoch.' },
   'change-stops-readers': { search: 'leases-few-members', text: 'The members change without the promise of a live one.' },
   'change-after-wait': { search: 'leases-few-members', text: 'The members change during the wait for leases.' },
   'reveal-committed': { search: 'reads', text: 'An entry is visible before it is committed.' },

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseArgs, promisify } from 'node:util'
 import { build } from 'esbuild'
+import { STORMS } from '../sim/harness/view-storm.ts'
 import { mutants } from '../sim/mutants/index.ts'
 import type { Mutant } from '../sim/mutants/index.ts'
 import { mutantNameOf } from '../sim/mutants/protocol.ts'
@@ -25,6 +26,7 @@ const help = `Checks the models of the protocol: see spec/model/README.md.
 
 The planted bugs are: ${bugNames.join(', ')}.
 `
+const STORM_TEST = 'test/sim/model.test.ts'
 const SEEDS_MAX = 600
 /** Each takes up to 2 GB. */
 const PROCESSES_MAX = 4
@@ -74,13 +76,14 @@ function checkModelBug (name: BugName): Check {
 
 function checkCodeBug (name: BugName): Check {
   return [`bug ${name} in the code`, async () => {
-    const output = await runMutant(mutants.find(mutant => mutant.name === mutantNameOf(name)) as Mutant, SEEDS_MAX)
+    const mutant = mutants.find(mutant => mutant.name === mutantNameOf(name)) as Mutant
+    const output = await runMutant(mutant, mutant.test === STORM_TEST ? STORMS + 1 - (mutant.from ?? 1) : SEEDS_MAX)
     return output === null ? [false, 'not caught'] : [true, `caught by ${/seed \d+/.exec(output)?.[0] ?? 'its test'}`]
   }]
 }
 
 const checkCode: Check = ['the code follows the model', async () => {
-  const { stdout } = await runProgram(process.execPath, ['--import', 'tsx', 'test/sim/model.test.ts'])
+  const { stdout } = await runProgram(process.execPath, ['--import', 'tsx', STORM_TEST])
   return [true, `${stdout.match(/^ok \d+ seed/gm)?.length} storms`]
 }]
 

@@ -1,9 +1,9 @@
 import test from 'tape'
 import { scaled } from '../support/tier.ts'
-import { runViewStorm } from './harness/view-storm.ts'
+import { runViewStorm, STORMS } from './harness/view-storm.ts'
 
 const first = Number(process.env.STORM_FROM ?? 1)
-const seeds = Number(process.env.STORM_SEEDS ?? scaled(100, 0.3))
+const seeds = Number(process.env.STORM_SEEDS ?? scaled(STORMS, 0.3))
 const kinds = 'accept announce append commit cut discard endWait fetch grant install open prepare promise propose read release restart vote'
 
 test('in storms of view changes, each step of the real nodes is one that the model allows', { timeout: 3_600_000 }, async (t) => {

@@ -69,6 +69,14 @@ export function leaseSpace (bounds: LeaseBounds): Space<LeaseModel> {
     return moves
   }
 
+  /** Opens an earlier lease-free view, in which the reader could then read. The rules must allow these moves in no state. */
+  function lateOpenings (model: LeaseModel, current: View): Array<Move<LeaseModel>> {
+    return model.progress
+      .filter(({ view, isChosen, opened }) => view !== current && view.isLeaseFree && isChosen && opened === null &&
+        model.disk(view.coordinator).promised > view.epoch)
+      .map(({ view }) => [['open', view], ['install', reader, view]])
+  }
+
   /** Once the reader has promised, time can take nothing from it. So all waits may as well end first. */
   function promiseMove (model: LeaseModel, promisers: readonly Id[], epoch: number): Steps {
     const ticks = promisers.includes(reader) && model.memories.length > 0 ? range(bounds.ticks) : []
@@ -95,6 +103,7 @@ export function leaseSpace (bounds: LeaseBounds): Space<LeaseModel> {
       const promises = view.epoch < bounds.epochs ? promiserSets : []
       return leaseMoves(model, view).concat(
         viewMoves(model, view),
+        lateOpenings(model, view),
         promises.map(promisers => promiseMove(model, promisers, view.epoch + 1))
       )
     },

@@ -6,6 +6,8 @@ import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random, SimCluster } from '../../../lib/tools/sim/index.ts'
 import { ModelCheck } from '../checkers/model-check.ts'
 
+/** How many storms `npm run model` runs on the real code. Each planted bug must show in one of these. */
+export const STORMS = 100
 const STORM_MS = 20_000
 const EVENTS_MAX = 10_000
 const MACHINES_MAX = 8
@@ -14,16 +16,19 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
   const random = new Random(seed)
   const changesMembers = seed % 2 === 0
   const isLeaseFree = seed % 5 === 0
+  const hasLateMessages = seed % 5 === 4
+  const failureTimeoutMs = random.pick([150, 300, 1000])
+  const delayMaxMs = random.pick([2, 20])
   const cluster = new SimCluster({
     seed,
     names: [...changesMembers || seed % 3 > 0 ? 'abc' : 'abcde'],
     replicator: {
       ...isLeaseFree ? {} : { minConsensus: 0 },
       consistency: 'strong',
-      failureTimeoutMs: random.pick([150, 300, 1000]),
+      failureTimeoutMs,
       writeTimeoutMs: 1000
     },
-    network: { delayMinMs: 0.1, delayMaxMs: random.pick([2, 20]) },
+    network: { delayMinMs: 0.1, delayMaxMs },
     disk: { syncMs: random.pick([2, 30]) },
     driftMax: 0.05
   })
@@ -57,6 +62,13 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
     }
   }
 
+  /** Slows one link of each machine. What a proposer has sent on it may then arrive after a later proposal. */
+  function slowRing (): void {
+    for (const [i, machine] of cluster.machines.entries()) {
+      cluster.slow(machine, cluster.machines.at(i - 1) as SimMachine, 0.7 * failureTimeoutMs / delayMaxMs)
+    }
+  }
+
   function changeMembers (machine: SimMachine): void {
     const { length } = cluster.machines
     if (length - gone.size > 3) {
@@ -85,6 +97,7 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
     await cluster.start().run(() => cluster.ready || check.problems.length > 0)
     const chances: Record<string, number> = { promise: 0.03, propose: 0.25, accept: 0.08, open: 0.15, cut: 0.3, prepare: 0.01 }
     check.steps.onStep = ([kind]) => {
+      if (hasLateMessages && kind === 'promise') slowRing()
       if (kind in chances && random.chance(chances[kind] as number)) {
         do world.schedule(5 * random.next(), 'a fault', () => { onAnyMachine(strike) })
         while (random.chance(0.3))
