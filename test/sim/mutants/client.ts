@@ -133,7 +133,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client chains: a submitted call obeys its signal',
     file: 'lib/add-ons/client/chain.ts',
-    find: 'call.interrupts(() => {})',
+    find: 'for (const [{ call }] of writers) call.interrupts(() => {})',
     replace: '',
     test: chains,
     slow: true
