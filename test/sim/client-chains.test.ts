@@ -68,6 +68,17 @@ tape('chains: on a healthy cluster, no contending call has an unknown outcome', 
   }
 })
 
+tape('chains: steady calls with a short timeout share enough commits to keep up', { timeout: 600_000 }, async (t) => {
+  const { cluster, db, settle, sleep } = await distantClient(20)
+  const calls: Array<Promise<unknown>> = []
+  for (let i = 0; i < 200; i++) {
+    calls.push(db.transaction(addOne, { timeoutMs: 500 }))
+    void Promise.allSettled(calls.slice(-1))
+    await cluster.until(sleep(15))
+  }
+  t.deepEqual((await settle(calls)).codes, { ok: 200 })
+})
+
 tape('chains: under faults, transactions are strictly serializable, and take effect once', { timeout: 3_600_000 }, async (t) => {
   const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, 6]
   const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }

@@ -9,6 +9,8 @@ import { CACHE_BYTES_MAX } from './read-cache.ts'
 
 /** The most calls of one chain. */
 const CHAIN_MAX = 256
+/** Where chains take long, calls share a deadline that is later than their own by up to this share of their time. */
+const DEADLINE_SHARE_MAX = 0.25
 /** A commit of more keys than this draws no calls into its lane. */
 const OWNED_KEYS_MAX = 4096
 
@@ -30,8 +32,11 @@ export class Caller {
     call.context = captureContext()
   }
 
-  /** The latest deadline that is near enough to count as its own. */
-  get deadlineMax (): number { return this.call.deadline + DEADLINE_SHARE * this.call.timeoutMs }
+  /** The latest deadline that it may share. `wantedMs` is how much later than its own the chain would like that. */
+  deadlineMax (wantedMs: number): number {
+    const { deadline, timeoutMs } = this.call
+    return deadline + Math.max(DEADLINE_SHARE * timeoutMs, Math.min(wantedMs, DEADLINE_SHARE_MAX * timeoutMs))
+  }
 
   end (ending: CallResult): void {
     this.isEnded = true
@@ -55,6 +60,8 @@ export class ClientLane {
   readonly #owners: Map<number, ClientLane>
   #owned: number[] = []
   #queue: Caller[] = []
+  /** When the last chain was taken. */
+  #takenAt: number | null = null
 
   constructor (owners: Map<number, ClientLane>) {
     this.#owners = owners
@@ -70,7 +77,10 @@ export class ClientLane {
    * Takes the calls of the next chain, and gives up the keys for which no call waits. It takes the first call, and
    * others with about its deadline, because only the node can abort a commit, and it has one deadline for a chain.
    */
-  take (): Caller[] {
+  take (now: number): Caller[] {
+    // To catch up, a chain must take the calls of a longer time than it lasts.
+    const wantedMs = 2 * (now - (this.#takenAt ?? now))
+    this.#takenAt = now
     const queue = this.#queue = this.#queue.filter(({ isEnded }) => !isEnded)
     for (const hash of this.#owned) this.#owners.delete(hash)
     this.#owned = []
@@ -85,7 +95,8 @@ export class ClientLane {
       const hasRoom = callers.length === 0 || (callers.length < CHAIN_MAX && bytes + size <= CACHE_BYTES_MAX)
       // This brings its deadline up to date.
       if (hasRoom) caller.wait(this)
-      if (!hasRoom || Math.max(deadline, caller.call.deadline) > Math.min(deadlineMax, caller.deadlineMax)) {
+      const ownMax = caller.deadlineMax(wantedMs)
+      if (!hasRoom || Math.max(deadline, caller.call.deadline) > Math.min(deadlineMax, ownMax)) {
         this.#queue.push(caller)
         continue
       }
@@ -93,7 +104,7 @@ export class ClientLane {
       callers.push(caller)
       bytes += size
       deadline = Math.max(deadline, caller.call.deadline)
-      deadlineMax = Math.min(deadlineMax, caller.deadlineMax)
+      deadlineMax = Math.min(deadlineMax, ownMax)
     }
     return callers
   }

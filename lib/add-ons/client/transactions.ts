@@ -59,7 +59,7 @@ export class RemoteTransactions implements ChainHost {
   }
 
   serve (lane: ClientLane): void {
-    const callers = lane.take()
+    const callers = lane.take(this.session.env.now())
     if (callers.length > 0) void this.#runChain(lane, callers)
   }
 

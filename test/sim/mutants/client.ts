@@ -141,7 +141,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client chains: a call shares the commit of one with a later deadline',
     file: 'lib/add-ons/client/lanes.ts',
-    find: 'deadlineMax = Math.min(deadlineMax, caller.deadlineMax)',
+    find: 'deadlineMax = Math.min(deadlineMax, ownMax)',
     replace: '',
     test: chains,
     slow: true
