@@ -130,9 +130,9 @@ export class BulkWrite {
   }
 
   async delIn (tx: Transaction, selection: Selection, most: number): Promise<number> {
-    const find = async (): Promise<Map<string, string>> => {
+    const find = async (giveWay: () => void): Promise<Map<string, string>> => {
       const texts = new Map<string, string>()
-      for await (const { key, text } of selection.all(tx, Infinity, Math.min(PIECE_ROWS, most + 1))) {
+      for await (const { key, text } of selection.all(tx, Infinity, Math.min(PIECE_ROWS, most + 1), giveWay)) {
         this.#assertNotAborted()
         if (texts.size === most) break
         assertAtomic(texts.set(key, text).size)

@@ -126,6 +126,8 @@ function differenceOf (
   const added: Array<[string, Entry]> = []
   const patched: Index[] = []
   for (const index of rewritesAll || row === undefined ? [] : wasOver.filter(({ ready }) => ready)) {
+    // Cleaning works however many entries the row loses.
+    if (toClean !== undefined && !isOver.includes(index)) continue
     const lost = entriesOnlyIn(index, key, old as Row, row as Row, budget)
     const gained = lost && entriesOnlyIn(index, key, row as Row, old as Row, budget)
     if (lost === undefined || gained === undefined) continue

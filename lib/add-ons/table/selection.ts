@@ -59,13 +59,22 @@ export class Selection {
     }
   }
 
-  /** Up to `limit` matches, read in pieces of `size` rows. Each row is tested when the caller asks for the next. */
-  async * all (tx: Transaction | undefined, limit: number, size = SCAN_ROWS_MIN): AsyncGenerator<Match, void> {
+  /**
+   * Up to `limit` matches, read in pieces of `size` rows. Each row is tested when the caller asks for the next.
+   * `onSuspend` is called before each wait for an asynchronous schema.
+   */
+  async * all (
+    tx: Transaction | undefined, limit: number, size = SCAN_ROWS_MIN, onSuspend?: () => void
+  ): AsyncGenerator<Match, void> {
     const { complete, filter } = this.#steps
     for (let left = limit; left > 0;) {
       const found = await this.#reader.find(tx, this.range, filter === undefined ? Math.min(left, size) : size)
       for (const match of found) {
-        if (complete !== undefined) await complete(match.row)
+        const completing = complete?.(match.row)
+        if (completing !== undefined) {
+          onSuspend?.()
+          await completing
+        }
         if (!this.#passes(match.row)) continue
         yield match
         if (--left === 0) return

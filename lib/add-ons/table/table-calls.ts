@@ -45,15 +45,24 @@ export class TableCalls {
     })
   }
 
-  /** Calls `find` after all earlier writes. The calls that `write` makes at once come before all later ones. */
-  select<Found, Result> (find: () => Promise<Found>, write: (found: Found) => Promise<Result>): Promise<Result> {
+  /**
+   * Calls `find` after all earlier writes. The calls that `write` makes at once come before all later ones, unless
+   * `find` has called `giveWay`, as it must before it waits for code of the user.
+   */
+  select<Found, Result> (
+    find: (giveWay: () => void) => Promise<Found>, write: (found: Found) => Promise<Result>
+  ): Promise<Result> {
     return this.#enter(async () => {
       const deferred: Array<() => void> = this.#deferred = []
+      const giveWay = (): void => {
+        if (this.#deferred === deferred) this.#deferred = undefined
+        for (const resume of deferred.splice(0)) resume()
+      }
       await this.#order.last
-      const [found] = await Promise.allSettled([find()])
-      this.#deferred = undefined
+      const [found] = await Promise.allSettled([find(giveWay)])
+      if (this.#deferred === deferred) this.#deferred = undefined
       const result = found.status === 'fulfilled' ? write(found.value) : Promise.reject(found.reason)
-      for (const resume of deferred) resume()
+      giveWay()
       return await result
     })
   }

@@ -33,3 +33,20 @@ test('a row whose array has grown beyond the budget can change, and get another 
   t.equal(await groups.count('byName'), 1)
   t.equal(await errorCode(groups.update(1, row => { row.name = 'other' })), 'LEVEL_TOO_LARGE', 'unless all entries would change')
 })
+
+test('a row that is beyond the budget in two indexes can be emptied', { timeout }, async (t) => {
+  const db = new MemoryLevel()
+  const options = { writeBytesMax: 256 * 1024 }
+  const indexes = { a: { fields: ['members'], each: 'members' }, b: { fields: ['name', 'members'], each: 'members' } }
+  const old = await releasedPackage('0.6.0')
+  const before = old.Replicator(db, options)
+  const grown = old.table(before, 'groups', { key: ['id'], indexes } as any) as Table
+  await grown.put({ id: 1, name: 'all', members: [] })
+  for (let i = 0; i < 10; i++) await grown.update(1, row => { for (let j = 0; j < 250; j++) row.members.push(randomUUID()) })
+  await before.release()
+
+  const groups = table(Replicator(db, options), 'groups', { key: ['id'], indexes } as any) as Table
+  defer(t, () => db.close())
+  await groups.update(1, row => { row.members = [] })
+  t.deepEqual([await groups.count('a'), await groups.count('b')], [0, 0])
+})

@@ -103,6 +103,18 @@ test('functions and schemas may await any read of the transaction, whoever has m
   }
 })
 
+test('the schema may read the table while delMany() adds defaults', { timeout }, async (t) => {
+  const db = (await servedCluster(t)).client()
+  const plain = table(db, 'rows', { key: ['id'] })
+  await plain.putMany([{ id: 1 }, { id: 2 }])
+  const deleted = await db.transaction(tx => {
+    const validate = (value: any) => plain.get(1, { tx }).then(() => ({ value: { isOld: value.id === 2, ...value } }))
+    const rows = table(db, 'rows', { key: ['id'], defaults: true, schema: { '~standard': { version: 1, vendor: 'test', validate } } } as any) as Table
+    return rows.delMany('primary', { filter: row => row.isOld, tx })
+  })
+  t.deepEqual([deleted, await plain.getMany([1, 2])], [1, [{ id: 1 }, undefined]])
+})
+
 test('the function of update() may read its own row, and write others', { timeout }, async (t) => {
   const db = (await servedCluster(t)).client()
   const rows = table(db, 'rows', { key: ['id'] })
