@@ -184,7 +184,11 @@ async function freezeTabs (t: Test, browser: Browser, url: string): Promise<void
     harness.stall = () => new Promise(go => { harness.stall = null; document.addEventListener('resume', go); resolve() })
     harness.mutated = harness.copy.mutate('add')
   })`)
+  const waitingTabs = () => visible.evaluate("navigator.locks.query().then(({ pending }) => pending.filter(({ name }) => name.endsWith('counts')).length)")
+  await eventually(async () => await waitingTabs() === 2)
   await next.setState('frozen')
+  // That call returns before the tab has frozen. A lock that Chromium grants in between stays with the frozen tab.
+  await eventually(async () => await waitingTabs() === 1)
   await leader.setState('frozen')
   await visible.evaluate("harness.copy.mutate('add')")
   await counted(visible, 1)
