@@ -74,6 +74,11 @@ export function readLine (lines: readonly string[], i: number, source: string, i
   return { word, readOnly: rights.includes('read-only'), sublevel, doubt, mayBeWrapped }
 }
 
+/** Whether a list with only this line may have no secret: it is a section, a placeholder, a rule or a comment. */
+export function mayBeEmptyTemplate (line: string): boolean {
+  return /^([[<;]|\/[/*]|--|[^\p{L}\p{N}]*$)/u.test(line.trim())
+}
+
 function wordsOf (line: string): string[] {
   return line.replace(/(^|\s)#.*/s, '').trim().split(/\s+/)
 }

@@ -8,7 +8,7 @@ import { fixedLimits } from '../../../config/limits.ts'
 import { UsageError } from '../command.ts'
 import type { TextEncoding } from '../secret.ts'
 import { decode, encode, encodingOf, unique } from '../secret.ts'
-import { readLine } from './access-line.ts'
+import { mayBeEmptyTemplate, readLine } from './access-line.ts'
 import type { NodeLog } from './logger.ts'
 import type { Saved } from './secrets.ts'
 import { checkedSecret, fromFile, fromVariables } from './secrets.ts'
@@ -151,7 +151,7 @@ function entriesOf ({ source: list, bytes }: Saved, kind: ListKind, doubts: Doub
     throw new UsageError(`${list} must be text in one encoding, with a secret on each line`)
   }
   const lines = text.split(/(?<=\n)/)
-  const isOneSecret = list === SECRET_VARIABLE && !text.trim().includes('\n')
+  const isOneSecret = !text.trim().includes('\n') && (list === SECRET_VARIABLE || !mayBeEmptyTemplate(text))
   return lines.flatMap((line, i): Access[] => {
     const source = `line ${i + 1} of ${list}`
     const read = readLine(lines, i, source, isOneSecret)
