@@ -2,7 +2,7 @@ FROM node:24-slim
 WORKDIR /shop
 # The tarball comes from `npm pack` in a clone of quorum-level: see examples/service/README.md.
 COPY package*.json quorum-level-*.tgz ./
-RUN npm install --omit=dev
+RUN npm install --omit=dev ./quorum-level-*.tgz
 COPY . .
 # The program belongs to root, and the data to the user `node`.
 RUN mkdir /data && chown node:node /data
