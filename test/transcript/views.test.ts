@@ -373,3 +373,19 @@ tape('without syncs, both live members lose power, and the one that was catching
   t.equal(write.settlement?.outcome, 'committed')
   for (const { disk } of cluster.nodes) t.equal(disk.data.get('k4'), 'without c 4')
 })
+
+tape('a member that connects again votes only for what is on its disk', { timeout }, async (t) => {
+  const cluster = ready('abc', { minConsensus: 2 })
+  cluster.node('b').stalled = true
+  const write = cluster.write('a', 'x', '1')
+  cluster.run()
+  // b has the entry in memory, so its outline and the common end of ALIGN include it.
+  cluster.disconnect('a', 'b')
+  cluster.connect('a', 'b')
+  const aligned = count(cluster, /^a>b align/)
+  t.doesNotThrow(() => { cluster.run() }, 'no vote runs ahead of the disk')
+  t.equal(count(cluster, /^a>b align/), aligned + 1, 'it is aligned within the same view')
+  t.equal(write.settlement, null, 'the write waits for that disk')
+  cluster.node('b').stalled = false
+  t.deepEqual([cluster.settle(), write.settlement?.outcome], [[], 'committed'])
+})

@@ -138,6 +138,11 @@ const splitSteps: Record<string, Omit<Mutant, 'name'>> = {
     role('    this.#host.persist({ vow }, () => {', '    then()\n    this.#host.persist({ vow }, () => {')),
   'ACCEPTED is sent before the view is durable': breaks('accept-durable', 1,
     role('persist({ accepted: view }, then)', 'persist({ accepted: view })\n    then()')),
+  'after ALIGN, ACK is sent before earlier appends are durable': {
+    ...participant('this.#host.persist({}, settled)', 'settled()'),
+    test: 'test/transcript/views.test.ts',
+    failure: 'no vote runs ahead of the disk'
+  },
   'a grant reaches the next start of its holder': {
     ...inFile('core')('heartbeats.onDown(peer)', ''),
     test: 'test/transcript/learners.test.ts',
