@@ -1,6 +1,6 @@
 /** `putMany()` and `delMany()`. Without `tx`, they commit one piece after the other, so what is done is a prefix. */
 import { abortError } from '../../base/abort-error.ts'
-import { codes, ReplicatorError } from '../../base/errors.ts'
+import { assert, codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, Conditions, nextTurnOf } from '../../base/wait.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { RowWrite } from './entry-plan.ts'
@@ -87,21 +87,40 @@ export class BulkWrite {
     }
   }
 
-  /** Each piece finds its rows in its own transaction, so it deletes only rows that still match. */
+  /**
+   * Deletes each row that matches from the start of the call until its turn. Each piece tests its rows in its own
+   * transaction. A cursor could pass a row that an update moves within the range, so such a range is listed instead.
+   */
   async del (selection: Selection, most: number): Promise<number> {
     try {
       while (this.#done < most) {
         const { last } = await this.#commit(async (tx, limit) => {
           const { matches, last } = await selection.piece(tx, Math.min(limit, most - this.#done), limit)
-          return { last, writes: [...new Set(matches.map(({ key }) => key))].map(key => ({ key, row: undefined })) }
+          return { last, writes: deletionsOf(matches.map(({ key }) => key)) }
         })
         if (last === undefined) break
+        if (selection.range.canRowsMove) return await this.#delListed(selection, most)
         selection.range.continueAfter(last)
       }
       return this.#done
     } catch (error) {
       throw withProgress(error, this.#done)
     }
+  }
+
+  async #delListed (selection: Selection, most: number): Promise<number> {
+    if (this.#done === most) return most
+    for await (const keys of selection.rowKeys(PIECE_ROWS)) {
+      while (keys.length > 0) {
+        const { examined } = await this.#commit(async (tx, limit) => {
+          const matching = await selection.among(tx, keys.slice(0, limit), most - this.#done)
+          return { examined: limit, writes: deletionsOf(matching) }
+        })
+        if (this.#done === most) return most
+        keys.splice(0, examined)
+      }
+    }
+    return this.#done
   }
 
   /** The rows of a synchronous source take their places in the transaction before this returns. */
@@ -123,7 +142,9 @@ export class BulkWrite {
       if (Symbol.asyncIterator in rows) for await (const given of rows) add(given)
       else for (const given of rows) add(given)
     }
-    await abortable(addAll(), this.#options.signal).catch((error: unknown) => { failAt(puts.length)(error) })
+    await abortable(addAll(), this.#options.signal)
+      .then(() => { assertNotUsedUp(tx, rows, puts.length) })
+      .catch((error: unknown) => { failAt(puts.length)(error) })
     await Promise.all(puts)
     if (failure !== undefined) throw this.#storage.fail(tx, withProgress(failure.error, 0, failure.position))
     return this.#advance(puts.length)
@@ -156,25 +177,26 @@ export class BulkWrite {
   ): Promise<Piece & { count: number }> {
     for (let toClean: Index[] = []; ;) {
       this.#assertNotAborted()
-      let count = this.#limit
-      let size = 0
-      const piece = await this.#storage.transaction(async tx => {
+      // The rows of the last run, which decide only how to go on after an error. All else is a run's own result.
+      let tried = this.#limit
+      const committed = await this.#storage.transaction(async tx => {
         if (tx.attempt > 1) this.#limit = Math.ceil(this.#limit / 4)
+        assert(this.#limit >= 1, 'a piece has room for a row')
         const piece = await next(tx, this.#limit)
-        count = piece.writes.length
-        if (count > 0) size = await this.#writer.writeAll(tx, piece.writes, ttlMs, toClean)
-        return piece
+        const count = tried = piece.writes.length
+        return { piece, count, size: count === 0 ? 0 : await this.#writer.writeAll(tx, piece.writes, ttlMs, toClean) }
       }, { timeoutMs: this.#options.timeoutMs }).catch((error: ReplicatorError | undefined) => {
         if (!rowErrors.has(error?.code) || error?.outcome === 'unknown') throw error
-        toClean = count === 1 && toClean.length === 0 ? this.#writer.indexesToCleanAfter(error) : []
-        if (count <= 1 && toClean.length === 0) throw error
+        toClean = tried === 1 && toClean.length === 0 ? this.#writer.indexesToCleanAfter(error) : []
+        if (tried <= 1 && toClean.length === 0) throw error
       })
-      if (piece === undefined) {
-        this.#limit = Math.ceil(count / 2)
+      if (committed === undefined) {
+        this.#limit = Math.ceil(tried / 2)
         continue
       }
+      const { piece, count, size } = committed
       this.#limit = Math.min(PIECE_ROWS, 2 * this.#limit, size === 0 ? Infinity : Math.ceil(count * PIECE_SIZE / size))
-      await this.#writer.afterCommit(toClean)
+      if (count > 0) await this.#writer.afterCommit(toClean)
       this.#advance(count)
       return { ...piece, count }
     }
@@ -189,6 +211,24 @@ export class BulkWrite {
   #assertNotAborted (): void {
     const { signal } = this.#options
     if (signal?.aborted === true) throw abortError('The call was aborted by its signal', signal.reason)
+  }
+}
+
+function deletionsOf (keys: readonly string[]): RowWrite[] {
+  return [...new Set(keys)].map(key => ({ key, row: undefined }))
+}
+
+/** The sources of `putMany()` that have given rows to a transaction, other than arrays and sets. */
+const usedSources = new WeakSet<object>()
+
+/** A generator or a stream from outside the function is empty in a further run, which would commit no row. */
+function assertNotUsedUp (tx: Transaction, rows: RowSource<unknown>, count: number): void {
+  if (Array.isArray(rows) || rows instanceof Set) return
+  if (count > 0) usedSources.add(rows)
+  else if (tx.attempt > 1 && usedSources.has(rows)) {
+    const message = 'The transaction runs again, and its earlier run has used up the rows of putMany(): ' +
+      'pass an array, or make the iterator within the function'
+    throw new TableError(codes.notSupported, message)
   }
 }
 

@@ -55,6 +55,8 @@ function encodeGivenTerms (index: DeclaredIndex, given: readonly unknown[]): str
 export class QueryRange {
   readonly name: string
   readonly reverse: boolean
+  /** Whether an update can give a row another position within the range. */
+  readonly canRowsMove: boolean
   gte = ''
   /** Undefined: to the end of the index. */
   lt: string | undefined
@@ -86,6 +88,7 @@ export class QueryRange {
 
     this.name = name
     this.reverse = reverse
+    this.canRowsMove = !isPrimary && eq.length < count
     this.gte = this.#prefix = encode(eq)
     if (eq.length > 0) this.lt = endOf(eq)
     for (const bound of bounds) {

@@ -14,6 +14,8 @@ import { DEFINITIONS, rowAt } from './storage.ts'
 
 /** The least number of entries that is read after stale ones have left a page short. */
 const REFILL_ENTRIES = 64
+/** How often a list of keys begins again, because a client has lost the node that held its iterator. */
+const RELISTS_MAX = 8
 
 export interface Match {
   /** The key of its entry, without the index's prefix. */
@@ -86,8 +88,37 @@ export class RowReader {
   /** Whether this row would have an entry in the range. */
   async includes (tx: Transaction, range: QueryRange, key: string, row: Row): Promise<boolean> {
     if (range.name === PRIMARY) return range.includes(key)
-    const index = await this.#index(tx, range.name)
-    return someEntry(index, key, row, entry => range.includes(entry.slice(entryPrefix(index.id).length)))
+    return hasEntryIn(range, await this.#index(tx, range.name), key, row)
+  }
+
+  /** Those of these rows that have an entry in the range of an index. */
+  async among (tx: Transaction, range: QueryRange, keys: readonly string[]): Promise<Array<Pick<Match, 'key' | 'row'>>> {
+    const [head, ...texts] = await this.#readRows(tx, keys.map(rowAt))
+    const index = this.#ready(this.#storage.definitionsOf(head), range.name)
+    return keys.flatMap((key, i) => {
+      const row = parseRow(texts[i])
+      return row !== undefined && hasEntryIn(range, index, key, row) ? [{ key, row }] : []
+    })
+  }
+
+  /**
+   * The keys of the rows that the range of an index has in one state. If that state is lost, or the index was replaced
+   * meanwhile, the keys of a later state follow, from the start.
+   */
+  async * rowKeys (range: QueryRange, size: number): AsyncGenerator<string[], void> {
+    const storage = this.#storage
+    for (let losses = 0; ;) {
+      const index = this.#ready(await storage.readDefinitions(), range.name)
+      const values = storage.level('meta').values({ ...keysOf(index, range), reverse: range.reverse })
+      try {
+        for (let keys: string[]; (keys = await values.nextv(size)).length > 0;) yield keys
+        if (indexNamed(await storage.readDefinitions(), range.name)?.id === index.id) return
+      } catch (error) {
+        if ((error as { code?: unknown }).code !== codes.snapshotLost || ++losses > RELISTS_MAX) throw error
+      } finally {
+        await values.close()
+      }
+    }
   }
 
   async #piece (tx: Transaction | undefined, range: QueryRange, bounds: Bounds, limit: number): Promise<Piece> {
@@ -147,6 +178,10 @@ export class RowReader {
 }
 
 type Bounds = Pick<QueryRange, 'gte' | 'lt'>
+
+function hasEntryIn (range: QueryRange, index: Index, key: string, row: Row): boolean {
+  return someEntry(index, key, row, entry => range.includes(entry.slice(entryPrefix(index.id).length)))
+}
 
 function keysOf (index: Index | undefined, { gte, lt }: Bounds): KeyRange {
   if (index === undefined) return lt === undefined ? { gte } : { gte, lt }

@@ -84,6 +84,21 @@ export class Selection {
     }
   }
 
+  /** The keys of the rows that the range has in one state, in arrays of up to `size`. A key may come twice. */
+  rowKeys (size: number): AsyncGenerator<string[], void> {
+    return this.#reader.rowKeys(this.range, size)
+  }
+
+  /** The first `limit` of these keys whose rows match now. */
+  async among (tx: Transaction, keys: readonly string[], limit: number): Promise<string[]> {
+    const { complete } = this.#steps
+    const found = await this.#reader.among(tx, this.range, [...new Set(keys)])
+    if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
+    const matching: string[] = []
+    for (const { key, row } of found) if (matching.length < limit && this.#passes(row)) matching.push(key)
+    return matching
+  }
+
   /** Whether the query matches the row with this JSON, wherever the range has advanced to. */
   async includes (tx: Transaction, key: string, text: string): Promise<boolean> {
     const row = parseRow(text)

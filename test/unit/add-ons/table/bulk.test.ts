@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream'
 import test from 'tape'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { errorCode, eventually } from '../../../support/toolkit.ts'
@@ -79,4 +80,20 @@ test('with tx, bulk calls are atomic, and read together', { timeout }, async (t)
     tab.delMany('byEmail', { lt: 'a', tx })
   ])) ?? []
   t.deepEqual([deleted, ids(await tab.find('primary'))], [2, [0]], 'a row that an earlier update moves out of the range stays')
+})
+
+onBoth('putMany() refuses a source that an earlier run of its transaction has used up', async (t, { owner, db, users }) => {
+  const tab = users()
+  const importing = (source: () => any) => owner.transaction(async (tx: any) => {
+    await tx.get('imports')
+    const count = await tab.putMany(source(), { tx })
+    await tx.put('imports', 'one more')
+    if (tx.attempt === 1) await db.put('imports', 'another')
+    return count
+  })
+  for (const source of [rowsOf(5).values(), Readable.from(rowsOf(5))]) {
+    t.deepEqual([await errorCode(importing(() => source)), await tab.count('primary')], ['LEVEL_NOT_SUPPORTED', 0])
+  }
+  const [empty, iterable] = [[].values(), { [Symbol.iterator]: () => rowsOf(5).values() }]
+  t.deepEqual([await importing(() => empty), await importing(() => iterable), await importing(() => rowsOf(6).values())], [0, 5, 6])
 })

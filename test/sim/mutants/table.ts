@@ -1,0 +1,25 @@
+import type { Mutant } from './index.ts'
+
+const bulk = { file: 'lib/add-ons/table/bulk.ts', test: 'test/sim/table-bulk.test.ts', slow: true }
+
+export const tableMutants: readonly Mutant[] = [
+  {
+    name: 'tables: delMany() follows a cursor where rows can move',
+    find: 'if (selection.range.canRowsMove) return',
+    replace: 'if (false) return',
+    ...bulk
+  },
+  {
+    name: 'tables: a piece has the size of an earlier run',
+    find: 'size: count === 0 ? 0 : await',
+    replace: 'size: count === 0 ? tx.attempt - 1 : await',
+    ...bulk
+  },
+  {
+    name: 'tables: delMany() takes a lost iterator for the end of its range',
+    find: '|| ++losses > RELISTS_MAX) throw error',
+    replace: ') throw error\n        return',
+    ...bulk,
+    file: 'lib/add-ons/table/reader.ts'
+  }
+]

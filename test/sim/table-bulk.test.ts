@@ -1,0 +1,73 @@
+/** Bulk calls of tables beside other writers, in virtual time. */
+import tape from 'tape'
+import type { Table } from '../../lib/add-ons/table/index.ts'
+import { table } from '../../lib/add-ons/table/index.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
+import { scaled } from '../support/tier.ts'
+import { simulatedClients } from '../unit/add-ons/handle/support.ts'
+
+const ROWS = 240
+const declared = { key: ['id'], indexes: { byRank: ['shop', 'rank'], byTag: { fields: ['tags'], each: 'tags' } } }
+
+/** Returns what is wrong, and whether the bulk calls have met the other writers. */
+async function runSeed (seed: number) {
+  const random = new Random(seed)
+  const { cluster, a, connect, until } = await simulatedClients({ seed })
+  const sleep = (ms: number) => new Promise<void>(resolve => { cluster.world.schedule(ms, 'sleep', resolve) })
+  const open = (owner: any) => table(owner, 'tickets', declared as any) as Table
+  const isOnClient = seed % 2 === 0
+  const own = open(isOnClient ? connect('job').db : a.replicator)
+  const other = open(connect('server').db)
+  const every = random.pick([1, 3, 50])
+  const rows = Array.from({ length: ROWS }, (_, id) =>
+    ({ id, shop: id % 8 === 7 ? 'y' : 'x', rank: id, tags: [id, id + 0.5], isClosed: id % every === every - 1, views: 0 }))
+  const [index, bounds, isInRange] = random.pick<[string, object, (row: any) => boolean]>([
+    ['primary', {}, () => true], ['byRank', { eq: ['x'] }, row => row.shop === 'x'], ['byTag', {}, () => true]
+  ])
+  const reverse = random.chance(0.5)
+  const limit = random.chance(0.2) ? 100 : Infinity
+  const filter = every === 1 && random.chance(0.5) ? undefined : (row: any) => row.isClosed
+  await until(own.ready())
+
+  // No update changes whether a row matches. Some move it to the end of the range at which the call begins.
+  let isOver = false
+  let updates = 0
+  const writers = Array.from({ length: 3 }, async (_, writer) => {
+    const choice = random.fork()
+    for (;;) {
+      const near = choice.below(writer === 0 ? ROWS : 12)
+      const rank = reverse ? ROWS + updates : -1 - updates
+      const change = (row: any) => ({ ...row, views: row.views + 1, ...writer === 0 && { rank, tags: [rank] } })
+      // A write may fail when its node is killed, which changes no expectation.
+      const [result] = await Promise.allSettled([other.update(reverse ? ROWS - 1 - near : near, change)])
+      if (result.status === 'fulfilled' && result.value !== undefined) updates++
+      await sleep(choice.below(4))
+      if (isOver) return
+    }
+  })
+  const put = await until(own.putMany(rows))
+  const before = updates
+  let pieces = 0
+  const victim = isOnClient && random.chance(0.5) ? random.pick(cluster.machines) : undefined
+  const onProgress = () => { if (++pieces === 2) victim?.kill() }
+  const query = { ...bounds, reverse, onProgress, ...filter && { filter }, ...limit < Infinity && { limit } }
+  const deleted = await until(own.delMany(index, query))
+  isOver = true
+  await until(Promise.all(writers))
+
+  const left = new Set((await until(own.find('primary', { limit: ROWS }))).rows.map(({ id }) => id))
+  const matching = rows.filter(row => row.isClosed && isInRange(row))
+  const gone = rows.filter(({ id }) => !left.has(id))
+  const wanted = Math.min(limit, matching.length)
+  const isRight = put === ROWS && deleted === wanted && gone.length === wanted && gone.every(row => matching.includes(row))
+  const problem = `seed ${seed}: delMany('${index}') gave ${deleted}, and ${gone.length} rows are gone, of ${wanted}`
+  return { problem: isRight ? undefined : problem, hasMet: updates > before }
+}
+
+tape('bulk calls do all their work, whatever is written beside them', { timeout: 600_000 }, async (t) => {
+  const [first = 1, last = first] = process.env.BULK_SEEDS?.split('-').map(Number) ?? [1, scaled(40, 0.5)]
+  const results = []
+  for (let seed = first; seed <= last; seed++) results.push(await runSeed(seed))
+  t.deepEqual(results.flatMap(({ problem }) => problem ?? []), [], 'each matching row is deleted, and no other')
+  t.ok(results.some(({ hasMet }) => hasMet), 'updates commit during the calls')
+})
