@@ -15,8 +15,8 @@ const KIND = Symbol.for('quorum-level.queue.error')
 export class PermanentError extends Error {
   override readonly name = 'PermanentError'
 
-  /** @internal */
-  get [KIND] (): string { return 'permanent' }
+  // Not a declared member, so that any error with this name has this type.
+  static { Object.defineProperty(this.prototype, KIND, { value: 'permanent' }) }
 }
 
 /**

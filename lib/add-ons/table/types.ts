@@ -222,6 +222,12 @@ export type NextBounds<Row, Fields, Eq, Names extends string, Given> = { [Name i
       BoundsAfter<Row, Fields, Names, Prefixes<Terms<Row, Fields>>>
 )
 
+/**
+ * A function of a row. A query that is declared for another type of row, such as the schema's own, still fits a table:
+ * the compiler compares the parameters of methods in both directions, so the first signature matches any row.
+ */
+type RowFilter<Row> = { test (row: never): unknown }['test'] & { test (row: Row): unknown }['test']
+
 export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOptions {
   /** The values of the first fields. The bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
@@ -232,7 +238,7 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   /** The next field is a string that begins with this one. */
   prefix?: string | undefined
   /** Runs in this process, for each row of the range. It must be synchronous. */
-  filter?: ((row: Row) => unknown) | undefined
+  filter?: RowFilter<Row> | undefined
   /** @defaultValue 100 for `find()`, which takes at most 10,000; otherwise no limit */
   limit?: number | undefined
 }

@@ -1,8 +1,12 @@
-// A program of 0.6.0 that uses what the program of 0.5.0 leaves out: the ranges of a mutator's `tx`, URLs and tables.
+// A program of 0.6.0 that uses what the program of 0.5.0 leaves out: the ranges of a mutator's `tx`, URLs, tables and queues.
 import type { Client } from 'quorum-level/client'
 import { connect } from 'quorum-level/client'
 import type { MutatorIterator, Mutators, MutatorTransaction } from 'quorum-level/live/client'
-import type { Schema } from 'quorum-level/table'
+import type { Queue, PermanentError, WorkOptions } from 'quorum-level/queue'
+import { queue } from 'quorum-level/queue'
+import type {
+  CountQuery, FieldsOf, IndexOptions, Page, Query, ReadOptions, Schema, Stored, Table
+} from 'quorum-level/table'
 import { table } from 'quorum-level/table'
 
 type Tx = MutatorTransaction<string, number>
@@ -48,3 +52,50 @@ export const fromPriority = (min: number) => items.find('byPriority', { eq: ['ac
 export const withPriority = () => items.count('byPriority', { eq: ['acme'], gt: 0 })
 export const bySku = (prefix: string) => items.find('bySku', { eq: ['acme'], gte: prefix, lt: `${prefix}\uffff` })
 export const beforeStatus = () => items.iterate('byStatus', { eq: ['acme'], lt: 'd' })
+
+// A query has the program's own type of a row, which need not be the stored one.
+interface Ticket { tenant: string, id: string, number: number, createdAt: Date }
+type ByNumber = ['tenant', 'number']
+declare const ticketSchema: Schema<Ticket, Ticket>
+const tickets = table(plain, 'tickets', { schema: ticketSchema, key: ['id'], indexes: { byNumber: ['tenant', 'number'] } })
+export const page = (query: Omit<Query<Ticket, ByNumber>, 'eq'>) => tickets.find('byNumber', { ...query, eq: ['acme'] })
+export const upTo = (query: Omit<Query<Ticket, ByNumber>, 'gt' | 'gte'>) => tickets.find('byNumber', query)
+export const whole = (query: Query<Ticket, ByNumber>) => tickets.iterate('byNumber', { ...query, reverse: true })
+export const counted = (query: Readonly<CountQuery<Ticket, ByNumber>>) => tickets.count('byNumber', query)
+export const ofView = (query: Query<Stored<Ticket> & { isNew: boolean }, ByNumber>) => tickets.find('byNumber', { ...query })
+export const ofPart = (query: Query<Pick<Ticket, 'tenant' | 'number'>, ByNumber>) => tickets.find('byNumber', { ...query })
+export const restated = (query: Query<Ticket, ByNumber>): Query<Stored<Ticket>, ByNumber> => ({ ...query })
+export const named = (min: number) => tickets.find<'byNumber'>('byNumber', { eq: ['acme'], gte: min })
+export const passed = (query: Parameters<typeof tickets.find<'byNumber'>>[1]) => tickets.find('byNumber', query)
+export const spread = (...args: Parameters<typeof tickets.count>) => tickets.count(...args)
+
+// Functions for any table, and mocks of some methods.
+export const anyTable: Table = tickets
+export const ofRows: Table<Stored<Ticket>, Ticket> = tickets
+export const first = <Row>(rows: Table<Row>, query: Query<Row, any>) => rows.find('primary', { ...query, limit: 1 })
+export const untyped = (rows: Table, index: string, query: Query) => rows.iterate(index, query)
+export const finder = <Row, Input, Fields, Indexes, Name extends keyof Indexes & string>(
+  rows: Table<Row, Input, Fields, Indexes>, index: Name, query: Query<Row, FieldsOf<Fields, Indexes, Name>>
+): Promise<Page<Row, Fields>> => rows.find(index, query)
+export const declared = <const Indexes extends Record<string, IndexOptions<Stored<Ticket>>>>(indexes: Indexes) =>
+  table(plain, 'tickets', { schema: ticketSchema, key: ['id'], indexes })
+export const tableMock: Pick<typeof tickets, 'get' | 'find' | 'count' | 'indexes'> = {
+  get: async (_, options?: ReadOptions) => options?.tx === undefined ? undefined : await tickets.get('a', options),
+  find: async (_, query) => ({ rows: [], cursor: query?.after ?? undefined }),
+  count: async (_: string, query?: Pick<CountQuery, 'limit'>) => query?.limit ?? 0,
+  indexes: async () => [{ name: 'byNumber', fields: ['number'], unique: false, each: undefined, ready: true, rows: undefined }]
+}
+export const search: { find (index: 'byNumber', query?: Partial<Query<Ticket, ByNumber>>): Promise<unknown> } = tickets
+
+interface Mail { to: string }
+const mails = queue<Mail>(plain, 'mails')
+export const anyQueue: Queue<unknown, Mail> = mails
+export const work = (options: WorkOptions<unknown>) => mails.work(() => {}, options)
+export const queueMock: Pick<Queue<Mail>, 'add' | 'counts' | 'dead' | 'schedules'> = {
+  add: async () => ({ id: 'a', added: true }),
+  counts: async () => ({ waiting: 0, due: 0, running: 0, dead: 0, oldestDueMs: 0, isEstimate: false }),
+  dead: async () => [{ id: 'a', payload: { to: 'ann' }, attempts: 1 }],
+  schedules: async () => [{ name: 'a', cron: '* * * * *', timeZone: 'UTC', coalesce: false, payload: { to: 'ann' }, next: null }]
+}
+// A worker knows a permanent error by its name.
+export const permanent: PermanentError = Object.assign(new Error('bounced'), { name: 'PermanentError' as const })
