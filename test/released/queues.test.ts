@@ -2,6 +2,7 @@
 import test from 'tape'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { unpack } from '../support/released-fixtures.ts'
+import { assertLanesGoOn, lanesOf } from '../support/released-queues.ts'
 import { releasesSince } from '../support/releases.ts'
 import type { SceneNode } from '../support/scene.ts'
 import { eventually } from '../support/toolkit.ts'
@@ -26,5 +27,22 @@ for (const release of releasesSince('0.6.0')) {
     await worker.close()
     t.deepEqual(await results(), ['größer dead', 'größer running', 'größer waiting'])
     t.ok(await jobs.cancel('delayed'), 'the delayed job still waits')
+  })
+}
+
+for (const release of releasesSince('0.7.0')) {
+  test(`queues of ${release.name}: groups, priorities, successors and crashed jobs go on`, { timeout: 120_000 }, async (t) => {
+    const [, b] = await unpack(t, release, 'lanes').scene.startAll() as [SceneNode, SceneNode]
+    const { waiting, running } = await lanesOf({ queue }, b).counts()
+    t.deepEqual({ waiting, running }, { waiting: 6, running: 2 })
+    await assertLanesGoOn(t, { queue }, b)
+
+    const crashed = queue(b, 'crashes', { attempts: 10 })
+    const attemptsOf: Record<string, number> = {}
+    await crashed.resume()
+    const worker = crashed.work(({ id, attempts }) => { attemptsOf[id] = attempts })
+    await eventually(() => Object.keys(attemptsOf).length === 2)
+    await worker.close()
+    t.deepEqual(attemptsOf, { twice: 3, thrice: 4 }, 'jobs run again after several crashes')
   })
 }

@@ -1,9 +1,9 @@
-/** A table that a release has stored, killed during the build of an index. */
+/** Tables that a release has stored. */
 import test from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { LONG_TTL_MS, unpack } from '../support/released-fixtures.ts'
 import type { TablesFacts } from '../support/released-tables.ts'
-import { assertIndexed, byTitle, ticketOf, TICKETS, ticketsOf } from '../support/released-tables.ts'
+import { assertCustomersHold, assertIndexed, byTitle, customersOf, ticketOf, TICKETS, ticketsOf } from '../support/released-tables.ts'
 import { releasesSince } from '../support/releases.ts'
 import type { SceneNode } from '../support/scene.ts'
 import { errorCode } from '../support/toolkit.ts'
@@ -25,5 +25,12 @@ for (const release of releasesSince('0.6.0')) {
     const leftMs = Number(await b.timeLeft(tickets.keyOf(key), { db: tickets.rows }))
     t.ok(leftMs > LONG_TTL_MS / 2 && Number.isFinite(leftMs), 'an update keeps the TTL')
     await assertIndexed(t, tickets, TICKETS)
+  })
+}
+
+for (const release of releasesSince('0.7.0')) {
+  test(`a table of ${release.name}: the indexes of format 2 hold`, { timeout: 120_000 }, async (t) => {
+    const [, b] = await unpack(t, release, 'indexes').scene.startAll() as [SceneNode, SceneNode]
+    await assertCustomersHold(t, customersOf({ table }, b))
   })
 }

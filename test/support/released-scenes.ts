@@ -16,13 +16,15 @@ import {
 } from './released-add-ons.ts'
 import type { ArchivingFacts, AutopilotFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
 import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
+import { storeCrashes, storeLanes } from './released-queues.ts'
 import type { TablesFacts } from './released-tables.ts'
-import { byTitle, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
+import { byTitle, customersOf, storeCustomers, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
 import type { DownloadingFacts, UploadingFacts } from './released-transfers.ts'
 import { countRecords, limitedFolder, LimitedLink, PIECES, startSite, whenStored, writeLarge } from './released-transfers.ts'
 import type { Release } from './releases.ts'
 import { releasesSince } from './releases.ts'
 import type { Scene, SceneName, SceneNode } from './scene.ts'
+import { secrets } from './served.ts'
 
 type Failure = { transaction: string } | undefined
 
@@ -385,6 +387,23 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     while ((await jobs.counts()).dead === 0) await delay(20)
     await add('running')
     await delay(60_000)
+  },
+
+  /** Dies with a table of format 2. */
+  async indexes (scene, root) {
+    const [a] = await scene.startAll() as [SceneNode]
+    await storeCustomers(customersOf(await importEntry<Package>(root, 'quorum-level/table'), a))
+    scene.die(a)
+  },
+
+  /** Dies with jobs in each kind of lane, behind their group, and as a successor. */
+  async lanes (scene, root) {
+    const entries = ['queue', 'serve', 'client'].map((name) => importEntry<Package>(root, `quorum-level/${name}`))
+    const released: Package = Object.assign({}, ...await Promise.all(entries))
+    const [a] = await scene.startAll(['a', 'b'], { secret: secrets.members }) as [SceneNode]
+    await storeCrashes(released, a)
+    await storeLanes(released, a)
+    scene.die(a)
   }
 }
 
@@ -395,7 +414,8 @@ export function scenesOf (release: Release): SceneName[] {
     ['exchanging', 'eventual', 'mirroring', 'adapters'],
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
-  const addOns: SceneName[] = releasesSince('0.6.0').includes(release) ? ['tables', 'queues'] : []
+  const since: Record<string, SceneName[]> = { '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'] }
+  const addOns = Object.entries(since).flatMap(([first, names]) => releasesSince(first).includes(release) ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]
 }
 

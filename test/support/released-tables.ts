@@ -1,6 +1,7 @@
-/** The table that the scene of a release stores, and that the tests of mixed versions share. */
+/** The tables that the scenes of a release store, and that the tests of mixed versions share. */
 import type { Test } from 'tape'
 import type { Package } from './packages.ts'
+import { errorCode } from './toolkit.ts'
 
 export interface TablesFacts {
   /** After the first ten rows of the index `byNumber`. */
@@ -33,4 +34,37 @@ export async function assertIndexed (t: Test, tickets: ReturnType<typeof tickets
   const { rows, missing, stale, duplicates, invalid } = await tickets.check({ repair: false })
   t.deepEqual({ rows, missing, stale, duplicates, invalid }, { rows: count, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
   t.deepEqual([await tickets.count('byTitle'), await tickets.count('byTag', { eq: ['all'] })], [count, count], 'count()')
+}
+
+/** A table of format 2, with one index of each kind that needs it. */
+export function customersOf ({ table }: Pick<Package, 'table'>, db: Parameters<Package['table']>[0]) {
+  return table(db, 'customers', {
+    key: ['id'],
+    indexes: {
+      byEmail: { fields: [{ path: 'email', lower: true }], unique: true },
+      active: { fields: ['id'], where: { deletedAt: null } },
+      byCity: { fields: ['addresses.city'], each: 'addresses' }
+    }
+  })
+}
+
+export async function storeCustomers (customers: ReturnType<typeof customersOf>): Promise<void> {
+  await customers.ready()
+  await customers.putMany([
+    { id: 1, email: 'Änn@Example.org', addresses: [{ city: 'Oslo' }, { city: 'Köln' }] },
+    { id: 2, email: 'ΟΔΟΣ@example.org', addresses: [{ city: 'Oslo' }], deletedAt: 5 },
+    { id: 3, email: 'İpek@example.org', addresses: [], deletedAt: null }
+  ])
+}
+
+/** Queries and changes what `storeCustomers()` has left. */
+export async function assertCustomersHold (t: Test, customers: ReturnType<typeof customersOf>): Promise<void> {
+  const idsOf = async (index: 'active' | 'byCity', eq: [] | [string] = []) => (await customers.find(index, { eq })).rows.map(({ id }) => id)
+  t.deepEqual((await customers.indexes()).map(({ ready }) => ready), [true, true, true], 'no index needs a build')
+  t.equal((await customers.getBy('byEmail', 'äNN@example.ORG'))?.id, 1, 'an index ignores case')
+  t.deepEqual([await idsOf('active'), await idsOf('byCity', ['Oslo'])], [[1, 3], [1, 2]], 'where, and each with objects')
+  t.equal(await errorCode(customers.insert({ id: 4, email: 'ÄNN@example.org' })), 'LEVEL_CONDITION_FAILED', 'a unique value is taken')
+  await customers.update(1, row => ({ ...row, addresses: [], deletedAt: 6 }))
+  t.deepEqual([await idsOf('active'), await idsOf('byCity')], [[3], [2]], 'an update deletes the stored entries')
+  t.deepEqual(await customers.check({ repair: false }), { rows: 3, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
 }

@@ -52,6 +52,8 @@ export const casts = {
   adapters: pair,
   tables: pair,
   queues: pair,
+  indexes: pair,
+  lanes: pair,
   autopilot: { a: piloted, b: piloted, c: piloted, d: piloted },
   counting: eventual,
   uploading: { x: patience },

@@ -1,19 +1,19 @@
-/** Chains, prefetches and shared table writes through the nodes of each release. Needs the git history. */
+/** Chains, prefetches and shared table writes between clients and nodes of different versions. Needs the git history. */
 import test from 'tape'
 import { startCluster } from '../../support/mixed-cluster.ts'
-import { currentPackage, releasedPackage } from '../../support/packages.ts'
-import { releasesSince } from '../../support/releases.ts'
+import { versionPairs } from '../../support/packages.ts'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
-for (const { name } of releasesSince('0.5.0')) {
-  test(`contending calls of a client share commits on nodes of ${name}`, { timeout: 120_000 }, async t => {
-    const old = await releasedPackage(name)
-    const { a, client } = await startCluster(t, [old, old, old])
-    const db = client(currentPackage)
+// Clients have chains from 0.7.0 on.
+for (const [ofClient, ofNodes] of versionPairs('0.5.0').filter(([{ name }]) => !['0.5.0', '0.6.0'].includes(name))) {
+  test(`contending calls of a client of ${ofClient.name} share commits on nodes of ${ofNodes.name}`, { timeout: 120_000 }, async t => {
+    const [lib, other] = [await ofClient.load(), await ofNodes.load()]
+    const { a, client } = await startCluster(t, [other, other, other])
+    const db = client(lib)
     await db.batch(numbers(60).map(i => ({ type: 'put', key: `job${100 + i}`, value: String(i) })))
     let chained = 0
-    const taken = await Promise.all([db, client(currentPackage), client(old)].flatMap(one => {
+    const taken = await Promise.all([db, client(lib), client(other)].flatMap(one => {
       const uncommitted = new Set<number>()
       return numbers(20).map(async i => await one.transaction(async tx => {
         const count = Number(await tx.get('count') ?? 0)
@@ -32,7 +32,7 @@ for (const { name } of releasesSince('0.5.0')) {
     t.deepEqual([taken.flat().sort((x, y) => x - y), await a.db.get('count')], [numbers(57), '57'], 'each job is taken once')
     t.ok(chained > 0, `${chained} runs have built on uncommitted writes of their client`)
 
-    const rows = currentPackage.table(db, 'rows', { key: ['id'] })
+    const rows = lib.table(db, 'rows', { key: ['id'] })
     const inserts = await Promise.allSettled(numbers(40).map(i => rows.insert({ id: i >> 1 })))
     t.deepEqual([inserts.filter(({ status }) => status === 'fulfilled').length, await rows.count('primary')], [20, 20])
   })

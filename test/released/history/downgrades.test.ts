@@ -1,8 +1,10 @@
 /** A node that is held at a release's level writes only what that release can open, its background jobs included. */
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
-import { releasedPackage } from '../../support/packages.ts'
-import { releases } from '../../support/releases.ts'
+import { currentPackage, releasedPackage } from '../../support/packages.ts'
+import { assertLanesGoOn, storeLanes } from '../../support/released-queues.ts'
+import { assertCustomersHold, customersOf, storeCustomers } from '../../support/released-tables.ts'
+import { releases, releasesSince } from '../../support/releases.ts'
 import type { SceneReplicator } from '../../support/scene.ts'
 import { casts, Scene } from '../../support/scene.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -28,5 +30,22 @@ for (const { name, level } of releases) {
     await Promise.all(old.map(node => node.ready()))
     await old[0]!.db.put('after', 'the downgrade')
     for (const { db } of old) t.equal((await db.keys().all()).length, 101)
+  })
+}
+
+for (const { name } of releasesSince('0.7.0')) {
+  test(`${name} goes on with the indexes and the jobs that this version has stored`, { timeout: 120_000 }, async t => {
+    const released = await releasedPackage(name)
+    const scene = new Scene(Replicator, casts.lanes, await tempDirectory(t))
+    defer(t, () => scene.closeAll())
+    const [a] = await scene.startAll()
+    await storeCustomers(customersOf(currentPackage, a!))
+    await storeLanes(currentPackage, a!)
+    await scene.closeAll()
+
+    const [, b] = ['a', 'b'].map(node => scene.start(node, {}, released.Replicator as SceneReplicator))
+    await b!.ready()
+    await assertCustomersHold(t, customersOf(released, b!))
+    await assertLanesGoOn(t, released, b!)
   })
 }
