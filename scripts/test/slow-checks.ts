@@ -6,10 +6,11 @@ import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
-import { releases } from '../../test/support/releases.ts'
+import { pairsCheckOf } from '../../test/support/left-out.ts'
+import { releases, releasesSince } from '../../test/support/releases.ts'
 
 export interface SlowCheck {
-  /** Its name in `TEST_LEAVE_OUT`: a release, or a test file as `nameOf()` gives it. */
+  /** Its name in `TEST_LEAVE_OUT`: a release, its pairs, or a test file as `nameOf()` gives it. */
   readonly name: string
   readonly tests: readonly string[]
   /** The files and folders of the library that are its subject. `filesOf()` finds the others. */
@@ -28,8 +29,16 @@ export const mixedClusterTests: readonly string[] = [
   'cluster/rotation', 'cluster/upgrade', 'released/history/add-ons', 'released/history/failover', 'released/history/mixed'
 ].map(testFile)
 
+/** The tests that loop over `versionPairs()`. */
+const pairTests = filesAt('test/released/history').filter(file => readFileSync(file, 'utf8').includes('versionPairs(')).sort()
+const pairSources = [
+  'lib/wire', 'lib/store', 'lib/tools/command/serve',
+  ...['client', 'live', 'monitor/admin', 'queue', 'serve', 'table'].map(name => `lib/add-ons/${name}`)
+]
+
 export const slowChecks: readonly SlowCheck[] = [
-  ...releases.slice(0, -2).map(({ name }) => ({ name, tests: mixedClusterTests, sources: ['lib/wire', 'lib/core/model'] })),
+  ...releases.slice(0, -1).map(({ name }) => ({ name, tests: mixedClusterTests, sources: ['lib/wire', 'lib/core/model'] })),
+  ...releasesSince('0.5.0').slice(0, -1).map(release => ({ name: pairsCheckOf(release), tests: pairTests, sources: pairSources })),
   recipe('cluster/nextjs', 'lib/add-ons/client/index.ts'),
   recipe('cluster/kubernetes', 'lib/tools/command/serve', 'lib/replicator/autopilot'),
   recipe('cluster/reload', 'lib/replicator/life'),
@@ -65,9 +74,16 @@ export function readPassed (): Digests {
 export function digestsOf (checks: readonly SlowCheck[]): Digests {
   return Object.fromEntries(checks.map((check) => {
     const hash = createHash('sha256')
-    for (const file of filesOf(check)) hash.update(`\0${file}\0`).update(readFileSync(file))
+    for (const file of filesOf(check)) hash.update(`\0${file}\0`).update(withoutVersions(file, readFileSync(file, 'utf8')))
     return [check.name, hash.digest('hex').slice(0, 16)]
   }))
+}
+
+/** A release alone changes no digest, so this drops the package's own version and the list of the releases. */
+export function withoutVersions (file: string, text: string): string {
+  if (file === 'test/support/releases.ts') return text.replaceAll(/^ +\{ name: .*\n/gm, '')
+  if (file === 'package-lock.json') return text.replaceAll(/(?<="name": "quorum-level",\s+"version": )"[^"]*"/g, '')
+  return text
 }
 
 const RELATIVE_PATH = /(?<=')\.\.?\/[\w./-]+\.\w+(?=')/g

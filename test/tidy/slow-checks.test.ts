@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import test from 'tape'
 import { select, UsageError } from '../../scripts/test/select.ts'
 import {
-  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, TURNS
+  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, TURNS, withoutVersions
 } from '../../scripts/test/slow-checks.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { releases } from '../support/releases.ts'
@@ -55,7 +55,26 @@ test('a digest follows the files of its check, and no others', { timeout }, asyn
   }
 })
 
-test('leaving out every slow check keeps the last two releases, and all stored data and programs', { timeout }, async (t) => {
+test('a digest ignores what a release changes, but not the version of a dependency', { timeout }, async (t) => {
+  const isNoticed = (file: string, change: (text: string) => string): boolean => {
+    const text = readFileSync(file, 'utf8')
+    t.ok(change(text) !== text, `a change of ${file}`)
+    return withoutVersions(file, change(text)) !== withoutVersions(file, text)
+  }
+  const withVersionOf = (path: string) => (text: string): string => {
+    const lock = JSON.parse(text)
+    lock.packages[path].version = '100.0.0'
+    if (path === '') lock.version = '100.0.0'
+    return `${JSON.stringify(lock, null, 2)}\n`
+  }
+  t.notOk(isNoticed('package-lock.json', withVersionOf('')))
+  t.ok(isNoticed('package-lock.json', withVersionOf('node_modules/tape')))
+  t.notOk(isNoticed('test/support/releases.ts', text => text.replace(' }\n]', " },\n  { name: '100.0.0' }\n]")))
+  t.ok(isNoticed('test/support/releases.ts', text => text.replace('releases.slice', 'releases.splice')))
+  t.same(slowChecks.flatMap(filesOf).filter(file => ['package.json', 'lib/base/version.ts'].includes(file)), [])
+})
+
+test('leaving out every slow check keeps the last release, and all stored data and programs', { timeout }, async (t) => {
   const whole = select(['--rest'])
   const least = select(['--rest'], names)
   t.same([whole.checks, least.checks], [slowChecks, []])
@@ -63,11 +82,15 @@ test('leaving out every slow check keeps the last two releases, and all stored d
   t.same(whole.files.filter(file => !least.files.includes(file)), recipes)
   t.same(whole.files.filter(file => /^import .*\/left-out\.ts'/m.test(readFileSync(file, 'utf8'))), mixedClusterTests)
   t.same(select(['cluster', 'upgrade']).checks, [], 'a part of a check does not count as the check')
-  for (const { name } of releases.slice(-2)) t.throws(() => select(['--rest'], [name]), UsageError)
+  const last = releases.at(-1)!
+  for (const name of [last.name, `${last.name}-pairs`]) t.throws(() => select(['--rest'], [name]), UsageError)
 
-  const args = ['--import', 'tsx', '--eval', "import('./test/support/left-out.ts').then(m => console.log(JSON.stringify(m.mixedReleases)))"]
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', `
+    import { mixedReleases } from './test/support/left-out.ts'
+    import { versionPairs } from './test/support/packages.ts'
+    console.log(JSON.stringify([mixedReleases, versionPairs('0.5.0').map(([{ name }]) => name)]))`]
   const env = { ...process.env, TEST_LEAVE_OUT: names.join(' ') }
-  t.same(JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8', env })), releases.slice(-2))
+  t.same(JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8', env })), [[last], [last.name, 'this version']])
 })
 
 /** Runs a copy of `.ci/run` with programs that only log their calls. `choice` is the shell command that chooses checks. */
