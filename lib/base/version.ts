@@ -1,2 +1,2 @@
-/** That of this package, as in `package.json`. */
+/** The version of this package. `npm version` generates this file from `package.json`. */
 export const version = '0.8.0'

@@ -11,6 +11,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/prometheus',
   'interop/rclone',
   'interop/runtimes',
+  'tidy/release',
   'tidy/slow-checks',
   'unit/add-ons/adapters/keyv-suite',
   'unit/add-ons/adapters/newest',

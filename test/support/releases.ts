@@ -13,7 +13,7 @@ export interface Release {
   readonly level: number
 }
 
-/** Oldest first. To pin another release, add a row, run `make-released.ts`, and commit the new fixtures. */
+/** Oldest first. `npm run release` adds a row, and makes its fixtures. */
 export const releases: readonly Release[] = [
   { name: '0.1.0', commit: '5ec66da2bba9668de270c83db647dc68eea58399', version: '0.1.0', level: 1 },
   { name: '0.2.0', commit: '9eaaaaf573b87b822430d5d255b72309ab4cf3c0', version: '0.1.0', level: 2 },

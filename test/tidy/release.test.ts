@@ -1,0 +1,77 @@
+import { execFileSync, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import test from 'tape'
+import { version } from '../../lib/base/version.ts'
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { temporaryFolder } from '../support/folders.ts'
+import { listFiles } from './source.ts'
+
+const timeout = 120_000
+const edited = ['CHANGELOG.md', 'UPGRADING.md', 'lib/base/version.ts', 'package-lock.json', 'package.json', 'test/support/releases.ts']
+const next = '100.0.0'
+
+/** A repository with the files that a release changes. `maker` stands in for the slow maker of the fixtures. */
+function repository (maker: string) {
+  const cwd = temporaryFolder('release-')
+  const env = { PATH: process.env.PATH, HOME: cwd, npm_config_cache: `${cwd}/.tmp/npm`, npm_config_update_notifier: 'false' }
+  const git = (...args: string[]) => execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], {
+    cwd, env: { ...env, GIT_COMMITTER_DATE: '2030-01-02T12:00:00Z' }, encoding: 'utf8', stdio: 'pipe'
+  }).trim()
+  for (const file of [...edited, '.gitignore', 'scripts/write-version.js']) cpSync(file, `${cwd}/${file}`)
+  writeFileSync(`${cwd}/test/support/make-released.ts`, maker)
+  git('init')
+  git('add', '.')
+  git('commit', '--message', 'The release')
+  const release = (...args: string[]) =>
+    spawnSync(process.execPath, ['--import', 'tsx', resolve('scripts/release.ts'), ...args], { cwd, env, encoding: 'utf8' })
+  return { cwd, git, release, read: (file: string) => readFileSync(`${cwd}/${file}`, 'utf8') }
+}
+
+test('a release pins the last commit, and begins the next version', { timeout }, async (t) => {
+  const { cwd, git, release, read } = repository("import { releases } from './releases.ts'\nconsole.log(JSON.stringify(releases.at(-1)))")
+  const commit = git('rev-parse', 'HEAD')
+  mkdirSync(`${cwd}/.tmp/released-${version}`, { recursive: true })
+  const { status, stdout, stderr } = release(next)
+  t.equal(status, 0, stderr)
+  t.ok(stdout.includes(JSON.stringify({ name: version, commit, version, level: NEWEST_LEVEL })), 'the maker of fixtures finds the release')
+  t.notOk(existsSync(`${cwd}/.tmp/released-${version}`), 'and no older code under its name')
+  t.same([git('diff', '--name-only').split('\n'), git('rev-parse', 'HEAD'), git('tag')], [edited, commit, ''], 'only files change')
+
+  const lock = JSON.parse(read('package-lock.json'))
+  t.same([JSON.parse(read('package.json')).version, lock.version, lock.packages[''].version], [next, next, next])
+  t.equal(read('lib/base/version.ts'), readFileSync('lib/base/version.ts', 'utf8').replace(version, next))
+  t.same(read('CHANGELOG.md').match(/^## .*/gm)?.slice(0, 2), [`## ${next} - unreleased`, `## ${version}`])
+  t.ok(read('UPGRADING.md').includes(`| ${version} | 2030-01-02 | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet |`))
+  t.equal(/^## From .*/m.exec(read('UPGRADING.md'))?.[0], `## From ${version}`)
+})
+
+test('a release that cannot be made says why', { timeout }, async (t) => {
+  const { cwd, git, release } = repository('process.exit(1)')
+  const assertRefused = (args: string[], message: RegExp): void => {
+    const before = git('status', '--porcelain')
+    const { status, stderr } = release(...args)
+    t.match(stderr, message)
+    t.same([status, git('status', '--porcelain')], [1, before], 'nothing changes')
+  }
+  assertRefused([], /^Usage: npm run release -- NEXT/)
+  assertRefused(['v100.0'], /'v100\.0' is not a version/)
+  assertRefused([version], /Name the version to begin after it/)
+  writeFileSync(`${cwd}/forgotten.ts`, '')
+  assertRefused([next], /Commit or remove these changes first:\n\?\? forgotten\.ts/)
+  writeFileSync(`${cwd}/UPGRADING.md`, '')
+  git('add', '.')
+  git('commit', '--message', 'Lose a page')
+  assertRefused([next], /UPGRADING\.md lacks the text/)
+
+  git('revert', '--no-edit', 'HEAD')
+  const { status, stderr } = release(next)
+  t.equal(status, 1)
+  t.match(stderr, /All is done but some fixtures\. Make them with: node /)
+})
+
+test('no page, example or script names the tarball of one version', { timeout }, async (t) => {
+  const files = ['README.md', ...['docs', 'examples', 'scripts'].flatMap(folder => listFiles(folder))]
+  t.ok(files.includes('examples/service/package.json'), 'there are files')
+  t.same(files.filter(file => /quorum-level-\d[\w.-]*\.tgz/.test(readFileSync(file, 'utf8'))), [])
+})
