@@ -26,7 +26,9 @@ export type Seen<T> =
                       : T extends AsyncIterable<infer V> ? { yields: Seen<V> }
                         // A mutator's `tx` has methods that only mocks may leave out: `test/types/released` calls them.
                         : T extends { del: unknown, reject: unknown } ? { [K in keyof T]-?: Seen<T[K]> }
-                          : { [K in keyof T]: K extends 'consistency' ? Exclude<T[K], 'eventual'> : Seen<T[K]> }
+                          // The symbols that mark an error are not exported.
+                          : T extends Error ? { [K in keyof T as Exclude<K, symbol>]: Seen<T[K]> }
+                            : { [K in keyof T]: K extends 'consistency' ? Exclude<T[K], 'eventual'> : Seen<T[K]> }
 
 /** What a program is given. */
 export type Gives<Old, New extends Old> = [Old, New]
