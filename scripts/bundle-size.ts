@@ -10,8 +10,8 @@ const nodeFrom = (entry: string): string =>
   `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/net/transports/websocket.js'`
 
 const pages = [
-  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 169_400 },
-  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 206_000 },
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 169_700 },
+  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 206_300 },
   { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 9800 }
 ]
 

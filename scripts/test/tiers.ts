@@ -36,6 +36,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/client-leases',
   'sim/clones',
   'sim/cluster',
+  'sim/contention',
   'sim/crowd',
   'sim/directories',
   'sim/disk-use',

@@ -26,10 +26,10 @@ for (const place of ['node', 'client'] as const) {
     t.deepEqual((await settle([call])).codes, { LEVEL_CONFLICT: 1 })
   })
 
-  tape(`endings on a ${place}: a wait for one's turn is LEVEL_TIMEOUT`, timeout, async (t) => {
+  tape(`endings on a ${place}: a wait for one's turn is LEVEL_CONFLICT`, timeout, async (t) => {
     const { on, settle, sleep } = await distantCallers(place, 10, 1000)
     const { codes } = await settle(times(30, () => on.transaction(tx => addOne(tx).then(() => sleep(100)))))
-    t.deepEqual(Object.keys(codes).sort(), ['LEVEL_TIMEOUT', 'ok'], JSON.stringify(codes))
+    t.deepEqual(Object.keys(codes).sort(), ['LEVEL_CONFLICT', 'ok'], JSON.stringify(codes))
   })
 
   tape(`endings on a ${place}: a failover is no LEVEL_CONFLICT`, timeout, async (t) => {

@@ -10,11 +10,15 @@ import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
-import { Overlay } from '../../database/overlay.ts'
+import { mapKeyOf, Overlay } from '../../database/overlay.ts'
+import type { HealthCheck } from '../../replicator/transactions/call.ts'
 import { PATIENCE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { TransactionRun } from '../../replicator/transactions/run.ts'
+import type { Silence } from '../../replicator/transactions/silence.ts'
+import { isReserved } from '../../store/keys.ts'
 import type { RunWrite, RunVerdict } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { Connection } from './connection.ts'
@@ -32,11 +36,20 @@ const SLICE_TRIPS = 32
 const CHAIN_BYTES = 256 * 1024
 /** After so many conflicts, a chain has had its turn: plain writes may keep changing what one of its calls reads. */
 const CONFLICTS_MAX = 5
+/** A function is slow if it works for longer than a round trip and than this, which a busy event loop adds to any. */
+const SLOW_MS_MIN = 10
+/** The revision of the protocol that has `requeue`. */
+const REQUEUE_REVISION = 3
 
 export interface ChainHost {
   readonly session: Session
   readonly prefetcher: Prefetcher
   readonly runHost: ConstructorParameters<typeof TransactionRun>[1]
+  /** Of the calls that the node answers when the coordinator has decided. */
+  readonly verdicts: Silence
+  /** Of the calls `begin`. A node may answer these in an outage, so they do not end the silence of verdicts. */
+  readonly begins: Silence
+  healthCheck (connection: Connection): HealthCheck
   /** Starts the next chain of a lane. */
   serve (lane: ClientLane): void
   /** Lets a call go on in a lane of its own. */
@@ -100,6 +113,7 @@ export class Chain implements CacheSource {
     const args = { handle: this.handle, timeoutMs, idempotencyKey }
     const sent = this.env.now()
     this.#begun = this.connection.call(isOnce ? 'beginOnce' : 'begin', args, this.deadline)
+    void this.#host.begins.watch(this.#begun, this.deadline)
     // The round that awaits the answer gets its error.
     this.#begun.then(() => { this.#tripMs = this.env.now() - sent }, () => {})
     return this.#begun
@@ -116,6 +130,7 @@ export class Chain implements CacheSource {
     let is: RunVerdict['is'] | 'void' = isKeyed ? (await this.#await(this.begin())).is : 'again'
     if (is === 'again') {
       if (prefetching !== null) await this.#await(prefetching)
+      if (this.#needsTurn) return await this.#requeue()
       await this.#fill()
       if (this.#runs.size === 0) return false
       await this.#await(this.begin())
@@ -130,11 +145,43 @@ export class Chain implements CacheSource {
     if (is === 'repeated') this.#callers[0]?.end({ value: undefined })
     if (is !== 'again') return false
     for (const caller of this.#callers) {
-      if (views === this.connection.views) caller.call.onConflict()
+      if (views === this.connection.views) caller.call.onConflict(this.#host.healthCheck(this.connection))
       caller.wait()
     }
     this.#callers = this.#callers.filter(({ isEnded }) => !isEnded)
     return true
+  }
+
+  /** A slow function that has conflicted runs again only in its turn, which the first run on the node does not have. */
+  get #needsTurn (): boolean {
+    return this.#conflicts === 0 && this.connection.admission.revision >= REQUEUE_REVISION &&
+      this.#callers.some(caller => caller.call.hasConflicted && caller.call.joins && this.#isSlow(caller))
+  }
+
+  #isSlow ({ workMs }: Caller): boolean { return workMs > Math.max(this.#tripMs, SLOW_MS_MIN) }
+
+  get #sliceMs (): number {
+    return Math.max(SLICE_MS, Math.min(SLICE_TRIPS * this.#tripMs, this.#host.session.connector.settings.timeoutMs / 4))
+  }
+
+  /**
+   * Ends the node's first run without calling a function. The node knows the reads from the prefetch, and queues for
+   * them and for what the functions last wrote. Resolves with whether the turn has come.
+   */
+  async #requeue (): Promise<boolean> {
+    const { connection, handle, deadline } = this
+    const { prefetcher, verdicts } = this.#host
+    const ranMs = this.#callers.map(({ call }) => call.ranMs)
+    const fillMs = Math.min(ranMs.reduce((a, b) => a + b), this.#sliceMs + (ranMs[0] as number))
+    const runMs = Math.ceil(this.#tripMs + fillMs)
+    await this.#await(this.begin())
+    this.#renewCache()
+    const verdict = connection.call('requeue', { handle, runMs, keys: writtenKeysOf(this.#callers) }, deadline)
+    this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
+    // Calls that time out meanwhile leave the node's transaction open, because its error tells them the cause.
+    const { is } = await verdicts.watch(verdict, deadline).catch(error => { throw withOutcome(error, 'aborted') })
+    this.#callers = this.#callers.filter(({ isEnded }) => !isEnded)
+    return is === 'again'
   }
 
   /** Waits for the node. A lone call that is over ends the wait, so that the node's transaction is closed at once. */
@@ -147,7 +194,7 @@ export class Chain implements CacheSource {
     const { env } = this
     const { timeoutMs } = this.#host.session.connector.settings
     const writes = this.#callers.length === 1 ? null : new Overlay()
-    const sliceMs = Math.max(SLICE_MS, Math.min(SLICE_TRIPS * this.#tripMs, timeoutMs / 4))
+    const sliceMs = this.#sliceMs
     let until = Infinity
     // Each call that has run keeps half of its time for the commit.
     let commitBy = Infinity
@@ -194,6 +241,8 @@ export class Chain implements CacheSource {
     const reading = caller.isEnded ? null : state.settled()
     if (reading !== null) await reading
     if (caller.isEnded) return run.discard()
+    caller.workMs = call.ranMs - state.readingMs
+    caller.writtenKeys = this.#isSlow(caller) ? [...run.view.writes.operations].map(({ key }) => key) : []
     if (state.failure === null) return run
     run.discard()
     throw state.failure
@@ -217,6 +266,7 @@ export class Chain implements CacheSource {
     const ended = this.#end(undefined)
     // A first run has read a snapshot. A later one may have read writes that are not committed yet.
     if (this.#conflicts > 0 || !this.connection.admission.hasSnapshots || isKeyed) {
+      void this.#host.verdicts.watch(ended, this.deadline)
       return (await this.#await(ended).catch(error => { throw withOutcome(error, 'aborted') })).is
     }
     ended.catch(() => {})
@@ -229,7 +279,12 @@ export class Chain implements CacheSource {
     const { call } = caller
     // The client renews all ephemeral keys of a commit, even those of a call that has timed out.
     if (call.attempts === 1) call.joins &&= ![...run.view.writes.operations].some(isEphemeral)
-    if (call.attempts > 1 || !call.joins || this.#lane?.divert(caller, run) !== true) return false
+    if (call.attempts > 1 || !call.joins) return false
+    // Without `requeue`, the second run would have no turn. A call without time for a third queues on the node.
+    const isUrgent = this.#isSlow(caller) && this.env.now() + 3 * call.ranMs > call.deadline
+    if (isUrgent && this.connection.admission.revision < REQUEUE_REVISION) return false
+    if (this.#lane?.divert(caller, run) !== true) return false
+    call.onConflict(this.#host.healthCheck(this.connection))
     this.#callers = []
     // This costs the node less than `close`, but without snapshots it would take a commit.
     this.#isOver = this.connection.admission.hasSnapshots
@@ -246,7 +301,7 @@ export class Chain implements CacheSource {
   /** Sends the writes with a ticket, and finds out what became of them. */
   async #write (writers: ReadonlyArray<readonly [Caller, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
-    const { session: { tickets, leases }, prefetcher } = this.#host
+    const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
     const operations = TransactionRun.operationsOf(writers.map(([, run]) => run))
     const deadlines = operations.flatMap((operation, index) =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
@@ -257,7 +312,7 @@ export class Chain implements CacheSource {
     // A submitted call ignores its signal, and the node keeps its deadline.
     for (const [{ call }] of writers) call.interrupts(() => {})
     const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
-      const ended = this.#end({ ticket, body, deadlines })
+      const ended = verdicts.watch(this.#end({ ticket, body, deadlines }), this.deadline)
       // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
       const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
       if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
@@ -272,9 +327,14 @@ export class Chain implements CacheSource {
 
   #end (write: RunWrite | undefined): Promise<RunVerdict> {
     const hasThrown = [...this.#runs.values()].every(({ result }) => 'error' in result)
+    this.#renewCache()
+    return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline)
+  }
+
+  /** The node's run is ending, and the next one reads another state. */
+  #renewCache (): void {
     this.#cache.end()
     this.#cache = new ReadCache(this)
-    return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline)
   }
 
   /** Gives an error to the calls that it concerns. The others go on. */
@@ -336,6 +396,20 @@ export class Chain implements CacheSource {
     this.#lane = null
     if (lane !== null) this.#host.serve(lane)
   }
+}
+
+/** As many of the keys as one call takes. */
+function writtenKeysOf (callers: readonly Caller[]): Uint8Array[] {
+  const keys = new Map<string, Uint8Array>()
+  let bytes = 0
+  for (const key of callers.flatMap(({ writtenKeys }) => writtenKeys)) {
+    const name = mapKeyOf(key)
+    if (isReserved(key) || keys.has(name)) continue
+    bytes += key.length
+    if (keys.size === CALL_KEYS_MAX || bytes > CHAIN_BYTES) break
+    keys.set(name, key)
+  }
+  return [...keys.values()]
 }
 
 function isEphemeral (operation: Operation): boolean {

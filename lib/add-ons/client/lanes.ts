@@ -10,7 +10,7 @@ import { CACHE_BYTES_MAX } from './read-cache.ts'
 /** The most calls of one chain. */
 const CHAIN_MAX = 256
 /** Where chains take long, calls share a deadline that is later than their own by up to this share of their time. */
-const DEADLINE_SHARE_MAX = 0.25
+export const DEADLINE_SHARE_MAX = 0.25
 /** A commit of more keys than this draws no calls into its lane. */
 const OWNED_KEYS_MAX = 4096
 
@@ -19,6 +19,10 @@ export class Caller {
   readonly call: Call
   /** What its last run has read. */
   reads: ReadList | null = null
+  /** How long its last run has taken, without the waits for reads. */
+  workMs = 0
+  /** What its last run has written, if that was slow. */
+  writtenKeys: readonly Uint8Array[] = []
   /** The hash of the key for which it has entered a lane. */
   contendedKey: number | null = null
   isEnded = false

@@ -17,10 +17,13 @@ export class RunState implements HeldState, ReadConnection {
   /** The error of a read that the node, and not the function, is to blame for. Such a run does not count. */
   failure: unknown = null
   readonly reads = emptyReadList()
+  /** For how long at least one read has been under way. */
+  readingMs = 0
   /** Keeps a function that polls cached data from blocking the event loop. */
   readonly #pace = overlayPacer(() => nextTurnOf(this.#cache.source.env))
   readonly #cache: ReadCache
   readonly #pending = new Set<Promise<unknown>>()
+  #readingSince = 0
 
   constructor (cache: ReadCache) {
     this.#cache = cache
@@ -37,7 +40,8 @@ export class RunState implements HeldState, ReadConnection {
   }
 
   async read<Result> (read: StateRead<Result>): Promise<Result> {
-    const { handle, deadline } = this.#cache.source
+    const { env, handle, deadline } = this.#cache.source
+    if (this.#pending.size === 0) this.#readingSince = env.now()
     const reading = read(this, handle, deadline)
     this.#pending.add(reading)
     try {
@@ -47,6 +51,7 @@ export class RunState implements HeldState, ReadConnection {
       throw error
     } finally {
       this.#pending.delete(reading)
+      if (this.#pending.size === 0) this.readingMs += env.now() - this.#readingSince
     }
   }
 

@@ -1,15 +1,19 @@
 import type { AnyLevel } from '../../base/any-level.ts'
+import type { ReplicatorError } from '../../base/errors.ts'
+import { codes } from '../../base/errors.ts'
 import { onAbort } from '../../base/wait.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
-import type { TransactionOptions } from '../../replicator/transactions/call.ts'
+import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Call, contendedError } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
+import { Silence } from '../../replicator/transactions/silence.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { ChainHost } from './chain.ts'
 import { Chain } from './chain.ts'
+import type { Connection } from './connection.ts'
 import { clientClosedError, withOutcome } from './errors.ts'
-import { Caller, ClientLane } from './lanes.ts'
+import { Caller, ClientLane, DEADLINE_SHARE_MAX } from './lanes.ts'
 import type { Pipeline } from './pipeline.ts'
 import { Prefetcher } from './prefetcher.ts'
 import type { Session } from './session.ts'
@@ -22,12 +26,16 @@ export class RemoteTransactions implements ChainHost {
   readonly session: Session
   readonly prefetcher = new Prefetcher()
   readonly runHost: ChainHost['runHost']
+  readonly verdicts: Silence
+  readonly begins: Silence
   readonly #pipeline: Pipeline
   readonly #backlog: Backlog
   readonly #owners = new Map<number, ClientLane>()
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.session = session
+    this.verdicts = new Silence(session.env)
+    this.begins = new Silence(session.env)
     this.#pipeline = pipeline
     this.#backlog = new Backlog(session.env, fixedLimits.backlog.value, pipeline)
     // The node does not ask for a run of a call whose key is in the log.
@@ -44,8 +52,8 @@ export class RemoteTransactions implements ChainHost {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
         return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve)) })
       })
-      if ('error' in ending) throw ending.error
-      return ending.value
+      if ('value' in ending) return ending.value
+      throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
     } finally {
       unlisten()
       call.close()
@@ -61,6 +69,24 @@ export class RemoteTransactions implements ChainHost {
   serve (lane: ClientLane): void {
     const callers = lane.take(this.session.env.now())
     if (callers.length > 0) void this.#runChain(lane, callers)
+  }
+
+  healthCheck (connection: Connection): HealthCheck {
+    const { views } = connection
+    return call =>
+      connection.isOpen && connection.views === views && !this.verdicts.covers(call) && !this.begins.covers(call)
+  }
+
+  /**
+   * The error of a call that has conflicted, and is over. A long queue on the node is as silent as an outage, until the
+   * node answers at the deadline. And the node knows only of the conflicts that the call has had there.
+   */
+  async #explain (call: Call, error: unknown): Promise<unknown> {
+    const { code, outcome } = (error ?? {}) as Partial<ReplicatorError>
+    if (code !== codes.timeout || outcome !== 'aborted') return error
+    await this.verdicts.awaitAnswer(call, call.deadline + DEADLINE_SHARE_MAX * call.timeoutMs)
+    const late = call.lateError()
+    return late.code === codes.conflict ? late : error
   }
 
   /** Waits for a slot and a node for as long as the first call may. */

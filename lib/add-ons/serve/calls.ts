@@ -244,9 +244,19 @@ export class Calls implements Methods {
 
   beginOnce (args: ArgsOf<'beginOnce'>): Promise<RunVerdict> { return this.begin(args, true) }
 
-  async end (args: ArgsOf<'end'>): Promise<RunVerdict> {
-    const verdict = await this.#orClose(args.handle, this.handles.get(args.handle, Conversation).end(args))
-    if (verdict.is !== 'again') this.handles.close(args.handle)
+  end (args: ArgsOf<'end'>): Promise<RunVerdict> {
+    return this.#endRun(args.handle, conversation => conversation.end(args))
+  }
+
+  requeue ({ handle, runMs, keys }: ArgsOf<'requeue'>): Promise<RunVerdict> {
+    this.#rights.assertWrites()
+    const stored = keys.map(key => this.#rights.key(key))
+    return this.#endRun(handle, conversation => conversation.requeue(stored, runMs))
+  }
+
+  async #endRun (handle: number, end: (conversation: Conversation) => Promise<RunVerdict>): Promise<RunVerdict> {
+    const verdict = await this.#orClose(handle, end(this.handles.get(handle, Conversation)))
+    if (verdict.is !== 'again') this.handles.close(handle)
     return verdict
   }
 

@@ -1,5 +1,6 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { EARLIER_RUNS, ONCE } from '../../replicator/transactions/call.ts'
+import type { TransactionView } from '../../database/transaction-view.ts'
+import { EARLIER_RUNS, ONCE, TurnRequest } from '../../replicator/transactions/call.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, RunVerdict, Yielded } from '../../wire/client-messages.ts'
@@ -29,6 +30,7 @@ export class Conversation implements HeldResource {
   #announce!: (next: Turn | Promise<RunVerdict>) => void
   readonly #ended: Promise<RunVerdict>
   #isEnding = false
+  #isFirstRun = true
   /** The current run, once the client has been told of it. */
   #told: Turn | null = null
 
@@ -79,9 +81,33 @@ export class Conversation implements HeldResource {
     throw new ReplicatorError(codes.transactionEnded, 'The transaction has ended', { outcome: 'aborted' })
   }
 
-  async end ({ hasThrown, write }: ArgsOf<'end'>): Promise<RunVerdict> {
+  end ({ hasThrown, write }: ArgsOf<'end'>): Promise<RunVerdict> {
+    return this.#endRun((view, isTold) => {
+      if (hasThrown) return Promise.reject(thrown)
+      return write === undefined ? nothingYielded : this.#writes.enter(view, write, isTold)
+    })
+  }
+
+  /** Ends the first run without a commit. The transaction queues as if that run had written `keys` in `runMs`. */
+  requeue (keys: readonly Uint8Array[], runMs: number): Promise<RunVerdict> {
+    if (!this.#isFirstRun) throw new WireError('a further run is requeued')
+    return this.#endRun(async view => {
+      view.write(keys.map(key => ({ type: 'del', key })), 0, false)
+      throw new TurnRequest(runMs)
+    })
+  }
+
+  async close (): Promise<void> {
+    // An abort costs more than all the rest of a transaction.
+    if (this.#next !== this.#ended) this.#controller.abort()
+  }
+
+  async #endRun (
+    resultOf: (view: TransactionView, isTold: boolean) => Promise<Yielded> | Yielded
+  ): Promise<RunVerdict> {
     if (this.#isEnding) throw new WireError('a run ends twice')
     this.#isEnding = true
+    this.#isFirstRun = false
     const told = this.#next === this.#ended ? null : this.#told
     this.#told = null
     try {
@@ -90,18 +116,11 @@ export class Conversation implements HeldResource {
       if (!('tx' in next)) return next
       // The transaction may have ended since, by its timeout.
       if (this.#next !== this.#ended) this.#expect()
-      const view = Transaction.viewOf(next.tx)
-      if (hasThrown) next.finish(Promise.reject(thrown))
-      else next.finish(write === undefined ? nothingYielded : this.#writes.enter(view, write, told !== null))
+      next.finish(resultOf(Transaction.viewOf(next.tx), told !== null))
       return await this.verdict()
     } finally {
       this.#isEnding = false
     }
-  }
-
-  async close (): Promise<void> {
-    // An abort costs more than all the rest of a transaction.
-    if (this.#next !== this.#ended) this.#controller.abort()
   }
 
   #expect (): void {

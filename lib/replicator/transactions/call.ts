@@ -35,6 +35,17 @@ export const EARLIER_RUNS = Symbol.for('quorum-level.earlier-runs')
 /** An internal option: a client does not trace this transaction, because the calls that it serves are traced. */
 export const UNTRACED = Symbol.for('quorum-level.untraced')
 
+/** A first run throws this to commit nothing, and to queue for the keys that it has read and written. */
+export class TurnRequest extends Error {
+  /** How long the next run is expected to take. */
+  readonly runMs: number
+
+  constructor (runMs: number) {
+    super('The transaction waits for its turn')
+    this.runMs = runMs
+  }
+}
+
 export function contendedError (): ReplicatorError {
   return new ReplicatorError(codes.conflict, 'The transaction had one attempt', { outcome: 'aborted' })
 }
@@ -77,6 +88,9 @@ export class QueueProgress implements Progress {
   endBacklog (): void { this.#foundAt = null }
 }
 
+/** Tells whether the cluster still has the view in which this check was made, and has not been silent for the call. */
+export type HealthCheck = (call: Call) => boolean
+
 /** One call of `transaction()`, from its first run to its end. */
 export class Call {
   readonly fn: (tx: Transaction) => unknown
@@ -105,9 +119,8 @@ export class Call {
   #interruption: Error | null = null
   #interrupt: ((error: Error) => void) | null = null
   #conflicts = 0
-  #lastConflictAt = -Infinity
-  /** How long its function took in the runs that have conflicted. */
-  #conflictedMs = 0
+  /** Made at its last conflict. */
+  #hasStayedHealthy: HealthCheck | null = null
   readonly #env: Environment
   /** The backlog that it waits in, if that extends its time. */
   #backlog: Progress | null = null
@@ -155,16 +168,35 @@ export class Call {
     return this.#interruption !== null
   }
 
+  get hasConflicted (): boolean {
+    return this.#conflicts > 0
+  }
+
   /** How long other calls wait for the next run of its function. */
   patienceMs (defaultTimeoutMs: number): number {
     return Math.min(2 * this.ranMs + PATIENCE_MS, PATIENCE_SHARE * defaultTimeoutMs)
   }
 
-  /** Another write has come first. A run that is repeated because the view has changed is no conflict. */
-  onConflict (): void {
+  /**
+   * A run has lost to another write: it was refused, or was not submitted because others are ahead. A run that is
+   * repeated because the view has changed is no conflict.
+   */
+  onConflict (hasStayedHealthy: HealthCheck): void {
     this.#conflicts++
-    this.#conflictedMs += this.ranMs
-    this.#lastConflictAt = this.#env.now()
+    this.#hasStayedHealthy = hasStayedHealthy
+  }
+
+  /** The error for when its time is over. See `spec/protocol.md`, "Contention". */
+  lateError (): ReplicatorError {
+    const count = this.#conflicts
+    const reason = this.#waitingFor()
+    const after = count === 0 ? '' : ` after ${count} conflict${count === 1 ? '' : 's'}`
+    const what = `The transaction timed out${after}, and was not applied${reason === '' ? '' : ` (${reason})`}. `
+    const isContended = reason === '' && this.#hasStayedHealthy?.(this) === true
+    const advice = isContended
+      ? 'Read fewer keys, raise timeoutMs, and in the function write through tx, not through db'
+      : 'Try again, or raise timeoutMs'
+    return new ReplicatorError(isContended ? codes.conflict : codes.timeout, what + advice, { outcome: 'aborted' })
   }
 
   assertGoing (): void {
@@ -217,7 +249,7 @@ export class Call {
   }
 
   #setTimer (delayMs: number): Timer {
-    return this.#env.setTimer(() => { if (!this.#extend()) this.end(this.#lateError()) }, delayMs)
+    return this.#env.setTimer(() => { if (!this.#extend()) this.end(this.lateError()) }, delayMs)
   }
 
   #extend (): boolean {
@@ -228,23 +260,5 @@ export class Call {
     this.#timer.cancel()
     this.#timer = this.#setTimer(Math.max(0, Math.ceil(deadline - this.#env.now())))
     return true
-  }
-
-  /**
-   * Conflicts are the cause if they have recurred into the second half of the time, or if their runs and the current
-   * one took a third of it. Else the call has waited.
-   */
-  #lateError (): ReplicatorError {
-    const count = this.#conflicts
-    const reason = this.#waitingFor()
-    const after = count === 0 ? '' : ` after ${count} conflict${count === 1 ? '' : 's'}`
-    const what = `The transaction timed out${after}, and was not applied${reason === '' ? '' : ` (${reason})`}. `
-    const hasRecurred = count > 1 && this.deadline - this.#lastConflictAt < this.timeoutMs / 2
-    const runningMs = count === 0 ? 0 : Math.max(0, this.#env.now() - this.runningSince)
-    const isContended = reason === '' && (hasRecurred || this.#conflictedMs + runningMs > this.timeoutMs / 3)
-    const advice = isContended
-      ? 'Read fewer keys, raise timeoutMs, and in the function write through tx, not through db'
-      : 'Try again, or raise timeoutMs'
-    return new ReplicatorError(isContended ? codes.conflict : codes.timeout, what + advice, { outcome: 'aborted' })
   }
 }

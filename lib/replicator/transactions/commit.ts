@@ -36,7 +36,7 @@ export function commit (
     const own: ReadSet = i === 0 ? reads : { line: NO_LINE, position: 0, keys: [], ranges: [], favourMs: 0 }
     const linked = entries.length === 1 ? own : { ...own, link: { number: host.nextLink(), follows: i > 0 } }
     const submitted = host.submit(TransactionRun.operationsOf(entry.writers), entry.key, linked, entry.deadline)
-    for (const run of entry.writers) byRun.set(run, endWriter(run, submitted, moment, runs.length > 1))
+    for (const run of entry.writers) byRun.set(run, endWriter(host, run, submitted, moment, runs.length > 1))
     for (const run of entry.readers) byRun.set(run, endReader(run, submitted))
   })
   return [...endings, ...runs.slice(free.length).map(run => byRun.get(run) as Promise<CallResult | null>)]
@@ -68,7 +68,7 @@ function isNear (leftMs: number, otherMs: number): boolean {
 }
 
 async function endWriter (
-  run: TransactionRun, submitted: Promise<boolean>, moment: Moment, isShared: boolean
+  host: TransactionsHost, run: TransactionRun, submitted: Promise<boolean>, moment: Moment, isShared: boolean
 ): Promise<CallResult | null> {
   try {
     if (!await submitted) return await end(run, run.result)
@@ -77,7 +77,7 @@ async function endWriter (
   } catch (error) {
     const { code, outcome } = error as Partial<ReplicatorError>
     if (error instanceof ReplicatorError && error.code === codes.conflict) {
-      if (moment.isOfThisView) run.call.onConflict()
+      if (moment.isOfThisView) run.call.onConflict(host.healthCheck())
     } else if (isShared && outcome === 'aborted' && ofOne.has(code)) run.call.joins = false
     else return await end(run, { error })
     return run.discard()

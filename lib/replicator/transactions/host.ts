@@ -17,6 +17,7 @@ import type { Lasting, Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX } from '../../wire/operations.ts'
 import type { Internals } from '../internals.ts'
 import type { Moment } from './run.ts'
+import { Silence } from './silence.ts'
 import { Transactions } from './transactions.ts'
 
 const storeOnly: object = { [STORE_ONLY]: true }
@@ -82,6 +83,8 @@ export function transactionsOf (
   const { writeTimeoutMs, writeBytesMax, part } = settings
   const hasSnapshots = db.supports.explicitSnapshots === true
   const unapplied = new Unapplied(() => nodeOf().core?.unapplied ?? [])
+  const silence = new Silence(env)
+  const epochOf = (): number | undefined => nodeOf().core?.installedView?.epoch
   let newest: SharedMoment | null = null
   let links = 0
   return new Transactions({
@@ -95,9 +98,9 @@ export function transactionsOf (
     sync (isKeyed) {
       const node = nodeOf()
       const waiting = node.requests.isLogVisible ? null : reachLevel(node, 'Transactions', 2)
-      if (!isKeyed || !node.standing.isObserver) return waiting
+      if (!isKeyed || !node.standing.isObserver) return waiting && silence.watch(waiting, Infinity)
       // An earlier call under this key may have taken effect, and an observer not know it yet.
-      return Promise.all([waiting, node.requests.sync()]).then(() => {})
+      return silence.watch(Promise.all([waiting, node.requests.sync()]).then(() => {}), Infinity)
     },
     moment () {
       const node = nodeOf()
@@ -112,6 +115,10 @@ export function transactionsOf (
         core.unapplied.some(({ entries }) => entries.some(entry => entry.kind === 'write' && entry.key === key)))
     },
     waitingFor: () => nodeOf().waitingFor,
+    healthCheck () {
+      const epoch = epochOf()
+      return call => epochOf() === epoch && !silence.covers(call)
+    },
     nextLink: () => ++links,
     async probe ({ hashes, ranges, writes }, favourMs, deadline) {
       const node = nodeOf()
@@ -121,7 +128,7 @@ export function transactionsOf (
       // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
       const items = hashes.size + ranges.length + writes.length
       if (items >= WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
-      const probed = node.requests.probe(reads, deadline)
+      const probed = silence.watch(node.requests.probe(reads, deadline), deadline)
       return await probed.then(() => true, (error: ReplicatorError) => error.code !== codes.conflict)
     },
     async submit (operations, idempotencyKey, given, deadline) {
@@ -146,13 +153,14 @@ export function transactionsOf (
             'MiB)'
         )
       }
-      return await nodeOf().requests.transact(
+      const submitted = nodeOf().requests.transact(
         body,
         idempotencyKey,
         operations.some(({ type, lasts }: { type: string, lasts?: Lasting }) => type === 'put' && lasts === 'owned'),
         reads,
         deadline
       )
+      return await silence.watch(submitted, deadline)
     }
   })
 }

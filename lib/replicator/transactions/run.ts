@@ -9,7 +9,7 @@ import { ReadTracker } from '../../database/read-tracker.ts'
 import { Overlay } from '../../database/overlay.ts'
 import { TransactionView } from '../../database/transaction-view.ts'
 import type { Environment } from '../../base/env.ts'
-import type { Call } from './call.ts'
+import type { Call, HealthCheck } from './call.ts'
 import type { HeapBudget } from './heap-budget.ts'
 import { Transaction } from './transaction.ts'
 
@@ -49,6 +49,7 @@ export interface TransactionsHost {
   hasKey (idempotencyKey: string): boolean
   /** What keeps this node from being ready, for people; empty if nothing does. */
   waitingFor (): string
+  healthCheck (): HealthCheck
   /**
    * Rejects with LEVEL_CONFLICT if what was read was written since. Resolves with true if the log has its key already.
    */

@@ -1,6 +1,6 @@
 import { captureContext } from '../../base/context.ts'
 import { Backlog } from './backlog.ts'
-import { Call, contendedError } from './call.ts'
+import { Call, contendedError, TurnRequest } from './call.ts'
 import type { TransactionOptions } from './call.ts'
 import { commit } from './commit.ts'
 import type { LaneHost, Waiting } from './lane.ts'
@@ -68,8 +68,10 @@ export class Transactions implements LaneHost {
     const run = call.context(() => new TransactionRun(call, this.host, moment, moment.overlay))
     try {
       await run.done
-      // It does not overtake older calls.
-      if (isFirst && run.writes && this.#lanesOf(run).length > 0) return run.discard() ?? run
+      if (isFirst && this.#mustQueue(run)) {
+        call.onConflict(this.host.healthCheck())
+        return run.discard() ?? run
+      }
       const submitted = this.host.env.now()
       const ending = await commit(this.host, [run], moment, 0)[0] ?? null
       if (ending === null) this.tripMs = this.host.env.now() - submitted
@@ -78,6 +80,14 @@ export class Transactions implements LaneHost {
       const releasing = moment.release()
       if (releasing !== null) await releasing
     }
+  }
+
+  /** A first run does not overtake older calls. One that asks for its turn stands for a run that lost elsewhere. */
+  #mustQueue (run: TransactionRun): boolean {
+    const { call, result } = run
+    if (!('error' in result && result.error instanceof TurnRequest)) return run.writes && this.#lanesOf(run).length > 0
+    call.ranMs = result.error.runMs
+    return true
   }
 
   async #start (call: Call): Promise<CallResult> {

@@ -17,6 +17,10 @@ export const tenants = ['m', 'z'].map(sublevel => ({ secret: `the secret of the 
 /** How often a connection notices that the process at one end has died. */
 const REAP_MS = 100
 
+const currentCode = { serve, Serving, StreamNetwork }
+/** What serves clients. It must be of the version that the machines run. */
+export type ServingCode = typeof currentCode
+
 /** The faults of clients' connections. They strike when a chunk is sent, so they hit calls and answers in flight. */
 export interface SocketFaults {
   /** The probability that a chunk, and all behind it, is delayed by one of `stallsMs`. */
@@ -92,13 +96,15 @@ export class ClientSockets {
   faults: SocketFaults = { stall: 0, stallsMs: [], reset: 0 }
   readonly injected = { stall: 0, reset: 0 }
   readonly #cluster: SimCluster
+  readonly #code: ServingCode
   readonly #random: Random
   readonly #ports = new WeakMap<SimProcess, StreamNetwork>()
   readonly #cutUntil = new Map<string, number>()
   #pipes: Pipe[] = []
 
   /** Call it before the machines start. */
-  constructor (cluster: SimCluster) {
+  constructor (cluster: SimCluster, code = currentCode) {
+    this.#code = code
     this.#cluster = cluster
     this.#random = cluster.world.random.fork()
     // The members' simulated connections have no handshake, but `serve()` insists on a secret.
@@ -189,6 +195,7 @@ export class ClientSockets {
   #portOf ({ process, replicator, db }: SimMachine): StreamNetwork {
     let network = this.#ports.get(process)
     if (network !== undefined) return network
+    const { serve, Serving, StreamNetwork } = this.#code
     serve(replicator, { clients: [{ secret: secrets.clients }, ...tenants] })
     const serving = new Serving(db)
     network = new StreamNetwork({ env: process, secrets: [new TextEncoder().encode(secrets.members)] })

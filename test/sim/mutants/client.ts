@@ -4,6 +4,7 @@ const [test, fuzz] = ['test/sim/clients.test.ts', 'test/fuzz/client.test.ts']
 const writes = 'test/sim/client-writes.test.ts'
 const leases = 'test/sim/client-leases.test.ts'
 const chains = 'test/sim/client-chains.test.ts'
+const contention = 'test/sim/contention.test.ts'
 const rights = 'lib/add-ons/serve/rights.ts'
 
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
@@ -160,6 +161,38 @@ export const clientMutants: readonly Mutant[] = [
     find: 'this.#cache.end()\n    this.#cache = new ReadCache(this)',
     replace: '',
     test: chains,
+    slow: true
+  },
+  {
+    name: 'client chains: a slow function runs again before its turn',
+    file: 'lib/add-ons/client/chain.ts',
+    find: 'if (this.#needsTurn) return await this.#requeue()',
+    replace: '',
+    test: contention,
+    slow: true
+  },
+  {
+    name: 'client chains: the turn covers no written key',
+    file: 'lib/add-ons/client/chain.ts',
+    find: 'keys: writtenKeysOf(this.#callers)',
+    replace: 'keys: []',
+    test: contention,
+    slow: true
+  },
+  {
+    name: 'client chains: a long queue on the node is taken for an outage',
+    file: 'lib/add-ons/client/transactions.ts',
+    find: 'await this.verdicts.awaitAnswer(call, call.deadline + DEADLINE_SHARE_MAX * call.timeoutMs)',
+    replace: '',
+    test: contention,
+    slow: true
+  },
+  {
+    name: 'client chains: an outage is taken for contention',
+    file: 'lib/replicator/transactions/silence.ts',
+    find: 'return this.#since !== Infinity &&',
+    replace: 'return false &&',
+    test: contention,
     slow: true
   },
   {

@@ -115,6 +115,7 @@ test('a signal ends a transaction in line, whenever it aborts', { timeout }, asy
       nextLink: () => 1,
       probe: async () => true,
       waitingFor: () => '',
+      healthCheck: () => () => true,
       submit: () => Promise.reject(new ReplicatorError(codes.conflict, 'Others were first', { outcome: 'aborted' }))
     })
     t.equal(await verdict(transactions.run(() => {}, { signal: controller.signal })), 'LEVEL_ABORTED aborted', `after ${turns} turns`)

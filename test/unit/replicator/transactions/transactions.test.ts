@@ -299,6 +299,7 @@ test('one that stands behind others is aborted at once', { timeout }, async (t) 
     nextLink: () => 1,
     probe: async () => true,
     waitingFor: () => '',
+    healthCheck: () => () => true,
     // What both have read was written meanwhile, and then this node loses sight of the others.
     sync: () => conflicts === 0 ? null : returned,
     moment: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
