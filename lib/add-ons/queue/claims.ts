@@ -1,12 +1,16 @@
+import type { ReplicatorError } from '../../base/errors.ts'
+import { codes } from '../../base/errors.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { toHex } from '../../wire/hex.ts'
+import { keysToDie, setAside } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { Claim, JobEnding, JobEndings, Policy } from './endings.ts'
 import type { StoredJob } from './job.ts'
-import { isDying, parseJob, refunded, spentAttempts } from './job.ts'
+import { isDying, isExclusive, parseJob, parseWaiting, refunded, spentAttempts, suspectClassAt } from './job.ts'
 import type { Lease, LeaseNotes } from './leases.ts'
 import { leaseKeys, RETURNED_MAX, returnJobs, runningPrefixes } from './leases.ts'
 import { loadEndings, putRunning } from './moves.ts'
+import type { SuspectLock } from './neighbours.ts'
 import { RateWindow } from './rate.ts'
 import type { Operation, OperationSink, Storage } from './storage.ts'
 import { digitsOf, isPlain, parseObject, within } from './storage.ts'
@@ -23,6 +27,8 @@ export interface BatchResult {
   readonly gone: string[]
   /** Another worker has wanted some of the same jobs. */
   wasRace: boolean
+  /** A wanted suspect has to wait until no other suspect runs. */
+  needsExclusive?: boolean
   /** For so long, the rate or a pause lets no claim succeed. */
   waitMs: number
 }
@@ -77,8 +83,31 @@ export class Claims {
     return true
   }
 
-  /** Ends jobs and claims others, in one transaction. Only `slots` of them start at once. */
-  async endAndClaim (endings: readonly JobEnding[], places: readonly string[], slots: number): Promise<BatchResult> {
+  /** Ends jobs and claims others, in one transaction. Only `slots` of them start at once. Suspects need a `lock`. */
+  endAndClaim (
+    endings: readonly JobEnding[], places: readonly string[], slots: number, lock?: SuspectLock
+  ): Promise<BatchResult> {
+    const commit = (): Promise<BatchResult> => this.#endAndClaim(endings, places, slots, lock)
+    const [ending] = endings
+    return ending !== undefined && endings.length + places.length === 1 ? this.#makingRoom(ending, commit) : commit()
+  }
+
+  /** A death also moves the previous one of its id. If both are too large for one transaction, they get one each. */
+  async #makingRoom<Result>({ to, job }: JobEnding, commit: () => Promise<Result>): Promise<Result> {
+    const storage = this.#storage
+    try {
+      return await commit()
+    } catch (error) {
+      if (to !== 'dead' || (error as ReplicatorError | undefined)?.code !== codes.tooLarge) throw error
+      const moved = await storage.transaction(tx => QueueDraft.apply(storage, tx, draft => setAside(draft, job.id)))
+      if (moved === undefined) throw error
+      return await commit()
+    }
+  }
+
+  async #endAndClaim (
+    endings: readonly JobEnding[], places: readonly string[], slots: number, lock: SuspectLock | undefined
+  ): Promise<BatchResult> {
     const storage = this.#storage
     const first = this.#count
     this.#count += places.length
@@ -86,11 +115,14 @@ export class Claims {
     // One call costs less than two, although it brings the values of the jobs that end.
     const keys = [...endings.map(({ key }) => key), ...places.map(place => storage.keyAt(place))]
     if (places.length > 0) keys.push(storage.pausedKey, ...this.#leaseKeys)
-    for (const { to, job } of endings) if (to === 'dead') keys.push(storage.deadPrefix + job.id)
+    const dying = endings.filter(({ to }) => to === 'dead').map(({ job }) => job.id)
+    for (const id of dying) keys.push(...keysToDie(storage, id))
     try {
       const result = await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
         const result: BatchResult = { ended: [], returned: [], claims: [], gone: [], wasRace: false, waitMs: 0 }
         await loadEndings(draft, endings.map(({ job }) => job), keys)
+        const moving = dying.map(id => storage.deadPrefix + id).filter(key => draft.loaded(key) !== undefined)
+        if (moving.length > 1) await Promise.all(moving.map(key => draft.timeLeft(key)))
         for (const ending of endings) {
           if (!draft.hasRoom()) return result
           const isHeld = draft.loaded(ending.key) !== undefined
@@ -100,7 +132,7 @@ export class Claims {
           result.ended.push(isHeld)
         }
         if (draft.loaded(storage.pausedKey) !== undefined) result.waitMs = PAUSED_MS
-        else if (places.length > 0) await this.#claim(draft, result, places, first, slots)
+        else if (places.length > 0) await this.#claim(draft, result, places, first, slots, lock)
         return result
       }))
       this.hasLease ||= result.claims.length > 0
@@ -130,7 +162,7 @@ export class Claims {
   /** Ends one job together with the user's writes. False: the claim was gone, and nothing is written. */
   async complete (ending: JobEnding, results: Results, signal: AbortSignal): Promise<boolean> {
     const storage = this.#storage
-    return await storage.transaction(async (tx: Transaction) => {
+    return await this.#makingRoom(ending, () => storage.transaction(async (tx: Transaction) => {
       const draft = new QueueDraft(storage, tx)
       const [[isHeld]] = await Promise.all([storage.has(tx, [ending.key]), loadEndings(draft, [ending.job], [])])
       if (isHeld !== true) return false
@@ -139,7 +171,7 @@ export class Claims {
       await draft.flush()
       await results(tx)
       return true
-    }, { signal })
+    }, { signal }))
   }
 
   /** A plain write, which no challenge can make conflict. An idle worker does not register a removed queue again. */
@@ -164,7 +196,8 @@ export class Claims {
   }
 
   async #claim (
-    draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number
+    draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
+    lock: SuspectLock | undefined
   ): Promise<void> {
     const storage = this.#storage
     const { attempts, rate } = this.#policy
@@ -172,16 +205,26 @@ export class Claims {
     const window = rate && await RateWindow.read(draft, rate)
     // A prefetched job would start later than the rate has counted it.
     const room = window === undefined ? Infinity : Math.min(slots, window.room)
+    let available = lock
     for (const [i, place] of places.entries()) {
       const found = draft.loaded(storage.keyAt(place))
       if (found === undefined) result.wasRace = true
       else {
         if (claims.length >= room || !draft.hasRoom(found.length)) break
-        const waiting = parseJob(place, found)
+        const waiting = parseWaiting(place, found)
         // A worker of 0.6.0 that revokes the lease counts the attempt of a prefetched job too.
         if (claims.length >= slots && (waiting.attempts > 0 || attempts === 1)) break
         const key = this.#prefixes[isPlain(place) ? 0 : 1] + digitsOf(first + i)
         const job = this.#toRunning(waiting, place)
+        if (lock !== undefined && suspectClassAt(place) !== undefined) {
+          const needed = isExclusive(job, attempts) ? 'exclusive' : 'shared'
+          if (available === undefined) continue
+          if (needed === 'exclusive' && available === 'shared') {
+            result.needsExclusive = true
+            continue
+          }
+          available = needed === 'shared' ? 'shared' : undefined
+        }
         claims.push({ key, job, text: putRunning(draft, key, job, place) })
       }
       gone.push(place)

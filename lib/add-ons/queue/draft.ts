@@ -10,6 +10,7 @@ export class QueueDraft {
   readonly storage: Storage
   readonly tx: Transaction
   readonly #values = new Map<string, string | undefined>()
+  readonly #timesLeft = new Map<string, Promise<number | null>>()
   #operations: Operation[] = []
   #chars = 0
 
@@ -49,6 +50,16 @@ export class QueueDraft {
     return this.#values.get(key)
   }
 
+  /** In milliseconds; Infinity for a key without a TTL. */
+  async timeLeft (key: string): Promise<number> {
+    const written = this.#operations.filter(operation => operation.key === key).at(-1)
+    if (written?.type === 'put') return written.ttlMs ?? Infinity
+    const reading = this.#timesLeft.get(key) ??
+      this.tx.timeLeft(key, { db: this.storage.handle.db, keyEncoding: 'utf8' })
+    this.#timesLeft.set(key, reading)
+    return await reading ?? Infinity
+  }
+
   put (key: string, value: string, ttlMs = Infinity): void {
     this.push(ttlMs === Infinity ? { type: 'put', key, value } : { type: 'put', key, value, ttlMs })
   }
@@ -67,6 +78,7 @@ export class QueueDraft {
   flush (): Promise<void> {
     const operations = this.#operations
     this.#operations = []
+    this.#timesLeft.clear()
     return this.storage.write(this.tx, operations)
   }
 }

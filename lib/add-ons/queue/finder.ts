@@ -1,6 +1,7 @@
 import { Conditions, sleep, withSignal } from '../../base/wait.ts'
 import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
-import { lanePrefix } from './job.ts'
+import type { SuspectClass } from './job.ts'
+import { lanePrefix, suspectClassAt } from './job.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf, parseObject, TEXT, timeOf, timingOf, within } from './storage.ts'
 import { WALL_CHECK_MS } from './supervisor.ts'
@@ -39,6 +40,8 @@ export class Finder {
   #keys: string[] = []
   /** When the feed showed each key, by the monotonic clock. Reserved keys have no entry. */
   readonly #seenAt = new Map<string, number>()
+  /** The due keys with the mark of a suspect, which must hold up no others, and from when on each may be claimed. */
+  readonly #suspects = new Map<string, number>()
   /** How long this worker leaves a job to others. */
   #yieldMs = 0
   #isWanted = false
@@ -75,6 +78,14 @@ export class Finder {
     return { keys: this.#stretchOf(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
   }
 
+  /** Like `next()`, for the keys that have this mark. */
+  nextSuspects (mark: SuspectClass, count: number): { keys: string[], waitMs: number | undefined } {
+    const now = this.#storage.env.now()
+    const marked = [...this.#suspects].filter(([key]) => suspectClassAt(key) === mark)
+    const keys = marked.filter(([, from]) => from <= now).map(([key]) => key)
+    return { keys: keys.sort().slice(0, count), waitMs: keys.length < marked.length ? REFUSED_MS : undefined }
+  }
+
   /** These keys are gone. `wasRace`: another worker wanted some of them too. */
   onClaimed (keys: readonly string[], wasRace: boolean, tookMs: number): void {
     for (const key of keys) this.#remove(key)
@@ -88,7 +99,9 @@ export class Finder {
   }
 
   onRefused (key: string): void {
-    if (this.#seenAt.has(key) && !this.mayHaveMore) this.#seenAt.set(key, this.#storage.env.now() + REFUSED_MS)
+    const from = this.#storage.env.now() + REFUSED_MS
+    if (this.#suspects.has(key)) this.#suspects.set(key, from)
+    else if (this.#seenAt.has(key) && !this.mayHaveMore) this.#seenAt.set(key, from)
     else this.#remove(key)
   }
 
@@ -136,6 +149,7 @@ export class Finder {
       while (clock.now() < time) await sleep(env, Math.min(WALL_CHECK_MS, Math.ceil(time - clock.now())), signal)
     }
     this.#replace([])
+    this.#suspects.clear()
     return await withSignal([stop], signal =>
       bound === undefined ? mirror(signal) : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
   }
@@ -153,8 +167,9 @@ export class Finder {
       const fitting = Math.ceil(size * Math.min(GROWTH_MAX, RESERVATION_MS / (env.now() - since)))
       size = Math.min(RESERVED_MAX, Math.max(fitting, this.#concurrency))
       const reserved = await this.#reserve(size, signal)
+      const ordinary = reserved.filter(key => !this.#insertSuspect(key))
       // Jobs may have been returned meanwhile.
-      this.#replace([...new Set([...this.#keys, ...reserved])].sort())
+      this.#replace([...new Set([...this.#keys, ...ordinary])].sort())
       isFull = reserved.length === size
     }
   }
@@ -197,7 +212,15 @@ export class Finder {
     this.#seenAt.clear()
   }
 
+  /** False unless the key has the mark of a suspect. */
+  #insertSuspect (key: string): boolean {
+    if (suspectClassAt(key) === undefined) return false
+    if (!this.#suspects.has(key)) this.#suspects.set(key, -Infinity)
+    return true
+  }
+
   #insert (key: string, now: number): void {
+    if (this.#insertSuspect(key)) return
     const index = this.#indexOf(key)
     if (this.#keys[index] === key) return
     this.#keys.splice(index, 0, key)
@@ -205,6 +228,7 @@ export class Finder {
   }
 
   #remove (key: string): void {
+    if (this.#suspects.delete(key)) return
     const index = this.#indexOf(key)
     if (this.#keys[index] === key) this.#keys.splice(index, 1)
     this.#seenAt.delete(key)

@@ -1,6 +1,8 @@
 /** Finds, counts and removes queues. Monitors use it too, so it imports neither workers nor the cron library. */
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { idOfDeath, latestAmong, withPlace } from './deaths.ts'
+import { QueueDraft } from './draft.ts'
 import { lanePrefix } from './job.ts'
 import type { Lease } from './leases.ts'
 import { overdueMsOf, WORKER_CHARS, workerOf } from './leases.ts'
@@ -35,7 +37,7 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
     }
     const [due, dead, control, schedules] = await Promise.all([
       estimate(storage.duePrefix, 'due/', onDueKey),
-      estimate(storage.deadPrefix, 'dead/'),
+      countDeaths(storage, tx, isExact ? Infinity : EXACT_MAX),
       storage.entries(tx, { gte: storage.controlPrefix, lt: storage.scheduleKey('') }),
       storage.entries(tx, { ...within(storage.scheduleKey('')), limit: SCHEDULES_MAX })
     ])
@@ -55,19 +57,56 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
     return {
       waiting: due + others,
       running,
-      dead,
+      dead: dead.count,
       oldestDueMs: Math.floor(Math.max(now - Math.min(oldest, ...ticks.filter(Number.isFinite)), ...overdue)),
-      isEstimate: !isExact && Math.max(due, others, dead) > EXACT_MAX,
+      isEstimate: dead.isEstimate || (!isExact && Math.max(due, others) > EXACT_MAX),
       ...control.some(([key]) => key === storage.pausedKey) && { isPaused: true }
     }
   }, isExact ? { timeoutMs: Infinity } : {})
 }
 
+/** Counts all deaths of the ids that have a latest one, so the count is 0 exactly if `dead()` is empty. */
+async function countDeaths (
+  storage: Storage, tx: Transaction, exactMax: number
+): Promise<{ count: number, isEstimate: boolean }> {
+  const { deadPrefix, earlierPrefix, indexPrefix } = storage
+  let earlier = new Map<string, number>()
+  const revived = new Map<string, { count: number, places?: string[] }>()
+  const addEarlier = (weight: number) => (cursor: string): void => {
+    earlier.set(idOfDeath(cursor), (earlier.get(idOfDeath(cursor)) ?? 0) + weight)
+  }
+  const [earlierKeys] = await Promise.all([
+    scan(storage, tx, earlierPrefix, exactMax + 1, addEarlier(1)),
+    scan(storage, tx, storage.revivedKey(''), exactMax, id => revived.set(id, { count: 0 }))
+  ])
+  if (earlierKeys > exactMax) {
+    earlier = new Map()
+    await scan(storage, tx, `${indexPrefix}earlier/`, Infinity, addEarlier(SAMPLE_RATE))
+  }
+  let count = 0
+  const deadKeys = await scan(storage, tx, deadPrefix, exactMax + 1, place => {
+    const id = idOfDeath(place)
+    const deaths = 1 + (earlier.get(id) ?? 0)
+    const doubtful = revived.get(id)
+    earlier.delete(id)
+    if (doubtful === undefined) count += deaths
+    else revived.set(id, { count: doubtful.count + deaths, places: withPlace(doubtful.places, place) })
+  })
+  if (deadKeys > exactMax) {
+    const sampled = await scan(storage, tx, `${indexPrefix}dead/`, Infinity) * SAMPLE_RATE
+    const unseen = [...earlier.values()].reduce((sum, deaths) => sum + deaths, Math.max(0, sampled - deadKeys))
+    return { count: Math.max(deadKeys, count + unseen), isEstimate: true }
+  }
+  const ids = [...revived].flatMap(([id, { places }]): Array<[string, string[]]> => places ? [[id, places]] : [])
+  for (const { id } of await latestAmong(new QueueDraft(storage, tx), ids)) count += revived.get(id)?.count ?? 0
+  return { count, isEstimate: earlierKeys > exactMax }
+}
+
 /** False if the queue has a schedule, or a job that is not done. Workers delete their own leases. */
 export async function removeQueue (storage: Storage): Promise<boolean> {
-  const { handle: { db }, duePrefix, waitingPrefix, runningPrefix, deadPrefix, donePrefix } = storage
+  const { handle: { db }, duePrefix, waitingPrefix, runningPrefix, deadPrefix, earlierPrefix, donePrefix } = storage
   const isEmpty = async (tx: Transaction): Promise<boolean> => {
-    const prefixes = [duePrefix, waitingPrefix, runningPrefix, deadPrefix, storage.scheduleKey('')]
+    const prefixes = [duePrefix, waitingPrefix, runningPrefix, deadPrefix, earlierPrefix, storage.scheduleKey('')]
     return !(await Promise.all(prefixes.map(prefix => scan(storage, tx, prefix, 1)))).includes(1)
   }
   if (!await storage.read(isEmpty)) return false
@@ -76,7 +115,7 @@ export async function removeQueue (storage: Storage): Promise<boolean> {
   return await storage.transaction(async tx => {
     if (!await isEmpty(tx)) return false
     const keys = [storage.registryKey, ...storage.fences]
-    for (const prefix of [storage.controlPrefix, storage.indexPrefix]) {
+    for (const prefix of [storage.controlPrefix, storage.indexPrefix, storage.revivedKey('')]) {
       await scan(storage, tx, prefix, Infinity, key => keys.push(prefix + key))
     }
     await storage.write(tx, keys.filter(key => workerOf(storage, key) === undefined).map(key => ({ type: 'del', key })))

@@ -1,10 +1,13 @@
 /** A job as it is stored, and the places where it can wait. See `spec/queues.md`, "Layout". */
-import { parseObject } from './storage.ts'
+import { isPlain, parseObject } from './storage.ts'
 import type { DeadJob } from './types.ts'
 
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
-  /** The place where a running job has waited. */
+  /**
+   * The place where a running job has waited. In a dead job, it is the suffix of the cursor: all releases drop this
+   * field when they revive the job.
+   */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
   readonly dueAt: number
@@ -17,7 +20,7 @@ interface Bookkeeping {
   readonly excused: number
   /** Present once the job has to die: how often `onDead` has failed for it. */
   readonly onDeadFailures: number
-  /** The job's own id, where `id` is the key of a further death under that id. */
+  /** The job's own id, where 0.7.0 has stored the key of a further death in `id`. */
   readonly ownId: string
 }
 
@@ -27,16 +30,41 @@ export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
 /** The lane that is the sublevel `due`. Workers of 0.6.0 know no other. */
 export const PLAIN = ''
-/** After so many crashes, a job runs apart from other such jobs. After one more, it runs alone. */
+/** After so many crashes in a row, a job is a *suspect*. After one more, it runs alone. */
 export const SUSPECT_CRASHES = 2
-/** Stands between the id and a unique suffix in the key of a further death under one id. */
+/** Stands between the id and the suffix in the cursor of a death. */
 export const DEATH_SEPARATOR = '\0death\0'
+/** Follows the due key of a plain job that has to die. A worker of 0.6.0 would keep a field even after a revival. */
+const DYING_MARK = '~dying'
+
+/** Where suspects wait: each is the name of a lane, and a mark at the end of a due key in the plain lane. */
+export type SuspectClass = 'apart' | 'alone'
 
 /** A value that is no job becomes one without attempts left, so that it ends among the dead and blocks nothing. */
 export function parseJob (key: string, text: string): StoredJob {
   const job = parseObject(text)
   if (typeof job?.id === 'string' && Number.isSafeInteger(job.attempts)) return job as StoredJob
   return { id: key, payload: text, attempts: Number.MAX_SAFE_INTEGER, error: 'The stored value is no job' }
+}
+
+/** The reverse of `encodeWaiting()`. */
+export function parseWaiting (place: string, text: string): StoredJob {
+  const job = parseJob(place, text)
+  return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
+}
+
+/** The place and the value of a job that waits in its lane with this due key. */
+export function encodeWaiting (job: StoredJob, dueKey: string): [place: string, job: StoredJob] {
+  const lane = laneOf(job)
+  if (lane !== PLAIN) return [lanePrefix(lane) + dueKey, job]
+  const marks = (isDying(job) ? DYING_MARK : '') + (isSuspect(job) ? `~${suspectClassOf(job)}` : '')
+  return [dueKey + marks, { ...job, onDeadFailures: undefined }]
+}
+
+/** Undefined unless a suspect waits at this place. */
+export function suspectClassAt (place: string): SuspectClass | undefined {
+  const pattern = isPlain(place) ? /~(apart|alone)$/ : /^\/lane\/(apart|alone)\//
+  return pattern.exec(place)?.[1] as SuspectClass | undefined
 }
 
 export function publicJob (stored: StoredJob): DeadJob {
@@ -46,16 +74,29 @@ export function publicJob (stored: StoredJob): DeadJob {
 
 export const spentAttempts = ({ attempts, excused = 0 }: StoredJob): number => attempts - excused
 export const isDying = (job: StoredJob): boolean => job.onDeadFailures !== undefined
-export const isSuspect = ({ crashes = 0 }: StoredJob): boolean => crashes >= SUSPECT_CRASHES
+export const isSuspect = ({ crashes = 0 }: JobChange): boolean => crashes >= SUSPECT_CRASHES
+export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
+  crashes > SUSPECT_CRASHES ? 'alone' : 'apart'
+
+/**
+ * Whether this running job is a suspect that runs beside no other. Two crashes may have had a cause outside of the
+ * jobs, so suspects run together once more, unless they have no attempt to spare for that.
+ */
+export function isExclusive (job: StoredJob, attempts: number): boolean {
+  return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)
+}
 
 /** The job as it was before its claim counted an attempt. */
 export function refunded (job: StoredJob): StoredJob {
   return isDying(job) ? job : { ...job, attempts: job.attempts - 1 }
 }
 
-export function laneOf ({ crashes = 0, priority = 0, group, replace, onDeadFailures }: JobChange): string {
-  if (crashes >= SUSPECT_CRASHES) return crashes === SUSPECT_CRASHES ? 'apart' : 'alone'
-  return priority === 0 && (group ?? replace ?? onDeadFailures) === undefined ? PLAIN : String(priority)
+/** A job leaves the plain lane only for an option that 0.6.0 lacks. Crashes alone never hide it from that release. */
+export function laneOf (job: JobChange): string {
+  const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
+  const needsLane = priority !== 0 || (group ?? replace) !== undefined || onDeadFailures > 0
+  if (isSuspect(job) && (needsLane || excused > 0)) return suspectClassOf(job)
+  return needsLane ? String(priority) : PLAIN
 }
 
 /** What the places of a lane have before their due key. */

@@ -1,6 +1,8 @@
 import type { BatchResult } from './claims.ts'
 import { Finder } from './finder.ts'
+import type { SuspectClass } from './job.ts'
 import { dueKeyOf, lanePrefix, PLAIN } from './job.ts'
+import type { SuspectLock } from './neighbours.ts'
 import type { Storage } from './storage.ts'
 import { isPlain } from './storage.ts'
 
@@ -8,11 +10,20 @@ export interface Choice {
   readonly places: string[]
   /** If there are no places: when to ask again, unless the worker is woken first. */
   readonly waitMs: number
-  readonly hasSuspect?: boolean
+  /** The lock to take before the claim, if some places are those of suspects. */
+  readonly lock?: SuspectLock | undefined
 }
 
 /** What a worker can do for a job that has to run alone: start it, let its other jobs end first, or neither. */
 export type Isolation = 'now' | 'soon' | 'never'
+
+/** What a worker can do for suspects. */
+export interface SuspectRoom {
+  /** The strongest lock that it can take. */
+  readonly lock: SuspectLock
+  readonly slots: number
+  isolation (): Isolation
+}
 
 /** A worker that lets its jobs end asks this often whether that is still worth it. */
 const DRAIN_CHECK_MS = 1000
@@ -30,6 +41,8 @@ export class QueueLanes {
   #isPaused = true
   /** By the monotonic clock. */
   #notBefore = 0
+  /** A suspect waits for the exclusive lock, so no further ones take the shared lock. */
+  #needsExclusive = false
 
   constructor (storage: Storage, concurrency: number, wake: () => void, run: (finder: Finder) => void) {
     this.#storage = storage
@@ -52,8 +65,8 @@ export class QueueLanes {
     this.#wake()
   }
 
-  /** Up to `count` places. With `isolation`, the first may be that of a suspect. */
-  next (count: number, isolation?: () => Isolation): Choice {
+  /** Up to `count` places. With `suspects`, the first may be those of suspects. */
+  next (count: number, suspects?: SuspectRoom): Choice {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }
     let waitMs = Infinity
@@ -62,12 +75,20 @@ export class QueueLanes {
       waitMs = Math.min(waitMs, found?.waitMs ?? Infinity)
       return found?.keys.map(key => lanePrefix(lane) + key) ?? []
     }
-    const alone = isolation === undefined ? [] : take('alone', 1)
-    const when = alone.length === 0 ? 'never' : isolation?.()
-    if (when === 'now') return { places: alone, waitMs, hasSuspect: true }
+    const takeSuspects = (mark: SuspectClass, count: number): string[] => {
+      const found = this.#finders.get(PLAIN)?.nextSuspects(mark, count)
+      waitMs = Math.min(waitMs, found?.waitMs ?? Infinity)
+      return [...take(mark, count), ...found?.keys ?? []].slice(0, count)
+    }
+    if (suspects?.lock === 'exclusive') this.#needsExclusive = false
+    const alone = suspects?.lock === 'exclusive' ? takeSuspects('alone', 1) : []
+    const when = alone.length === 0 ? 'never' : suspects?.isolation()
+    if (when === 'now') return { places: alone, waitMs, lock: 'exclusive' }
     if (when === 'soon') return { places: [], waitMs: DRAIN_CHECK_MS }
-    const places = isolation === undefined ? [] : take('apart', 1)
-    const hasSuspect = places.length > 0
+    const places = suspects === undefined || this.#needsExclusive
+      ? []
+      : takeSuspects('apart', Math.min(count, suspects.slots))
+    const lock = places.length > 0 ? suspects?.lock : undefined
     for (const lanes of this.#ranks) {
       const room = count - places.length
       if (room === 0) break
@@ -76,10 +97,11 @@ export class QueueLanes {
       places.push(...found.slice(0, room))
       if (lanes.some(lane => this.#finders.get(lane)?.mayHaveMore)) break
     }
-    return { places, waitMs, hasSuspect }
+    return { places, waitMs, lock }
   }
 
-  onCommitted ({ gone, returned, wasRace, waitMs }: BatchResult, tookMs: number): void {
+  onCommitted ({ gone, returned, wasRace, needsExclusive = false, waitMs }: BatchResult, tookMs: number): void {
+    this.#needsExclusive ||= needsExclusive
     if (waitMs > 0) this.#notBefore = this.#storage.env.now() + waitMs
     for (const [lane, finder] of this.#finders) {
       const keys = keysIn(lane, gone)

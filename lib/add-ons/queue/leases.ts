@@ -5,7 +5,7 @@ import { QueueDraft } from './draft.ts'
 import type { Policy } from './endings.ts'
 import { LEASE_LOST } from './errors.ts'
 import type { StoredJob } from './job.ts'
-import { isDying, isSuspect, parseJob, SUSPECT_CRASHES } from './job.ts'
+import { isDying, isExclusive, parseJob, SUSPECT_CRASHES } from './job.ts'
 import { loadEndings, requeue } from './moves.ts'
 import type { Storage } from './storage.ts'
 import { STOPWATCH_MS, within } from './storage.ts'
@@ -86,7 +86,7 @@ export async function challenge (
       if (text !== seen && text !== partial) return text
       const isWhole = text !== partial && draft.loaded(keys[0]) !== undefined
       const isComplete = await returnJobs(draft, worker, limit, (job, isOnly) => {
-        const wasAlone = isOnly && isWhole && (lease.hasNeighbours !== true || isSuspect(job))
+        const wasAlone = isOnly && isWhole && (lease.hasNeighbours !== true || isExclusive(job, policy.attempts))
         const returned = afterCrash(job, wasAlone, policy)
         if (returned.excused === undefined && !isDying(returned)) failed.push(returned)
         return returned

@@ -1,14 +1,16 @@
 /** Finds jobs by their id, and lists them by their state. */
+import type { Death } from './deaths.ts'
+import { findDeath, listDeaths, listLatest } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
-import { DEATH_SEPARATOR, dueKeyOf, parseJob, publicJob } from './job.ts'
+import { dueKeyOf, parseJob, parseWaiting, publicJob } from './job.ts'
 import type { Storage } from './storage.ts'
 import { isDueKey, isPlain, TEXT, timeOf, within } from './storage.ts'
 import type { DeadJob, FoundJob, JobState } from './types.ts'
 
 export interface Placed {
   readonly state: JobState
-  /** The job's key within its sublevel. */
+  /** The job's key within its sublevel; for a dead job, its cursor. */
   readonly place: string
   readonly job: StoredJob
 }
@@ -41,36 +43,6 @@ export function searchInTurn<Found> (draft: QueueDraft, find: () => Promise<Foun
   return search
 }
 
-/** Like `findDead()`, for any number of concurrent calls in one transaction. */
-export async function findDeadInTurn (draft: QueueDraft, idOrCursor: string): Promise<FoundJob | undefined> {
-  const found = await searchInTurn(draft, () => findDead(draft, idOrCursor))
-  return found && toFound(found)
-}
-
-/** The place of the dead job with this cursor, or those of all that have died with this id. */
-export async function findDeadPlaces (draft: QueueDraft, idOrCursor: string): Promise<string[]> {
-  const { storage, tx } = draft
-  const place = deadPlaceOf(idOrCursor)
-  const [first, others] = await Promise.all([
-    read(draft, 'dead', place),
-    idOrCursor.includes(DEATH_SEPARATOR) ? [] : storage.keysIn(tx, within(storage.deadPrefix + place + DEATH_SEPARATOR))
-  ])
-  return [...first === undefined ? [] : [place], ...others.map(key => key.slice(storage.deadPrefix.length))]
-}
-
-/** The dead job with this cursor, or the last that has died with this id. */
-export async function findDead (draft: QueueDraft, idOrCursor: string): Promise<Placed | undefined> {
-  const { storage, tx } = draft
-  if (idOrCursor.includes(DEATH_SEPARATOR)) return await read(draft, 'dead', deadPlaceOf(idOrCursor))
-  const range = { ...within(storage.deadPrefix + idOrCursor + DEATH_SEPARATOR), limit: 1 }
-  const [first, others] = await Promise.all([read(draft, 'dead', idOrCursor), storage.entries(tx, range)])
-  // In reverse, LevelDB would step over the deleted keys of all jobs that were revived before this one.
-  if (others.length === 0) return first
-  const [entry] = await storage.entries(tx, { ...range, reverse: true })
-  const further = entry && toPlaced('dead', entry[0].slice(storage.deadPrefix.length), entry[1])
-  return further === undefined || (first?.job.diedAt ?? 0) > (further.job.diedAt ?? 0) ? first : further
-}
-
 export async function getJob (storage: Storage, id: string): Promise<FoundJob | undefined> {
   const found = await storage.read(async tx => {
     const draft = new QueueDraft(storage, tx)
@@ -86,16 +58,19 @@ export async function getJob (storage: Storage, id: string): Promise<FoundJob | 
 export async function listJobs (
   storage: Storage, state: JobState, after: string | undefined, limit: number
 ): Promise<FoundJob[]> {
+  if (state === 'dead') {
+    const deaths = await storage.read(tx => listDeaths(new QueueDraft(storage, tx), after, limit))
+    return deaths.map(death => toFound(placedDeath(death)))
+  }
   const beginsInDue = state === 'waiting' && isPlain(after ?? '')
   const prefixes = beginsInDue ? [storage.duePrefix, storage.waitingPrefix] : [storage[`${state}Prefix`]]
   return (await readPage(storage, state, prefixes, after, limit)).map(toFound)
 }
 
-/** The page after all deaths of the id `after`. */
+/** The latest death of each id after `after`. */
 export async function listDead (storage: Storage, after: string | undefined, limit: number): Promise<DeadJob[]> {
-  const cursor = after && within(after + DEATH_SEPARATOR).lt
-  const page = await readPage(storage, 'dead', [storage.deadPrefix], cursor, limit)
-  return page.map(({ job }) => publicJob(job))
+  const deaths = await storage.read(tx => listLatest(new QueueDraft(storage, tx), after, limit))
+  return deaths.map(({ job }) => publicJob(job))
 }
 
 /** `after` is a cursor within the first of the prefixes. */
@@ -116,7 +91,8 @@ function readPage (
 }
 
 async function findEnded (draft: QueueDraft, id: string): Promise<Placed | undefined> {
-  const [dead, done] = await Promise.all([findDead(draft, id), read(draft, 'done', id)])
+  const [death, done] = await Promise.all([findDeath(draft, id), read(draft, 'done', id)])
+  const dead = death && placedDeath(death)
   return done === undefined || (dead?.job.diedAt ?? 0) > (toFound(done).doneAt ?? 0) ? dead : done
 }
 
@@ -136,17 +112,15 @@ async function read (draft: QueueDraft, state: JobState, place: string): Promise
 }
 
 function toPlaced (state: JobState, place: string, text: string): Placed {
-  return { state, place, job: parseJob(place, text) }
+  return { state, place, job: state === 'waiting' ? parseWaiting(place, text) : parseJob(place, text) }
+}
+
+function placedDeath ({ cursor, job }: Death): Placed {
+  return { state: 'dead', place: cursor, job }
 }
 
 function toFound ({ state, place, job }: Placed): FoundJob {
   const dueKey = state === 'waiting' ? dueKeyOf(place) : undefined
   const dueAt = dueKey === undefined ? job.dueAt : timeOf(dueKey)
-  // The cursor of a death differs from the id, which stands for the last of its deaths.
-  const cursor = state === 'dead' && job.ownId === undefined ? place + DEATH_SEPARATOR : place
-  return { ...publicJob(job), state, cursor, ...dueAt !== undefined && { dueAt } }
-}
-
-function deadPlaceOf (cursor: string): string {
-  return cursor.endsWith(DEATH_SEPARATOR) ? cursor.slice(0, -DEATH_SEPARATOR.length) : cursor
+  return { ...publicJob(job), state, cursor: place, ...dueAt !== undefined && { dueAt } }
 }

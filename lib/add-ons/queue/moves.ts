@@ -4,13 +4,12 @@
  * - Of the jobs of a group, exactly the first is in a lane or running. The group has a tail key while it has jobs.
  * - One job holds an id. Its *successor*, if it has one, is in no lane until the holder has ended.
  */
-import type { QueueDraft } from './draft.ts'
+import { putDeath, takeDeath } from './deaths.ts'
+import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
-import {
-  DEATH_SEPARATOR, dueKeyOf, groupPrefix, isDying, laneOf, lanePrefix, parseJob, PLAIN, publicJob
-} from './job.ts'
+import { dueKeyOf, encodeWaiting, groupPrefix, isDying, laneOf, lanePrefix, parseJob, PLAIN } from './job.ts'
 import type { Placed } from './lookup.ts'
-import { findDead, findDeadPlaces, findHolder, findSuccessor } from './lookup.ts'
+import { findHolder, findSuccessor } from './lookup.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf, isDueKey, isPlain, timeOf, timingOf, within } from './storage.ts'
 import type { Added } from './types.ts'
@@ -73,7 +72,7 @@ async function replace (draft: QueueDraft, job: StoredJob): Promise<Added> {
   }
   storage.putWaiting(draft, place, JSON.stringify({ ...job, sequence }))
   draft.put(storage.successorKey(id), place)
-  if (holder === undefined) draft.put(storage.watchKey(id), '')
+  if (holder === undefined || isPlain(holder.place)) draft.put(storage.watchKey(id), '')
   return { id, added: true, ...successor !== undefined && { replaced: true } }
 }
 
@@ -134,8 +133,9 @@ async function advanceGroup (draft: QueueDraft, { group, sequence }: StoredJob):
 async function putInLane (draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string): Promise<string> {
   const { storage } = draft
   const lane = laneOf(job)
-  const place = lanePrefix(lane) + (key ?? storage.newKey((dueAt ?? 0) > storage.clock.now() ? dueAt : undefined))
-  putHolder(draft, place, job)
+  const isDelayed = (dueAt ?? 0) > storage.clock.now()
+  const [place, stored] = encodeWaiting(job, key ?? storage.newKey(isDelayed ? dueAt : undefined))
+  putHolder(draft, place, stored)
   if (lane !== PLAIN && await draft.get(storage.laneKey(lane)) === undefined) draft.put(storage.laneKey(lane), '')
   return place
 }
@@ -198,38 +198,18 @@ export function putRunning (draft: QueueDraft, key: string, job: StoredJob, plac
 }
 
 export async function putDead (draft: QueueDraft, job: StoredJob, keepMs: number): Promise<void> {
-  const { storage } = draft
-  const isFurther = await draft.get(storage.deadPrefix + job.id) !== undefined
-  // Readers of 0.6.0 page by the stored id, so that has to be the key.
-  const id = isFurther ? job.id + DEATH_SEPARATOR + storage.newKey() : job.id
-  const dead = { ...publicJob(job), id, ...isFurther && { ownId: job.id } }
-  draft.put(storage.deadPrefix + id, JSON.stringify(dead), keepMs)
-  const sample = storage.deadSample(id)
-  if (sample !== undefined) draft.put(sample, '', keepMs)
+  await putDeath(draft, job, keepMs)
   await release(draft, job)
-}
-
-export function delDead (draft: QueueDraft, place: string): void {
-  const sample = draft.storage.deadSample(place)
-  draft.del(draft.storage.deadPrefix + place)
-  if (sample !== undefined) draft.del(sample)
 }
 
 /** False if there is no such dead job, or if another job with its id is waiting or running. */
 export async function revive (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
-  const dead = await findDead(draft, idOrCursor)
-  if (dead === undefined) return false
-  const { diedAt, onDeadError, ...job } = publicJob(dead.job)
-  const { added } = await addJob(draft, { ...job, attempts: 0 })
-  if (added) delDead(draft, dead.place)
+  const taking = new QueueDraft(draft.storage, draft.tx)
+  const job = await takeDeath(taking, idOrCursor)
+  if (job === undefined) return false
+  const { added } = await addJob(draft, job)
+  if (added) await taking.flush()
   return added
-}
-
-/** Deletes the dead job with this cursor, or all with this id. False if there is none. */
-export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
-  const places = await findDeadPlaces(draft, idOrCursor)
-  for (const place of places) delDead(draft, place)
-  return places.length > 0
 }
 
 /** False unless a job with this id was waiting to run. */

@@ -7,14 +7,14 @@ import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Turn } from '../handle/call-order.ts'
 import { CallOrder, PerTransaction } from '../handle/call-order.ts'
 import type { Schema, Validation } from '../table/types.ts'
+import { deleteDead, idOfDeath, takeDeath } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { Policy } from './endings.ts'
 import { DELAY_MS_MAX, invalidJob, stackOf, textOf } from './errors.ts'
 import { countJobs, removeQueue } from './inspect.ts'
 import type { StoredJob } from './job.ts'
-import { DEATH_SEPARATOR } from './job.ts'
-import { findDeadInTurn, findDeadPlaces, findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
-import { addJob, cancel, delDead, keysToAdd, revive } from './moves.ts'
+import { findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
+import { addJob, cancel, keysToAdd } from './moves.ts'
 import { listSchedules, putSchedule, ticksOf } from './schedules.ts'
 import type { Operation, OperationSink } from './storage.ts'
 import { Storage, TEXT } from './storage.ts'
@@ -218,30 +218,34 @@ export class Queue<Payload = any, Input = Payload> {
     return removeQueue(this.#storage).finally(() => { this.#registeredUntil = -Infinity })
   }
 
-  /** A page of dead jobs, in the order of their ids. */
+  /** A page of the latest death of each id, in the order of the ids. `list('dead')` has the earlier ones too. */
   async dead (options: DeadOptions = {}): Promise<Array<DeadJob<Payload>>> {
     const { after, limit } = readDead(options)
     return await listDead(this.#storage, after, limit)
   }
 
-  /** Gives a dead job all its attempts again. False if there is none, or another job has its id now. */
+  /**
+   * Gives the latest death of this id, or the one with this cursor, all its attempts again. False if there is none, or
+   * another job has its id now.
+   */
   revive (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
-      const dead = await findDeadInTurn(search, id)
-      if (dead === undefined) return false
-      const keys = keysToAdd(this.#storage, dead)
-      return await this.#move(search.tx, turn, draft => draft.load(keys), draft => revive(draft, dead.cursor))
+      const job = await searchInTurn(search, () => takeDeath(search, id))
+      if (job === undefined) return false
+      const keys = keysToAdd(this.#storage, job)
+      const { added } = await this.#move(search.tx, turn, draft => draft.load(keys), draft => addJob(draft, job))
+      if (added) await search.flush()
+      return added
     })
   }
 
   /** Deletes all dead jobs with this id, or the one with this cursor. False if there is none. */
   deleteDead (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
-      const places = await searchInTurn(search, () => findDeadPlaces(search, id))
+      const isDeleted = await searchInTurn(search, () => deleteDead(search, id))
       await turn?.earlier
-      for (const place of places) delDead(search, place)
       await search.flush()
-      return places.length > 0
+      return isDeleted
     })
   }
 
@@ -256,7 +260,7 @@ export class Queue<Payload = any, Input = Payload> {
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: Turn) => Promise<boolean>
   ): Promise<boolean> {
-    const id = typeof idOrCursor === 'string' ? idOrCursor.split(DEATH_SEPARATOR)[0] as string : idOrCursor
+    const id = typeof idOrCursor === 'string' ? idOfDeath(idOrCursor) : idOrCursor
     assertName(id, 'An id')
     return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
       change(new QueueDraft(this.#storage, tx), turn))

@@ -98,6 +98,8 @@ export class Storage {
   readonly waitingPrefix: string
   readonly runningPrefix: string
   readonly deadPrefix: string
+  /** The deaths that a later one of their id has followed. */
+  readonly earlierPrefix: string
   readonly donePrefix: string
   /** All that workers follow, apart from the lanes. */
   readonly controlPrefix: string
@@ -105,6 +107,7 @@ export class Storage {
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
+  readonly #revivedPrefix: string
   #origin = ''
   #count = 0
   /** Which of the present `SAMPLE_RATE` keys is the sample. */
@@ -133,6 +136,9 @@ export class Storage {
     this.duePrefix = `${root}!${name}!!due!`
     this.runningPrefix = `${root}!${name}!!running!`
     this.deadPrefix = `${root}!${name}!!dead!`
+    // These two sort before the fence of `dead`.
+    this.earlierPrefix = `${root}!${name}!!dead+earlier!`
+    this.#revivedPrefix = `${root}!${name}!!dead+revived!`
     this.controlPrefix = `${root}!${name}!!control!`
     this.indexPrefix = `${root}!${name}!!index!`
     this.registryKey = root + REGISTRY + name
@@ -171,6 +177,7 @@ export class Storage {
   keyAt (place: string): string { return (isPlain(place) ? this.duePrefix : this.waitingPrefix) + place }
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }
   successorKey (id: string): string { return `${this.indexPrefix}successor/${id}` }
+  revivedKey (id: string): string { return this.#revivedPrefix + id }
   tailKey (group: string): string { return `${this.indexPrefix}tail/${group}` }
   laneKey (lane: string): string { return `${this.controlPrefix}lane/${lane}` }
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
@@ -194,8 +201,11 @@ export class Storage {
     if (sample !== undefined) operations.push({ type: 'del', key: sample })
   }
 
-  deadSample (place: string): string | undefined {
-    return isSampled(place) ? `${this.indexPrefix}dead/${place}` : undefined
+  /** The sample of the death at this key, if it has one. */
+  deathSample (key: string): string | undefined {
+    const isEarlier = key.startsWith(this.earlierPrefix)
+    const place = key.slice((isEarlier ? this.earlierPrefix : this.deadPrefix).length)
+    return isSampled(place) ? `${this.indexPrefix}${isEarlier ? 'earlier' : 'dead'}/${place}` : undefined
   }
 
   #waitingSample (place: string): string | undefined {

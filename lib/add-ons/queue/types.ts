@@ -211,6 +211,7 @@ export interface Counts {
   /** Jobs that are due, delayed, or waiting for a retry or for another job. */
   readonly waiting: number
   readonly running: number
+  /** All deaths of the ids that `dead()` lists. */
   readonly dead: number
   /** For how long the oldest waiting job, tick without a job, or job of a lost worker has been due; 0 if none is. */
   readonly oldestDueMs: number

@@ -25,11 +25,12 @@ import { Claims } from './claims.ts'
 import type { Claim, JobEnding, Policy } from './endings.ts'
 import { JobEndings, ON_DEAD_TRIES } from './endings.ts'
 import { isRetryLater, isTransient, lostAttempt, textOf } from './errors.ts'
-import { isDying, isSuspect, laneOf, PLAIN, publicJob } from './job.ts'
+import { isDying, isExclusive, isSuspect, PLAIN, publicJob, suspectClassOf } from './job.ts'
 import type { Choice, Isolation } from './lanes.ts'
 import { QueueLanes } from './lanes.ts'
 import type { LeaseNotes } from './leases.ts'
 import { RENEWALS } from './leases.ts'
+import type { SuspectLock } from './neighbours.ts'
 import { Neighbours } from './neighbours.ts'
 import { PrefetchedClaims } from './prefetch.ts'
 import { LeaseRenewer } from './renewer.ts'
@@ -232,9 +233,9 @@ export class Worker {
     const endings = this.#nextEndings()
     const held = this.#attempts.size + this.#prefetched.claims.length - endings.length
     const slots = isClosing ? 0 : this.#settings.concurrency - held
-    const { places, waitMs, hasSuspect = false } = this.#choose(endings, slots)
-    if (hasSuspect) this.#neighbours.takeTurn()
-    if (endings.length + places.length > 0) return await this.#commit(endings, places, slots)
+    const { places, waitMs, lock } = this.#choose(endings, slots)
+    if (lock !== undefined) this.#neighbours.hold(lock)
+    if (endings.length + places.length > 0) return await this.#commit(endings, places, slots, lock)
     if (this.#renewer.isReleaseDue && this.#attempts.size === 0) {
       this.#renewer.isReleaseDue = false
       return await claims.release()
@@ -245,16 +246,18 @@ export class Worker {
   /** The jobs to claim in the transaction that has these endings. */
   #choose (endings: Array<[Attempt, JobEnding]>, slots: number): Choice {
     const neighbours = this.#neighbours
-    if (neighbours.hasTurn) {
-      const suspect = this.#heldClaims().find(({ job }) => isSuspect(job))
-      if (suspect === undefined) neighbours.endTurn()
-      else if (laneOf(suspect.job) === 'alone') return NOTHING
+    if (neighbours.hasLock) {
+      const suspects = this.#heldClaims().map(({ job }) => job).filter(isSuspect)
+      const isOnlyOne = suspects.some(job => isExclusive(job, this.#policy.attempts))
+      neighbours.hold(suspects.length === 0 ? undefined : isOnlyOne ? 'exclusive' : 'shared')
+      if (suspects.some(job => suspectClassOf(job) === 'alone')) return NOTHING
     }
     const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
     // A job that is claimed now would overtake those that go back.
     if (slots <= 0 || room === 0 || endings.some(([, { to }]) => to === 'returned')) return NOTHING
     const count = Math.min(room, slots + this.#prefetched.perSlot * this.#settings.concurrency)
-    return this.#lanes.next(count, neighbours.isTurnFree ? () => this.#isolation(slots) : undefined)
+    const lock = neighbours.available
+    return this.#lanes.next(count, lock && { lock, slots, isolation: () => this.#isolation(slots) })
   }
 
   #isolation (slots: number): Isolation {
@@ -284,10 +287,12 @@ export class Worker {
     return batch
   }
 
-  async #commit (endings: Array<[Attempt, JobEnding]>, places: string[], slots: number): Promise<void> {
+  async #commit (
+    endings: Array<[Attempt, JobEnding]>, places: string[], slots: number, lock?: SuspectLock
+  ): Promise<void> {
     const began = this.#env.now()
     const onJobsEnded = this.#prefetched.onTransaction()
-    const result = await this.#claims.endAndClaim(endings.map(entry => entry[1]), places, slots).catch(error => {
+    const result = await this.#claims.endAndClaim(endings.map(entry => entry[1]), places, slots, lock).catch(error => {
       for (const [attempt] of endings) attempt.mayHaveEnded = true
       if (isTransient(error)) throw error
       this.#onRefused(endings, places, error)

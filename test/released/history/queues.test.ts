@@ -1,9 +1,9 @@
 /** Producers and workers of a release and of this version on one queue. Needs the git history. */
 import { once } from 'node:events'
 import test from 'tape'
-import { queue } from '../../../lib/add-ons/queue/index.ts'
+import { PermanentError, queue } from '../../../lib/add-ons/queue/index.ts'
 import { startCluster } from '../../support/mixed-cluster.ts'
-import { versionPairs } from '../../support/packages.ts'
+import { thisVersion, versionPairs } from '../../support/packages.ts'
 import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 120_000
@@ -69,7 +69,56 @@ for (const [first, second] of versionPairs('0.6.0')) {
     t.equal(await db.get('ended by'), 'taker', 'the job of a worker that is cut off goes to the other version')
   })
 
+  test(`an id dies under ${first.name}, and then under ${second.name}`, { timeout }, async (t) => {
+    const [one, other] = [await first.load(), await second.load()]
+    const { b, network, client } = await startCluster(t, [one, other, other])
+    network.reachable = ['b']
+    const [before, after] = [one.queue<number>(client(one), 'jobs'), other.queue<number>(b, 'jobs')]
+    const current = first === thisVersion ? before : after
+    for (const [payload, jobs] of [before, before, after].entries()) {
+      const worker = jobs.work(() => { throw new PermanentError('no') }, { onError () {} })
+      await jobs.add(payload, { id: 'x' })
+      await eventually(async () => (await current.dead())[0]?.payload === payload)
+      await worker.close()
+      if (payload !== 1 || first !== thisVersion) continue
+      t.deepEqual((await after.dead()).map(({ id, payload }) => [id, payload]), [['x', 1]], 'the release finds the latest death under its id')
+    }
+    const kept = first.name === '0.6.0' ? [1] : second.name === '0.6.0' ? [0] : [0, 1]
+    t.deepEqual([await current.revive('x'), (await current.get('x'))?.payload, await current.dead()], [true, 2, []])
+    t.deepEqual((await current.list('dead')).map(({ payload }) => payload), kept, 'only 0.6.0 overwrites a death')
+  })
+
   if (second.name !== '0.6.0') continue
+  test('a worker of 0.6.0 runs a job that has crashed twice, and ends one that has crashed in its last attempt', { timeout }, async (t) => {
+    const [current, old] = [await first.load(), await second.load()]
+    const { b, network, client } = await startCluster(t, [current, old, old])
+    network.reachable = ['b']
+    const db = client(current)
+    const options = { attempts: 3 }
+    const jobs = queue(db, 'jobs', options)
+    // What a killed worker leaves. The pause lets a worker of this version revoke the lease without claiming the jobs.
+    const worker = '0'.repeat(16)
+    const running = [{ id: 'twice', attempts: 2, crashes: 1 }, { id: 'last', attempts: 3 }]
+    await db.batch([
+      ...running.map((job, i) => [`running!${worker}/${i}`, { ...job, dueKey: '0'.repeat(16) }] as const),
+      [`control!lease/${worker}`, { leaseMs: 100, renewedAt: 0, renewals: 0, misses: 0 }] as const
+    ].map(([key, value]) => ({ type: 'put' as const, key: `!jobs!!${key}`, value: JSON.stringify(value) })))
+    await jobs.pause()
+    const revoking = jobs.work(() => {}, { onError () {} })
+    await eventually(async () => (await jobs.counts()).waiting === 2)
+    await revoking.close()
+    const back = old.queue(b, 'jobs', options)
+    const ran: string[] = []
+    const oldWorker = back.work(({ id }) => { ran.push(id) })
+    await eventually(async () => ran.length > 0 && (await back.dead()).length > 0)
+    await oldWorker.close()
+    t.deepEqual([ran, await back.revive('last'), (await back.add(0, { id: 'twice', delayMs: 3_600_000 })).added], [['twice'], true, true])
+    await jobs.resume()
+    const newWorker = jobs.work(({ id }) => { ran.push(id) })
+    await eventually(() => ran.includes('last'))
+    await newWorker.close()
+  })
+
   test('a worker of 0.6.0 breaks no order, and loses no replaced job', { timeout }, async (t) => {
     const current = await first.load()
     const old = await second.load()

@@ -1,9 +1,10 @@
 /** The operations of the route `write` on queues and their jobs. */
+import { deleteDead, findDeath } from '../../queue/deaths.ts'
 import { QueueDraft } from '../../queue/draft.ts'
 import type { StoredJob } from '../../queue/job.ts'
 import { parseJob, publicJob } from '../../queue/job.ts'
-import { findDead, findHolder, findSuccessor } from '../../queue/lookup.ts'
-import { cancel, deleteDead, revive } from '../../queue/moves.ts'
+import { findHolder, findSuccessor } from '../../queue/lookup.ts'
+import { cancel, revive } from '../../queue/moves.ts'
 import { Storage } from '../../queue/storage.ts'
 import type { AddOptions, JobState } from '../../queue/types.ts'
 import { anyJson, flag, object, oneOf, optional, text } from './fields.ts'
@@ -98,7 +99,7 @@ function onJob (
 }
 
 async function jobAt (draft: QueueDraft, { state, cursor }: JobAddress): Promise<StoredJob | undefined> {
-  if (state === 'dead') return (await findDead(draft, cursor))?.job
+  if (state === 'dead') return (await findDeath(draft, cursor))?.job
   const json = await draft.get(state === 'done' ? draft.storage.donePrefix + cursor : draft.storage.keyAt(cursor))
   return json === undefined ? undefined : parseJob(cursor, json)
 }

@@ -3,12 +3,13 @@ import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { Transaction } from '../../../replicator/transactions/transaction.ts'
+import { deleteDead } from '../../queue/deaths.ts'
 import { QueueDraft } from '../../queue/draft.ts'
 import { countJobs, isRegistered, queueNames } from '../../queue/inspect.ts'
-import { getJob, listJobs } from '../../queue/lookup.ts'
-import { deleteDead, revive as reviveOne } from '../../queue/moves.ts'
+import { getJob, listDead, listJobs } from '../../queue/lookup.ts'
+import { revive as reviveOne } from '../../queue/moves.ts'
 import { isQueueName, Storage } from '../../queue/storage.ts'
-import type { FoundJob, QueueOwner } from '../../queue/types.ts'
+import type { DeadJob, FoundJob, QueueOwner } from '../../queue/types.ts'
 import { clientRootsOf } from '../../serve/stats.ts'
 import { countQueues } from '../queues.ts'
 import { count, cursor, flag, list, object, oneOf, optional, text } from './fields.ts'
@@ -122,16 +123,16 @@ export const dead: Route = ({ replicator }, request) => {
   const { queue, sublevel, limit } = object({ ...queueFields, limit: optional(count) })(request, 'request')
   return {
     async * run () {
-      for await (const page of pagesOf(new Storage(replicator, queue, sublevel), limit)) {
-        yield page.map(({ state, cursor, ...job }) => ({ job }))
+      for await (const page of latestDeaths(new Storage(replicator, queue, sublevel), limit)) {
+        yield page.map(job => ({ job }))
       }
       return {}
     }
   }
 }
 
-export const revive = changing(reviveOne, idsOf)
-export const discard = changing(deleteDead, pagesOf)
+export const revive = changing(reviveOne, latestDeaths)
+export const discard = changing(deleteDead, allDeaths)
 
 /** Jobs by their id, or by their cursor if they have one. */
 type Selection = AsyncGenerator<Array<{ id: string, cursor?: string }>>
@@ -165,23 +166,24 @@ function changing (change: typeof deleteDead, selectAll: (storage: Storage) => S
   }
 }
 
-/** Each id of the dead jobs once. Only one job with an id can wait, so it stands for its latest death. */
-async function * idsOf (storage: Storage): Selection {
-  let last: string | undefined
-  for await (const page of pagesOf(storage)) {
-    yield page.filter(({ id }, i) => id !== (page[i - 1]?.id ?? last)).map(({ id }) => ({ id }))
-    last = page.at(-1)?.id
-  }
+function latestDeaths (storage: Storage, limit = Infinity): AsyncGenerator<DeadJob[]> {
+  return pagesOf<DeadJob>(storage, limit, (last, count) => listDead(storage, last?.id, count))
+}
+
+function allDeaths (storage: Storage): Selection {
+  return pagesOf<FoundJob>(storage, Infinity, (last, count) => listJobs(storage, 'dead', last?.cursor, count))
 }
 
 /** A misspelt name must not look like a queue without dead jobs. */
-async function * pagesOf (storage: Storage, limit = Infinity): AsyncGenerator<FoundJob[]> {
-  let page = await listJobs(storage, 'dead', undefined, Math.min(limit, PAGE_JOBS))
+async function * pagesOf<Item> (
+  storage: Storage, limit: number, readAfter: (last: Item | undefined, count: number) => Promise<Item[]>
+): AsyncGenerator<Item[]> {
+  let page = await readAfter(undefined, Math.min(limit, PAGE_JOBS))
   if (page.length === 0 && !await isRegistered(storage)) throw unknownQueue(storage.name)
   while (page.length > 0) {
     yield page
     limit -= page.length
-    page = await listJobs(storage, 'dead', page.at(-1)?.cursor, Math.min(limit, PAGE_JOBS))
+    page = await readAfter(page.at(-1), Math.min(limit, PAGE_JOBS))
   }
 }
 

@@ -46,7 +46,7 @@ test('each death of one id is kept, with its causes', { timeout }, async (t) => 
   t.match(dead[0]!.stack!, /^Declined: no\n {4}at .*Caused by: Error: closed \(EPIPE\)/s)
   t.deepEqual([(await until(jobs.list('dead', { after: dead[0]!.cursor }))).length, await until(jobs.dead({ after: 'x' }))], [2, []])
   await until(jobs.deleteDead(dead[0]!.cursor).then(() => jobs.revive('x')))
-  t.deepEqual([(await until(jobs.get('x')))?.payload, (await until(jobs.dead())).map(({ payload }) => payload)], [3, [2]])
+  t.deepEqual([(await until(jobs.get('x')))?.payload, (await until(jobs.list('dead'))).map(({ payload }) => payload)], [3, [2]])
 })
 
 test('deleteDead() with an id leaves no death of it, and those of other ids', { timeout }, async (t) => {
@@ -54,7 +54,7 @@ test('deleteDead() with an id leaves no death of it, and those of other ids', { 
   open().jobs.work(() => { throw new PermanentError('no') }, quiet)
   for (const id of ['x', 'x', 'xy', 'x', 'xy']) await until(jobs.add(1, { id })).then(() => pass(100))
   t.deepEqual([await until(jobs.deleteDead('x')), await until(jobs.deleteDead('x'))], [true, false])
-  t.deepEqual((await until(jobs.dead())).map(({ id }) => id), ['xy', 'xy'])
+  t.deepEqual((await until(jobs.list('dead'))).map(({ id }) => id), ['xy', 'xy'])
 })
 
 test('one transaction changes more dead jobs than its client may have iterators', { timeout }, async (t) => {

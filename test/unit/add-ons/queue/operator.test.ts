@@ -79,9 +79,12 @@ test('the command revives the latest death of an id, and deletes all', { timeout
     await eventually(async () => (await syncs.counts()).dead === count)
   }
   await worker.close()
+  t.deepEqual(valuesOf(await run(`queues ${node} syncs --json`)).map(({ payload }) => payload), [3])
   const { code, stdout } = await run(`queues ${node} syncs --revive --all --yes`)
   t.deepEqual([code, stdout, (await syncs.get('x'))?.payload], [0, 'Revived 1 job\n', 3])
-  t.deepEqual([(await run(`queues ${node} syncs --delete x`)).code, await syncs.dead()], [0, []])
+  await syncs.cancel('x')
+  t.equal((await run(`queues ${node} syncs --revive --all --yes`)).stdout, 'Revived 0 jobs\n', 'no old payload follows')
+  t.deepEqual([(await run(`queues ${node} syncs --delete x`)).code, await syncs.list('dead')], [0, []])
 })
 
 test('too many queues in one sublevel hide none of another, and the status says so', { timeout }, async (t) => {

@@ -45,6 +45,8 @@ async function jobList (view: View, queue: QueueReport, state: string): Promise<
   const { lines, end } = await call<ShownJob, { cursor: string | null }>('jobs',
     { ...targetOf('queue', queue), state, after: view.params.get('after'), limit: PAGE_SIZE })
   return [
+    state === 'dead' && lines.length > queue.dead &&
+      note('Some of these are not counted, because a later job with their id was revived.', 'card soft'),
     lines.map(line => jobCard(view, queue, line)),
     pager(view, `${counted(lines.length, `${state} job`)} on this page`, end.cursor)
   ]
