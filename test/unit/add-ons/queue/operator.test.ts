@@ -87,6 +87,20 @@ test('the command revives the latest death of an id, and deletes all', { timeout
   t.deepEqual([(await run(`queues ${node} syncs --delete x`)).code, await syncs.list('dead')], [0, []])
 })
 
+test('the command deletes all deaths, on any number of pages', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  const { run } = await deskOf(t)
+  const syncs = queue(replicator, 'syncs')
+  const worker = syncs.work(() => { throw new PermanentError('no') }, { concurrency: 12, onError () {} })
+  for (const round of [1, 2, 3]) {
+    await Promise.all(Array.from({ length: 12 }, (_, i) => syncs.add(round, { id: String(i) })))
+    await eventually(async () => (await syncs.counts()).dead === 12 * round)
+  }
+  await worker.close()
+  await syncs.revive('0')
+  t.deepEqual([(await run(`queues ${node} syncs --delete --all --yes`)).stdout, await syncs.list('dead')], ['Deleted 35 jobs\n', []])
+})
+
 test('too many queues in one sublevel hide none of another, and the status says so', { timeout }, async (t) => {
   const { db, node, mails } = await setUp(t)
   await mails.pause()
