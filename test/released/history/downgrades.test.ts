@@ -46,6 +46,7 @@ for (const { name } of releasesSince('0.7.0')) {
     const [, b] = ['a', 'b'].map(node => scene.start(node, {}, released.Replicator as SceneReplicator))
     await b!.ready()
     await assertCustomersHold(t, customersOf(released, b!))
-    await assertLanesGoOn(t, released, b!)
+    // 0.7.0 reads the same keys as 0.6.0, which must find only the latest death of an id there.
+    await assertLanesGoOn(t, released, b!, name === '0.7.0' ? ['second death'] : undefined)
   })
 }
