@@ -40,7 +40,8 @@ export const realEnvironment: Environment = {
       // In a browser, it is a number, and nothing is kept alive.
       if (!keepsAlive) (timer as Partial<NodeJS.Timeout>).unref?.()
     }
-    wait(delayMs)
+    // Node.js 24 prints a warning for a negative delay.
+    wait(Math.max(0, delayMs))
     return { cancel () { clearTimeout(timer) } }
   },
   nextTurn,

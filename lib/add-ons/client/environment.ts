@@ -53,7 +53,8 @@ export const clientEnvironment: ClientEnvironment = {
       timer = setTimeout(next, Math.min(leftMs, TIMEOUT_MAX_MS))
       if (!keepsAlive) (timer as Partial<NodeJS.Timeout>).unref?.()
     }
-    wait(delayMs)
+    // Node.js 24 prints a warning for a negative delay.
+    wait(Math.max(0, delayMs))
     return { cancel () { clearTimeout(timer) } }
   },
   nextTurn (fn) {

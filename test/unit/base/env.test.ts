@@ -24,7 +24,7 @@ tape('a timer lasts as long as it was asked to, however long that is', { timeout
   }
   try {
     Object.assign(globalThis, fakes)
-    for (const delayMs of [0, 1, longest, longest + 1, 3 * longest, 1e12]) {
+    for (const delayMs of [-1, 0, 1, longest, longest + 1, 3 * longest, 1e12]) {
       let passed = 0
       let calls = 0
       realEnvironment.setTimer(() => { calls++ }, delayMs)
@@ -33,7 +33,7 @@ tape('a timer lasts as long as it was asked to, however long that is', { timeout
         passed += timer.ms
         timer.run()
       }
-      t.deepEqual([passed, calls], [delayMs, 1], `${delayMs} ms`)
+      t.deepEqual([passed, calls], [Math.max(0, delayMs), 1], `${delayMs} ms`)
 
       const timer = realEnvironment.setTimer(() => { calls++ }, delayMs)
       if (delayMs > longest) waiting.shift()?.run()
