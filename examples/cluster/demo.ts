@@ -2,6 +2,7 @@ import { parseOptions } from './options.ts'
 import { commandsHelp } from './parse-command.ts'
 import { play } from './play.ts'
 import { command } from '../../lib/tools/command/command.ts'
+import { loadClassicLevel } from '../../lib/tools/command/load-classic-level.ts'
 
 export const demo = command({
   summary: 'A cluster of processes on this machine, to play with: write on one, read on another, kill a third.',
@@ -17,9 +18,7 @@ export const demo = command({
     ['demo --sites', 'two sites, and a conflict between them']
   ],
   async run (words, options, output) {
-    await import('classic-level').catch(() => {
-      throw new Error('The demo stores its data with classic-level: npm install classic-level')
-    })
+    await loadClassicLevel()
     if (process.stdin.isTTY) output.note(commandsHelp)
     // No tour without input: scripts use `demo </dev/null` to create or open a cluster, and expect no writes.
     return (

@@ -4,6 +4,7 @@ import type { Folder } from '../../add-ons/archive/index.ts'
 import { assertNotOutdated } from '../../base/outdated-store.ts'
 import { UsageError } from './command.ts'
 import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
+import { loadClassicLevel } from './load-classic-level.ts'
 
 type Database = ClassicLevel<Uint8Array, Uint8Array>
 
@@ -18,9 +19,7 @@ export async function prepareDatabase (
   if (folder !== undefined && (folder.toString() + sep).startsWith(resolve(directory) + sep)) {
     throw new UsageError(`The archive must not be inside ${directory}: the database needs a directory of its own`)
   }
-  const { ClassicLevel } = await import('classic-level').catch(() => {
-    throw new Error('This needs classic-level: npm install classic-level')
-  })
+  const ClassicLevel = await loadClassicLevel()
   assertNotOutdated(ClassicLevel.prototype)
   return () => new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
 }

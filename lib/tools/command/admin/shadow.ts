@@ -7,6 +7,7 @@ import { access, chmod, copyFile, mkdtemp, readdir, stat, symlink } from 'node:f
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
+import { loadClassicLevel } from '../load-classic-level.ts'
 import { withTemporary } from './temporary.ts'
 
 export type Database = ClassicLevel<Uint8Array, Uint8Array>
@@ -17,9 +18,7 @@ const MANIFEST = /^MANIFEST-\d+$/
 
 /** Runs `fn` on what the database in `directory` has now. Rejects if a process has changed its files too much. */
 export async function withShadow<Result> (directory: string, fn: (db: Database) => Promise<Result>): Promise<Result> {
-  const { ClassicLevel } = await import('classic-level').catch(() => {
-    throw new Error('This needs classic-level: npm install classic-level')
-  })
+  const ClassicLevel = await loadClassicLevel()
   const shadow = await mkdtemp(join(tmpdir(), 'quorum-level-shadow-'))
   return await withTemporary(shadow, async () => {
     const inUse = (): never => { throw new Error(`${directory} is in use: ask its node, or stop that first`) }

@@ -37,8 +37,10 @@ export interface DuckDb {
   readonly DuckDBInstance: {
     create (path: string, options: object): Promise<{ connect (): Promise<Connection>, closeSync (): void }>
   }
+  readonly DuckDBResult: { readonly prototype: object }
   readonly DuckDBTypeId: Readonly<Record<number, string>>
   readonly JsonDuckDBValueConverter: Converter
+  version (): string
 }
 
 export async function loadDuckDb (): Promise<DuckDb> {
@@ -47,6 +49,20 @@ export async function loadDuckDb (): Promise<DuckDb> {
     const message = `SQL needs DuckDB${why}. Install it beside quorum-level: npm install ${PACKAGE}`
     throw new ReplicatorError(codes.notSupported, message, { cause })
   })
+}
+
+/** Runs `fn`. If that fails with an outdated DuckDB, the error says so. Some exports work even with one. */
+export async function explainOutdated<Value> (duckDb: DuckDb, fn: () => Promise<Value>): Promise<Value> {
+  try {
+    return await fn()
+  } catch (error) {
+    // The first package of DuckDB 1.4 lacks this too, so the version does not tell.
+    if (error instanceof Error && !(Symbol.asyncIterator in duckDb.DuckDBResult.prototype)) {
+      error.message = `SQL needs DuckDB 1.4 or later (${PACKAGE} 1.4.0-r.2), and an older package is installed, ` +
+        `with DuckDB ${duckDb.version()}. Upgrade it: npm install ${PACKAGE}@latest. The error was: ${error.message}`
+    }
+    throw error
+  }
 }
 
 /** Runs `fn` on an empty database in `folder`. It reaches no other file and no network, and loads no extension. */

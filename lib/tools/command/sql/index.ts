@@ -16,7 +16,7 @@ import type { Pages, RowFormat } from '../rows-output.ts'
 import { csvOption, printRows, rowFormatOf, writeCsv } from '../rows-output.ts'
 import { textOf } from '../secret.ts'
 import type { DuckDb } from './duckdb.ts'
-import { literal, loadDuckDb, withDatabase } from './duckdb.ts'
+import { explainOutdated, literal, loadDuckDb, withDatabase } from './duckdb.ts'
 import { parseQuery } from './query.ts'
 import { numericColumns, rowsOf } from './result-rows.ts'
 import type { Workspace } from './snapshot.ts'
@@ -59,11 +59,12 @@ export const sql = command({
     const text = typed === '-' ? await readQuery(output) : typed ?? ''
     async function withCopy (fn: (copy: Copy) => Promise<number>): Promise<number> {
       const folder = await mkdtemp(join(await realpath(tmpdir()), 'quorum-level-sql-'))
-      return await withTemporary(folder, () => withDatabase(duckDb, folder, async connection => {
+      const run = (): Promise<number> => withDatabase(duckDb, folder, async connection => {
         const workspace = { connection, folder, output }
         const query = typed === undefined ? null : await parseQuery(connection, text)
         return await fn({ ...workspace, duckDb, rows: await copyTables(workspace, client, options.sublevel, query) })
-      }))
+      })
+      return await withTemporary(folder, () => explainOutdated(duckDb, run))
     }
     if (file === undefined || type === null) {
       const rows = await withCopy(async copy => await printRows(output, format, ...await select(copy, text, format)))

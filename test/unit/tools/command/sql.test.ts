@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import type { Test } from 'tape'
 import test from 'tape'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
@@ -211,7 +212,7 @@ test('sql: 100 MB pass through a heap of 48 MB, and the copy is removed, also af
   t.deepEqual(await readdir(folder), ['all.csv', 'token'])
 })
 
-test('sql: without DuckDB, it says how to install it', { timeout }, async (t) => {
+test('sql: without DuckDB, or with an old one, it says what to install', { timeout }, async (t) => {
   const { folder, node } = await shop(t)
   await cp(builtPackage(), join(folder, 'dist'), { recursive: true })
   await writeFile(join(folder, 'package.json'), await readFile('package.json'))
@@ -222,4 +223,20 @@ test('sql: without DuckDB, it says how to install it', { timeout }, async (t) =>
   const { code, stderr } = await start(folder, [node, 'from orders'], join(folder, 'dist')).ended
   t.equal(code, 2)
   t.match(stderr, /npm install @duckdb\/node-api/)
+
+  // The results of 1.3 cannot be iterated.
+  const old = join(folder, 'node_modules/@duckdb/node-api')
+  await mkdir(old, { recursive: true })
+  await writeFile(join(old, 'package.json'), '{ "type": "module", "exports": "./index.js" }')
+  await writeFile(join(old, 'index.js'), `
+    import { DuckDBResult } from '${pathToFileURL('node_modules/@duckdb/node-api/lib/index.js').href}'
+    export * from '${pathToFileURL('node_modules/@duckdb/node-api/lib/index.js').href}'
+    export const version = () => 'v1.3.2'
+    delete DuckDBResult.prototype[Symbol.asyncIterator]
+  `)
+  const outdated = await start(folder, [node, 'from orders'], join(folder, 'dist')).ended
+  t.equal(outdated.code, 2)
+  t.match(outdated.stderr, /SQL needs DuckDB 1\.4 or later .* with DuckDB v1\.3\.2\. Upgrade it: .*not async iterable/)
+  const exported = await start(folder, [node, 'from orders', '--output', join(folder, 'orders.parquet')], join(folder, 'dist')).ended
+  t.equal(exported.code, 0, 'what works with it is not refused')
 })

@@ -1,0 +1,20 @@
+import type { ClassicLevel } from 'classic-level'
+
+/** Imports the optional peer, or says why that fails. */
+export async function loadClassicLevel (): Promise<typeof ClassicLevel> {
+  const loaded = await import('classic-level').catch((cause: NodeJS.ErrnoException) => {
+    throw new Error(explain(cause), { cause })
+  })
+  return loaded.ClassicLevel
+}
+
+function explain ({ code, message }: NodeJS.ErrnoException): string {
+  if (code === 'ERR_MODULE_NOT_FOUND') return 'This needs classic-level: npm install classic-level'
+  const [reason] = message.split(/\r?\n/)
+  // The second is the error of node-gyp-build, which has no code.
+  if (code === 'ERR_DLOPEN_FAILED' || message.startsWith('No native build was found')) {
+    return `classic-level is installed, but its native part cannot load (${reason}). ` +
+      'Build it on this system, with Python and a C++ compiler: npm rebuild classic-level'
+  }
+  return `classic-level is installed, but did not load (${reason}). Install it again`
+}
