@@ -54,6 +54,7 @@ try {
   )
   checkBundle()
   checkTypes()
+  checkCommonJsTypes()
   console.log(`${name}: packed, linted, imported, required, bundled for browsers and type-checked`)
 } catch (err) {
   const { message, stdout = '', stderr = '' } = err as Error & { stdout?: string, stderr?: string }
@@ -206,6 +207,25 @@ function checkTypes (): void {
     }
     rmSync(join(folder, 'out'), { recursive: true })
   }
+}
+
+/** The resolution that `"module": "commonjs"` implies in TypeScript 5. Version 6 has it only by its name. */
+function checkCommonJsTypes (): void {
+  const entries = Object.keys(manifest.exports).filter(subpath => subpath !== './package.json')
+  const lines = entries.map((subpath, i) => `export * as entry${i} from '${name}${subpath.slice(1)}'`)
+  writeFileSync(join(folder, 'commonjs.ts'), lines.join('\n'))
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({
+    compilerOptions: {
+      module: 'commonjs',
+      moduleResolution: 'node10',
+      ignoreDeprecations: '6.0',
+      strict: true,
+      skipLibCheck: true,
+      noEmit: true
+    },
+    files: ['commonjs.ts']
+  }))
+  run(folder, process.execPath, join(root, 'node_modules/typescript/bin/tsc6'), '-p', '.')
 }
 
 /** Of one program: the path of its configuration. */

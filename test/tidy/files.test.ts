@@ -51,6 +51,15 @@ test('names of source files are in kebab-case', { timeout }, async (t) => {
   }
 })
 
+// With `"module": "commonjs"`, TypeScript 5 does not read `exports`.
+test('types and typesVersions of package.json repeat its exports', { timeout }, async (t) => {
+  const { exports, types, typesVersions } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const { '.': main, './package.json': _, ...others } = exports as Record<string, { types: string }>
+  t.equal(types, main?.types)
+  const paths = Object.entries(others).map(([subpath, { types }]) => [subpath.slice('./'.length), [types]])
+  t.same(typesVersions, { '*': Object.fromEntries(paths) })
+})
+
 test('the lock file names no place to download from', { timeout }, async (t) => {
   t.notOk(/"resolved"/.test(readFileSync('package-lock.json', 'utf8')))
 })
