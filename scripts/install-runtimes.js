@@ -1,23 +1,38 @@
-// Installs the other runtimes on which the manual's first program is tested, from conda-forge, if micromamba is there. Prints
-// the program of each as JSON; null for one that cannot be had.
+// Installs the runtimes of the tests from conda-forge, if micromamba is there. Prints the program of each as JSON; null
+// for one that cannot be had. With the name of one runtime as its argument, it prints only that path, or fails.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const folder = fileURLToPath(new URL('../.tmp/runtimes/', import.meta.url))
 
 /** `variable`: names a program to use instead. */
 const runtimes = [
+  { name: 'Node.js 20', variable: 'NODE_20', spec: 'nodejs=20', program: 'node' },
   { name: 'Node.js 22', variable: 'NODE_22', spec: 'nodejs=22', program: 'node' },
   { name: 'Node.js 24', variable: 'NODE_24', spec: 'nodejs=24', program: 'node' },
   { name: 'Bun 1.3', variable: 'BUN', spec: 'bun=1.3', program: 'bun' },
   { name: 'Deno 2.8', variable: 'DENO', spec: 'deno=2.8', program: 'deno' }
 ]
 
-console.log(JSON.stringify(Object.fromEntries(
-  runtimes.map(runtime => [runtime.name, process.env[runtime.variable] ?? install(runtime)])
-)))
+const wanted = process.argv[2]
+if (wanted === undefined) {
+  console.log(JSON.stringify(Object.fromEntries(runtimes.map(runtime => [runtime.name, find(runtime)]))))
+} else {
+  const runtime = runtimes.find(({ name }) => name === wanted)
+  const path = runtime === undefined ? null : find(runtime)
+  if (path === null) {
+    console.error(`${wanted} is missing: see test/README.md`)
+    process.exit(1)
+  }
+  console.log(resolve(path))
+}
+
+function find (runtime) {
+  const isRunning = runtime.name === `Node.js ${parseInt(process.versions.node)}`
+  return process.env[runtime.variable] ?? (isRunning ? process.execPath : install(runtime))
+}
 
 function install ({ name, spec, program }) {
   const prefix = join(folder, spec.replace('=', '-'))

@@ -4,6 +4,7 @@
  *     npm test                    the quick tier
  *     npm test -- --all           everything
  *     npm test -- --rest          what the quick tier leaves out or scales down; of the largest searches, a share
+ *     npm test -- --ci            --rest, and the other files of the quick tier
  *     npm test -- unit cluster    these groups, in full
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
  */

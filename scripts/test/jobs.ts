@@ -2,7 +2,7 @@
 import { FILES_MAX, needsLoader } from './compile-job.ts'
 import { costs } from './costs.ts'
 import type { Selection, Tier } from './select.ts'
-import { groupOf, isInQuickTier, isScaled, nameOf } from './tiers.ts'
+import { groupOf, isInRest, nameOf } from './tiers.ts'
 
 export interface Job {
   name: string
@@ -73,6 +73,6 @@ export function isComputeOnly (file: string): boolean {
 /** The estimate decides only the order of the files, and which share a process, so a default will do for a new file. */
 function secondsOf (file: string, tier: Tier): number {
   const name = nameOf(file)
-  if (tier === 'quick' || (isInQuickTier(file) && !isScaled(file))) return costs.quick[name] ?? 0.5
+  if (tier === 'quick' || !isInRest(file)) return costs.quick[name] ?? 0.5
   return costs.rest[name] ?? (isolated.includes(groupOf(file)) ? 30 : 6)
 }

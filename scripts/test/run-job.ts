@@ -1,11 +1,11 @@
-import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { beginRun } from '../../test/support/folders.ts'
-import { collectorFlags, compilerFlags } from '../../test/support/node-flags.ts'
+import { shortRunFlags } from '../../test/support/node-flags.ts'
 import { compileJob } from './compile-job.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
@@ -39,14 +39,6 @@ const thisRun = beginRun()
 // esbuild, the compiler of TypeScript and Kubernetes are written in Go, and by default collect garbage far too often.
 process.env.GOGC ??= '300'
 
-const thisNode = { path: process.execPath, version: process.versions.node }
-/** For the jobs that only compute: a newer version takes up to a third less time for them. */
-const computeNode = process.env.TEST_COMPUTE_NODE ? nodeAt(process.env.TEST_COMPUTE_NODE) : thisNode
-
-function nodeAt (path: string): typeof thisNode {
-  return { path, version: execFileSync(path, ['--print', 'process.versions.node'], { encoding: 'utf8' }).trim() }
-}
-
 export async function runJob (job: Job): Promise<JobResult> {
   const endTurn = await takeTurn(job.name)
   const started = performance.now()
@@ -76,7 +68,7 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, tier, computes }: Job): Promise<Run> {
+async function runTape ({ files, tier }: Job): Promise<Run> {
   const { args, remove } = await compileJob(files)
   const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun }
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
@@ -85,10 +77,9 @@ async function runTape ({ files, tier, computes }: Job): Promise<Run> {
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
-  const node = computes ? computeNode : thisNode
-  const flags = [...compilerFlags(node.version), ...collectorFlags, '--min-semi-space-size=16']
+  const flags = [...shortRunFlags, '--min-semi-space-size=16']
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(node.path, [...flags, ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
+  const child = spawn(process.execPath, [...flags, ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs'
 import type { SlowCheck } from './slow-checks.ts'
 import { slowChecks } from './slow-checks.ts'
-import { isInQuickTier, isNamedBy, isScaled } from './tiers.ts'
+import { isInQuickTier, isInRest, isNamedBy } from './tiers.ts'
 
 export class UsageError extends Error {}
 
@@ -11,7 +11,7 @@ export type Tier = 'quick' | 'rest' | 'all'
 export interface Selection {
   files: string[]
   tier: Tier
-  /** Whether this is every file and release of the tier. */
+  /** Whether this is every file and release of the tier. For `rest`, that takes `--ci`. */
   isWhole: boolean
   /** The slow checks of which every test is selected. */
   checks: SlowCheck[]
@@ -28,8 +28,8 @@ export function select (args: readonly string[], leftOut: readonly string[] = []
   const options = args.filter(arg => arg.startsWith('-'))
   const words = args.filter(arg => !arg.startsWith('-'))
   const [option = words.length === 0 ? '--quick' : '--all'] = options
-  if (options.length > 1 || !['--quick', '--rest', '--all'].includes(option)) {
-    throw new UsageError(`expected one of --quick, --rest and --all, not ${options.join(' ')}`)
+  if (options.length > 1 || !['--quick', '--rest', '--ci', '--all'].includes(option)) {
+    throw new UsageError(`expected one of --quick, --rest, --ci and --all, not ${options.join(' ')}`)
   }
 
   const groups = listGroups()
@@ -45,13 +45,13 @@ export function select (args: readonly string[], leftOut: readonly string[] = []
     .filter(file => !leftOut.some(name => isNamedBy(file, name)))
     .filter(file => parts.length === 0 || parts.some(part => file.includes(part)))
     .filter(file => option !== '--quick' || isInQuickTier(file))
-    .filter(file => option !== '--rest' || !isInQuickTier(file) || isScaled(file))
+    .filter(file => option !== '--rest' || isInRest(file))
 
   if (files.length === 0) throw new UsageError(`no test matches ${args.join(' ')}; the groups are ${groups.join(', ')}`)
   return {
     files,
-    tier: option.slice('--'.length) as Tier,
-    isWhole: words.length === 0 && leftOut.length === 0,
+    tier: option === '--ci' ? 'rest' : option.slice('--'.length) as Tier,
+    isWhole: option !== '--rest' && words.length === 0 && leftOut.length === 0,
     checks: slowChecks.filter(({ name, tests }) => !leftOut.includes(name) && tests.every(file => files.includes(file)))
   }
 }

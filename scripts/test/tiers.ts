@@ -153,6 +153,11 @@ export function isInQuickTier (file: string): boolean {
   return !(searchingGroups.includes(groupOf(file)) && isScaled(file))
 }
 
+/** Whether the quick tier leaves the file out, or scales it down. */
+export function isInRest (file: string): boolean {
+  return !isInQuickTier(file) || isScaled(file)
+}
+
 /** Whether the file may install packages with npm. */
 export function downloads (file: string): boolean {
   return ['cluster/nextjs', 'cluster/reload', 'cluster/workers', 'unit/add-ons/adapters'].some(name => isNamedBy(file, name))

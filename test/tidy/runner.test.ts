@@ -20,6 +20,7 @@ test('the quick tier and the rest together run every file', { timeout }, async (
   const rest = select(['--rest'])
   t.same([quick.tier, rest.tier, all.tier], ['quick', 'rest', 'all'])
   t.same([...quick.files.filter(file => !isScaled(file)), ...rest.files].sort(), [...all.files].sort())
+  t.same(select(['--ci']), { ...all, tier: 'rest' })
 
   const helpers = listFiles('test').filter(path => path.endsWith('.ts') && !path.endsWith('.test.ts'))
   const scaling = helpers.filter(path => /\/tier\.ts'|TEST_TIER/.test(readFileSync(path, 'utf8')))
@@ -59,7 +60,7 @@ test('the quick tier reaches every group but those of other runtimes and release
 
 test('a partial run keeps the record of a whole run', { timeout }, async (t) => {
   const folder = temporaryFolder('records-')
-  for (const [seconds, { tier, isWhole }] of [select([]), select(['--rest']), select([], ['tidy'])].entries()) {
+  for (const [seconds, { tier, isWhole }] of [select([]), select(['--ci']), select(['--rest']), select([], ['tidy'])].entries()) {
     writeRecord({ tier, isWhole, seconds, machine: '', times: [], passed: {} }, folder)
   }
   const whole = readRecords(folder).filter(({ isWhole }) => isWhole)

@@ -98,10 +98,12 @@ function runScript (args: string[], choice = 'echo 0.1.0 cluster/kubernetes') {
   const folder = temporaryFolder('ci-')
   cpSync('.ci/run', `${folder}/.ci/run`)
   writeFileSync(`${folder}/calls`, '')
+  // Each call is logged with the `node` that is first in PATH.
   const standIn = `#!/bin/sh
-    echo "$* [$TEST_LEAVE_OUT]" >>calls
-    case "$*" in *ci-leave-out*) ${choice};; -p*) echo "$0";; *) echo '1 passed, 0 failed';; esac`
-  for (const name of ['node', 'npm', 'tsc']) writeFileSync(`${folder}/${name}`, standIn, { mode: 0o755 })
+    program=$(basename "$(readlink -f "$(command -v node)")")
+    echo "$program: $* [$TEST_LEAVE_OUT]" >>calls
+    case "$*" in *ci-leave-out*) ${choice};; *runtimes.js\\ Node*) echo "$PWD/node-\${2#* }";; *) echo '1 passed, 0 failed';; esac`
+  for (const name of ['node', 'node-20', 'node-24', 'npm', 'tsc']) writeFileSync(`${folder}/${name}`, standIn, { mode: 0o755 })
   const env = { PATH: `${folder}:${process.env.PATH}`, TEST_LEAVE_OUT: 'inherited' }
   return { ...spawnSync(`${folder}/.ci/run`, args, { env, encoding: 'utf8' }), calls: readFileSync(`${folder}/calls`, 'utf8') }
 }
@@ -111,15 +113,17 @@ if (process.platform === 'linux') {
   test('.ci/run leaves out what was chosen, and says so', { timeout }, async (t) => {
     const { status, stdout, calls } = runScript([])
     t.equal(status, 0)
-    t.match(calls, /--rest \[0\.1\.0 cluster\/kubernetes\][^]*scripts\/test\.ts \[tidy\]/)
-    t.doesNotMatch(calls, /install-kubernetes|inherited/)
-    t.match(stdout, /\n {2}rest +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
+    t.match(calls, /^node-20: .*scripts\/test\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
+    t.match(calls, /^node-24: .*eslint/m)
+    t.doesNotMatch(calls, /kubernetes\.js|wine|windows|inherited/)
+    t.match(stdout, /\n {2}tests +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
   })
 
   test('.ci/run leaves nothing out with --all, or if the choice fails', { timeout }, async (t) => {
     const runs = [runScript(['--all']), runScript([], 'echo 0.1.0; exit 1')]
     t.same(runs.map(({ status }) => status), [0, 1])
-    for (const { calls } of runs) t.match(calls, /install-kubernetes[^]*--rest \[\]/)
+    for (const { calls } of runs) t.match(calls, /install-kubernetes[^]*--ci \[\]/)
+    t.match(runs[0]!.calls, /install-wine[^]*check-windows/)
   })
 
   test('.ci/run refuses an unknown argument before it runs anything', { timeout }, async (t) => {
