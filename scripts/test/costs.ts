@@ -211,6 +211,8 @@ export const costs: Readonly<Record<'quick' | 'rest', Readonly<Record<string, nu
     'released/bursts': 8,
     'released/client': 1,
     'released/clones': 14,
+    'released/compare/known-breaks': 15,
+    'released/compare/last-release': 45,
     'released/databases': 36,
     'released/exchanges': 11,
     'released/feeds': 5,

@@ -1,0 +1,93 @@
+/**
+ * The differences between the last release and the working tree that are no break, because they correct a wrong result.
+ * An entry that no program meets fails the check, so the list is emptied when a release is pinned.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { Difference } from './compare.ts'
+
+export interface Accepted {
+  /** The wrong result of the last release. */
+  readonly corrects: string
+  /** Matches the code of the step. */
+  readonly step: RegExp
+  /** The parts of the step that may differ. */
+  readonly parts: readonly string[]
+  /** True only if the release has that wrong result, and the working tree has the right one. */
+  readonly when: (difference: Difference) => boolean
+}
+
+export const accepted: readonly Accepted[] = [
+  {
+    corrects: 'After a conflict, delMany() with a filter resolved while matching rows were left.',
+    step: /beside\(.*delMany\("primary", \{ filter/,
+    parts: ['result.deleted', 'result.left'],
+    when ({ history, hasGoneBack }) {
+      const { older: { result: older }, newer: { result: newer } } = history.at(-1)!
+      return older.deleted + older.left === newer.deleted + newer.left && (newer.left === 0 || hasGoneBack)
+    }
+  },
+  {
+    corrects: 'dead() listed earlier deaths under the id of the latest, so a clean-up of old deaths deleted a new one.',
+    step: /shown\(\w+\.jobs\.dead\(/,
+    parts: ['result'],
+    when (difference) {
+      const { code, older, newer } = difference
+      const ids = newer.map(({ id }: any) => id)
+      const others = (jobs: any[]): unknown[] => jobs.filter(({ id }) => !failedAgain(difference).has(id))
+      // A page that began with such an id now begins with the next.
+      const isPage = code.includes('limit: 1') && others(older).length === 0
+      return new Set(ids).size === ids.length && failedAgain(difference).size > 0 && (isPage || isDeepStrictEqual(others(older), others(newer)))
+    }
+  },
+  {
+    corrects: 'After revive(id), the earlier deaths of that id ran too, so an old payload ran after a newer one.',
+    step: /revive\((job\.id|"\w")\).*work\(/,
+    parts: ['ran', 'result.sent'],
+    when (difference) {
+      const { older = {}, newer = {} } = difference
+      return Object.keys({ ...older, ...newer }).every(id => {
+        const [before = [], now = []] = [older[id], newer[id]]
+        return isDeepStrictEqual(failedAgain(difference).has(id) ? before.slice(0, now.length) : before, now)
+      })
+    }
+  },
+  {
+    corrects: 'counts() reported dead jobs for an id whose latest death had been revived.',
+    step: /^counts/,
+    parts: ['result.dead'],
+    when: difference => difference.newer < difference.older && failedAgain(difference).size > 0
+  },
+  {
+    corrects: 'After two kills of their worker, jobs ran one at a time.',
+    step: /kills: 2/,
+    parts: ['result.mostAtOnce'],
+    when: ({ older, newer }) => older === 1 && newer > 1
+  },
+  {
+    corrects: 'A transaction that had lost to other writes on a healthy cluster rejected with LEVEL_TIMEOUT.',
+    step: /^overload/,
+    parts: ['result.usualCode'],
+    when: ({ older, newer }) => older === 'LEVEL_TIMEOUT' && newer === 'LEVEL_CONFLICT'
+  },
+  {
+    corrects: 'A slow function of a client ran more than twice under contention.',
+    step: /usually\(\(\) => counted\((client|other)/,
+    parts: ['result.usuallyRunsTwiceAtMost'],
+    when: ({ newer }) => newer === true
+  }
+]
+
+/** The ids under which more than one payload has failed. */
+function failedAgain ({ history }: Difference): Set<string> {
+  const payloads = new Map<string, Set<number>>()
+  for (const { older: { ran = {}, failures, otherFailures } } of history) {
+    for (const id of Object.keys({ ...failures, ...otherFailures })) {
+      payloads.set(id, new Set([...payloads.get(id) ?? [], ...(ran[id] ?? []).map(({ payload }: any) => payload)]))
+    }
+  }
+  return new Set([...payloads].filter(([, { size }]) => size > 1).map(([id]) => id))
+}
+
+export function isAcceptedBy ({ step, parts, when }: Accepted, difference: Difference): boolean {
+  return step.test(difference.code) && parts.includes(difference.part) && when(difference)
+}
