@@ -2,6 +2,8 @@ import { AbstractIterator } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import { realEnvironment } from '../base/env.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import type { Fenced } from '../base/page/shared-store.ts'
+import { FENCED } from '../base/page/shared-store.ts'
 import { nextTurnOf } from '../base/wait.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -85,6 +87,8 @@ export class RawStore implements Store {
   readErrors: ReadErrors | null = null
   /** Hears of each value before it is stored. */
   onPut: ((key: Uint8Array, bytes: number) => void) | undefined
+  /** See `Directory`. */
+  fence: (() => Fenced | undefined) | undefined
   /** `'released'`: nobody tells any more when the storage opens and closes. */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
@@ -148,13 +152,17 @@ export class RawStore implements Store {
     this.assertUsable()
     this.#assertSound()
 
-    const write = guard?.write(() => batch.write(sync)) ?? batch.write(sync)
+    const fence = this.fence?.()
+    const options = fence === undefined ? { sync } : { sync, ...fence }
+    const write = guard?.write(() => batch.write(options)) ?? batch.write(options)
     underWay.add(write)
     try {
       await write
       const settled = sync ? this.#settle() : null
       if (settled !== null) await settled
     } catch (error) {
+      // A lost lock says nothing about the storage.
+      if (fence?.[FENCED].held.aborted === true) throw error
       throw this.#batches.fail(error)
     } finally {
       underWay.delete(write)

@@ -84,8 +84,8 @@ export class StoreBatch {
     return true
   }
 
-  write (sync: boolean): Promise<void> {
-    return this.#chained === null ? this.#chains.api._batch(this.#operations, { sync }) : this.#chained._write({ sync })
+  write (options: { sync: boolean }): Promise<void> {
+    return this.#chained === null ? this.#chains.api._batch(this.#operations, options) : this.#chained._write(options)
   }
 
   /** It is written. */

@@ -19,6 +19,8 @@ export function fitRemedy (error: unknown, settings: NodeKind): void {
 function remedyFor ({ role, autopilot, consistency }: NodeKind): string {
   if (role === 'witness') return `${replaceAdvice}: then it votes again with the others`
   if (role === 'member' && autopilot === null && consistency !== 'eventual') return damageRemedy
-  return 'Delete the database of this node, and start it again: then it gets a copy from the others' +
-    (consistency === 'eventual' ? ', without the writes that it had not sent' : '')
+  const restart = 'the database of this node, and start it again: then it gets a copy from the others'
+  if (consistency !== 'eventual') return `Delete ${restart}`
+  return `Read what you need of its data, after release(). Then delete ${restart}, ` +
+    'without the writes that it had not sent'
 }

@@ -131,6 +131,7 @@ export class Runner {
       settings,
       autopilot: this.autopilot,
       trust: this.trust,
+      node: () => this.lifecycle.run.node,
       directory: () => this.directory,
       interception,
       isNetworked: () => this.#ports.size + this.#addedPeers.length > 0 || this.clients !== null,
@@ -157,11 +158,12 @@ export class Runner {
       throw error
     }
     this.splitKeys?.start(this.interception)
-    this.directory = internals.directory?.(
+    this.directory = this.#restarter?.directory ?? internals.directory?.(
       this.interception.directory,
       error => { this.reporter.emitError(error) },
       message => { this.notices.warn(message, { event: 'storage' }) }
     ) ?? null
+    this.interception.store.fence = this.directory?.fence?.bind(this.directory)
     this.lifecycle.begin(this.#makeRun(network))
   }
 

@@ -43,7 +43,7 @@ export interface SystemInternals {
   /** Called after `images`, before anything wraps `db`. Default: the store's reads are taken as they are. */
   readonly splitKeys?: (db: AnyLevel, host: RegistrationHost) => GuardRegistration | null
   /** Default: a shortage of the system is a failure like any other. */
-  readonly restarter?: (host: RestarterHost) => Restarter
+  readonly restarter?: (host: RestarterHost) => Restarter | undefined
   /** Default: `erase()` is not supported. */
   readonly eraser?: (host: ErasureHost) => Eraser
   /** One for each run of a transaction. Default: the heap is not watched. */

@@ -1,3 +1,4 @@
+import type { Fenced } from '../base/page/shared-store.ts'
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import type { View } from '../core/model/view.ts'
 import type { Store } from './store.ts'
@@ -66,6 +67,8 @@ export interface Directory {
   readonly guard?: StoreGuard
   readonly room?: DiskRoom
   readonly restored?: RestoredRecords
+  /** In a page: the option with which a write to the store commits only while this node has it. */
+  fence? (): Fenced | undefined
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
   take (): Promise<void>
   /** Once the store is open. Null: it only keeps other nodes out. */

@@ -85,7 +85,7 @@ export const goingEnd = key(kinds.going + 1)
 export const reservedEnd = key(kinds.hidden + 1)
 
 export const localKinds =
-  { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73, repaired: 0x74 } as const
+  { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73, repaired: 0x74, fence: 0x75 } as const
 
 /**
  * The key of a record that belongs to this node alone. It lies behind the expiry index of the highest possible owner,
@@ -99,6 +99,8 @@ export const repairKey = localKey(localKinds.repair)
 export const repairedKey = localKey(localKinds.repaired)
 export const progressKey = localKey(localKinds.progress)
 export const unconfirmedKey = localKey(localKinds.unconfirmed)
+/** The fencing token of the page that has this store. Only IndexedDB has it. */
+export const fenceKey = localKey(localKinds.fence)
 
 /** The record of when this key of the user expires. */
 export function goingKey (userKey: Uint8Array): Uint8Array {

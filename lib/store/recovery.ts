@@ -126,39 +126,7 @@ export async function recover (
   log: FileLog | null = null,
   isStopping?: () => boolean
 ): Promise<RecoveredDisk> {
-  const state: State = {
-    identity: null,
-    part: null,
-    stale: false,
-    addresses: [],
-    sightings: new Map(),
-    vow: noVow,
-    view: null,
-    accepted: null,
-    applied: { position: 0, epoch: 0, seeded: false, durable: 0 },
-    base: emptyLog,
-    copy: null,
-    unconfirmed: null,
-    logFile: '',
-    intact: false,
-    rows: new Map(),
-    keys: new Map(),
-    lineage: noLineage
-  }
-  for (const range of [{ gte: RESERVED, lt: logStart }, { gte: lineageKey, lt: lineageEnd }]) {
-    for await (const chunk of store.entries(range)) {
-      for (const [key, value] of chunk) {
-        decodeStateOrThrow(key, () => { readState(state, key, value) })
-      }
-    }
-  }
-
-  const mark = await store.get(unconfirmedKey)
-  if (mark !== undefined) decodeStateOrThrow(unconfirmedKey, () => { state.unconfirmed = decodeUnconfirmed(mark) })
-
-  for await (const [key] of store.keys({ gte: reservedEnd }, { limit: 1 })) {
-    if (key !== undefined) throw brokenLog(codes.logFormat, 0, new FormatError('a record of unknown kind'))
-  }
+  const state = await readStoredState(store)
   const { records, base } = await openRecords(store, state, log)
   decodeStateOrThrow(appliedKey, () => { checkState(state.applied, base) })
   // The log would not have been truncated there otherwise.
@@ -215,6 +183,44 @@ export async function recover (
       data: view === null ? await describeData(store, vow, isStopping) : ''
     }
   }
+}
+
+/** Reads and checks all records but those of the log. */
+export async function readStoredState (store: Store): Promise<State> {
+  const state: State = {
+    identity: null,
+    part: null,
+    stale: false,
+    addresses: [],
+    sightings: new Map(),
+    vow: noVow,
+    view: null,
+    accepted: null,
+    applied: { position: 0, epoch: 0, seeded: false, durable: 0 },
+    base: emptyLog,
+    copy: null,
+    unconfirmed: null,
+    logFile: '',
+    intact: false,
+    rows: new Map(),
+    keys: new Map(),
+    lineage: noLineage
+  }
+  for (const range of [{ gte: RESERVED, lt: logStart }, { gte: lineageKey, lt: lineageEnd }]) {
+    for await (const chunk of store.entries(range)) {
+      for (const [key, value] of chunk) {
+        decodeStateOrThrow(key, () => { readState(state, key, value) })
+      }
+    }
+  }
+
+  const mark = await store.get(unconfirmedKey)
+  if (mark !== undefined) decodeStateOrThrow(unconfirmedKey, () => { state.unconfirmed = decodeUnconfirmed(mark) })
+
+  for await (const [key] of store.keys({ gte: reservedEnd }, { limit: 1 })) {
+    if (key !== undefined) throw brokenLog(codes.logFormat, 0, new FormatError('a record of unknown kind'))
+  }
+  return state
 }
 
 /** What a founder tells the others of its data. Of any other node, it matters only whether it has some. */

@@ -10,6 +10,7 @@ import {
   decodeApplied,
   decodeRow,
   encodeRow,
+  fenceKey,
   identityKey,
   isGoing,
   logFileKey,
@@ -97,14 +98,15 @@ export async function purge (store: Store, log: FileLog | null, force: boolean):
   // First, so that no start goes on from files that are half deleted.
   await store.batch([{ type: 'del', key: logFileKey }], { sync: true })
   for await (const chunk of store.entries({ gt: identityKey })) {
-    const keys = chunk.map(([key]) => key)
+    // A page's writes need its fencing token, so that goes with the last of them.
+    const keys = chunk.map(([key]) => key).filter(key => compareBytes(key, fenceKey) !== 0)
     // Nobody owns these any more: a lock, for one, would never be free again. The records that make this node a member
     // come first: after a crash, none must go on without such keys.
     const owned = chunk.filter(([key, value]) => isGoing(key) && goingIfSound(value)?.by === 'owner')
     keys.push(...owned.map(([key]) => userKeyOf(key)))
     await store.batch(keys.map(key => ({ type: 'del', key })), { sync: true })
   }
-  await store.batch([{ type: 'del', key: identityKey }], { sync: true })
+  await store.batch([{ type: 'del', key: identityKey }, { type: 'del', key: fenceKey }], { sync: true })
   await log?.destroy()
 }
 

@@ -4,6 +4,8 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Exchange } from '../exchange/exchange.ts'
 import type { Internals, ServedNetwork } from '../../replicator/internals.ts'
 import { realInternals } from '../../replicator/internals.ts'
+import { PageRestarter } from '../../replicator/life/page-restarter.ts'
+import { restartLog } from '../../store/restart-log.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { EVENTUAL_NAME } from '../../net/kinds.ts'
@@ -13,7 +15,6 @@ import { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
 import type { EventualOptions } from './options.ts'
 import { splitOptions } from './options.ts'
-import { tabLockOf } from './tab-lock.ts'
 
 /** The exchange of an eventual replicator. The replicator makes its connections, and closes it. */
 export type OwnExchange<K = any, V = any> =
@@ -41,7 +42,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
       // Only the settings of the node say that, not those of an exchange.
       network: (settings, ...rest) =>
         settings.consistency === 'eventual' ? noNetwork : internals.network(settings, ...rest),
-      directory: (...args) => internals.directory?.(...args) ?? tabLockOf(db, internals.env)
+      restarter: host => PageRestarter.of(host, restartLog) ?? internals.restarter?.(host)
     })
     this.#kernel = requireKernel(this)
     this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)

@@ -41,6 +41,7 @@ export interface RestarterHost {
   /** Gets the failures that are no shortage, and may make room on a full disk. */
   readonly autopilot: StoreReplacer | null
   readonly trust: Trust
+  node (): Node
   directory (): Directory | null
   interception (): Interception
   /** Whether the program listens, serves clients, or has added peers. The last two check the run's `changed`. */

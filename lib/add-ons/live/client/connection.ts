@@ -1,8 +1,8 @@
 import { abortable, onAbort } from '../../../base/wait.ts'
 import type { LiveEvent, Mutators, Push } from '../format.ts'
 import { FORMAT } from '../format.ts'
-import type { CopyError } from './error.ts'
-import { errorOf } from './error.ts'
+import type { CopyError } from '../../../base/page/error.ts'
+import { errorOf } from '../../../base/page/error.ts'
 
 export type Fetch = (url: string, init: RequestInit & { headers: Record<string, string> }) => Promise<Response>
 
@@ -15,6 +15,8 @@ export interface Settings {
 }
 
 const STREAM = 'text/event-stream'
+/** How many bytes of a stream are read while earlier changes are stored. */
+const READ_AHEAD = { highWaterMark: 8 * 2 ** 20 }
 /** What a route answers to an `Accept` that it does not know: another representation, or a refusal. */
 const UNMATCHED = [200, 400, 404, 406, 415]
 const AWAY = ': the server is away, or a proxy buffers the stream'
@@ -64,7 +66,9 @@ export async function * connect (
       // This request follows no renewal, so its refusal is no logout.
       if (isStream(plain)) response = plain
     }
-    const reader = bodyOf(response, push).getReader()
+    // WebKit withholds a chunk that arrives while nobody reads, until the next one does (its bug 322545).
+    const buffer = new TransformStream<Uint8Array, Uint8Array>({}, {}, new ByteLengthQueuingStrategy(READ_AHEAD))
+    const reader = bodyOf(response, push).pipeThrough(buffer).getReader()
     // For a `fetch` that ignores its signal. This rejects if the stream has failed, which a read has told.
     onAbort(signal, () => { reader.cancel().catch(() => {}) })
     const decoder = new TextDecoder()

@@ -3,7 +3,7 @@ import { argsOf } from '../format.ts'
 import type { MutatorDelOptions, MutatorRangeOptions } from '../transaction.ts'
 import { CONDITION_FAILED, transactionOf } from '../transaction.ts'
 import type { Settings } from './connection.ts'
-import { errorOf } from './error.ts'
+import { errorOf } from '../../../base/page/error.ts'
 import type { Row, State, Store } from './store.ts'
 import { fromBytes } from './store.ts'
 

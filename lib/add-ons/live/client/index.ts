@@ -5,15 +5,16 @@ import { abortable, onAbort } from '../../../base/wait.ts'
 import type { Mutators } from '../format.ts'
 import { isMutators } from '../format.ts'
 import type { Fetch, Settings } from './connection.ts'
-import type { CopyError } from './error.ts'
-import { errorOf } from './error.ts'
+import type { CopyError } from '../../../base/page/error.ts'
+import { errorOf, withStoreCode } from '../../../base/page/error.ts'
+import { onPageResume, PAGE_WAIT_MS, unlessBlocked } from '../../../base/page/suspension.ts'
 import type { Report } from './leader.ts'
 import { Leader } from './leader.ts'
 import type { OutboxContents } from './outbox.ts'
 import { Outbox } from './outbox.ts'
-import { Store, WRITABLE } from './store.ts'
+import { mirrorsOf, Store, WRITABLE } from './store.ts'
 import type { Tabs } from './tabs.ts'
-import { tabsOf } from './tabs.ts'
+import { sharedStoreOf } from './tabs.ts'
 
 export type {
   MutatorDelOptions, MutatorIterator, MutatorPutOptions, MutatorRangeOptions, MutatorReadOptions, MutatorTransaction
@@ -99,10 +100,12 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   readonly #tabs: Tabs<Message>
   readonly #stop = new AbortController()
   readonly #syncs = new Map<string, [resolve: () => void, reject: (error: unknown) => void]>()
-  readonly #onOpen: (copy: Copy<K, V, any>) => void
   readonly #ended: Promise<void>
+  #onOpen = (): void => {}
   #leader: Leader | null = null
   #hasReport = false
+  #isOpen = false
+  #checking: Promise<void> | undefined
   #watchdog: ReturnType<typeof setTimeout> | undefined
 
   constructor (
@@ -112,16 +115,30 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     super()
     const { pathname, search } = urls[0] as URL
     this.#owner = JSON.stringify([settings.user, pathname + search]) + (settings.mutators ? WRITABLE : '')
-    this.#tabs = tabsOf(db, message => { this.#onMessage(message) })
-    this.#store = new Store(db, hasGrown => { this.#onOutbox(hasGrown) })
+    const waitMs = Math.max(PAGE_WAIT_MS, settings.timeoutMs)
+    this.#tabs = mirrorsOf(db, message => { this.#onMessage(message) })
+    this.#store = new Store(db, waitMs, hasGrown => { this.#onOutbox(hasGrown) })
     this.#outbox = settings.mutators ? new Outbox(db, this.#store, this.#owner, settings) : null
     this.db = this.#store.view
-    this.#onOpen = onOpen
     const resource = this as never
     db.attachResource(resource)
+    const opened = new Promise<void>(resolve => {
+      this.#onOpen = () => {
+        this.#isOpen = true
+        resolve()
+        onOpen(this)
+      }
+    })
     this.#ended = this.#run(urls.map(String), settings).finally(() => { db.detachResource(resource) })
     // Without effect if it has opened before.
-    this.#ended.then(() => { onFail(this.#stop.signal.reason) }, onFail)
+    const reported = this.#ended.then(() => { onFail(this.#stop.signal.reason) }, onFail)
+    if (sharedStoreOf(db) === undefined) return
+    onAbort(this.#stop.signal, onPageResume(() => { void this.#onResume() }))
+    unlessBlocked(Promise.race([opened, reported]), waitMs).catch((error: Error) => {
+      this.#end('failed', error)
+      // The read that is blocked keeps the mirror from ending.
+      onFail(error)
+    })
   }
 
   /** Resolves when the copy is complete and has every write that was acknowledged before the call, on any node. */
@@ -192,9 +209,13 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       const stored = await this.#store.read()
       if (stored?.owner === this.#owner && !this.#hasReport && !signal.aborted) {
         this.complete = stored.complete
-        this.#onOpen(this)
+        this.#onOpen()
       }
+      let terms = 0
       await this.#tabs.lead(async term => {
+        if (terms++ > 0) this.#checking = this.#checkOwner()
+        if (this.#checking) await this.#checking
+        term.throwIfAborted()
         const leader = this.#leader = new Leader(this.#store, this.#outbox, this.#owner, settings, term, report => {
           const { code, status, message } = report.error ?? {}
           // Its cause may be something that cannot be cloned.
@@ -208,16 +229,33 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         })
         leader.ask([...this.#syncs.keys()])
         await leader.run(urls)
-        // After a freeze, it asks for the lock again.
+        // After the loss of the lock, it asks for the lock again.
         term.throwIfAborted()
       }, signal)
     } catch (error) {
-      this.#end('failed', error as Error)
+      this.#end('failed', withStoreCode(error) as Error)
     }
     this.#tabs.close()
-    // A mutation that is under way finishes first.
-    if (this.#outbox !== null) await this.#store.writers.lead(async () => {})
+    // A mutation that is under way finishes first. If the lock cannot be had, that mutation reports it.
+    if (this.#outbox !== null) await Promise.allSettled([this.#store.writers.lead(async () => {})])
     await this.#store.close()
+  }
+
+  /** A suspended page may have missed the message that ends its mirror. Leading would delete the new owner's outbox. */
+  async #checkOwner (): Promise<void> {
+    try {
+      if (this.#isOpen && ((await this.#store.read())?.owner ?? this.#owner) !== this.#owner) throw replacedError()
+    } catch (error) {
+      this.#end('failed', withStoreCode(error) as Error)
+    }
+  }
+
+  /** Other tabs may have changed the copy meanwhile. */
+  async #onResume (): Promise<void> {
+    await (this.#checking = this.#checkOwner())
+    if (this.#stop.signal.aborted) return
+    this.#ask([...this.#syncs.keys()])
+    this.dispatchEvent(new Event('change'))
   }
 
   #requireOutbox (): Outbox {
@@ -244,7 +282,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   #onMessage (message: Message): void {
     if ('asks' in message) {
       if (message.owner === this.#owner) this.#leader?.ask(message.asks)
-      else this.#end('failed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy was purged, or replaced by another'))
+      else this.#end('failed', replacedError())
     } else if (message.owner === this.#owner) {
       const { report, code, status } = message
       if (report.error) Object.assign(report.error, { code }, status && { status })
@@ -257,7 +295,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   #onReport ({ isLive, complete, changed, synced, withinMs, error, isFirst }: Report): void {
     if (this.#stop.signal.aborted) return
     this.#hasReport = true
-    this.#onOpen(this)
+    this.#onOpen()
     clearTimeout(this.#watchdog)
     if (this.#leader === null) {
       // The tab of the leader may be frozen, and a new leader knows nothing of earlier calls.
@@ -285,16 +323,26 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   }
 }
 
-/** Ends all mirrors of `db`, in every tab, and deletes their copy and their outbox. */
+function replacedError (): Error {
+  return errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy was purged, or replaced by another')
+}
+
+/**
+ * Ends all mirrors of `db`, in every tab, and deletes their copy and their outbox. If another page holds that up for 15
+ * seconds, it rejects with LEVEL_TIMEOUT, and still does it as soon as it can.
+ */
 export async function purge (db: AnyLevel): Promise<void> {
-  const [tabs, store] = [tabsOf<Message>(db, () => {}), new Store(db)]
-  try {
-    tabs.post({ owner: '', asks: [] })
-    await tabs.lead(held => store.clear('', held))
-  } finally {
-    tabs.close()
-    await store.close()
-  }
+  if (db.status !== 'open') await db.open({ passive: true })
+  const tabs = mirrorsOf<Message>(db, () => {})
+  const store = new Store(db)
+  tabs.post({ owner: '', asks: [] })
+  const purging = tabs.lead(held => store.clear('', held))
+    .catch((error: unknown) => { throw withStoreCode(error) })
+    .finally(() => {
+      tabs.close()
+      return store.close()
+    })
+  await (sharedStoreOf(db) ? unlessBlocked(purging, PAGE_WAIT_MS) : purging)
 }
 
 export type { Copy }

@@ -2,7 +2,7 @@ import { onAbort } from '../../../base/wait.ts'
 import type { Answer, Change, LiveEvent } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { connect, isRefused } from './connection.ts'
-import type { CopyError } from './error.ts'
+import type { CopyError } from '../../../base/page/error.ts'
 import type { Outbox, Sending } from './outbox.ts'
 import type { State, Store } from './store.ts'
 import { Uploader } from './uploader.ts'
@@ -135,7 +135,7 @@ export class Leader {
         const failure = error as CopyError
         const { code, status } = failure
         const sending = this.#unanswered
-        if (stop.aborted || !/^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST)$/.test(String(code))) throw error
+        if (stop.aborted || !/^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/.test(String(code))) throw error
         if (attempt.signal.reason === this) continue
         turn++
         if (sending !== undefined) {

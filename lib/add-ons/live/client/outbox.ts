@@ -3,7 +3,7 @@ import type { Answer, Call, Change, Mutators, Push } from '../format.ts'
 import { argsOf, PUSH_BYTES_MAX, SKIP } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { Draft } from './draft.ts'
-import { errorOf } from './error.ts'
+import { errorOf, withStoreCode } from '../../../base/page/error.ts'
 import type { Head, Row, State, Store } from './store.ts'
 import { fromBytes, HEAD, outboxOf } from './store.ts'
 
@@ -96,7 +96,8 @@ export class Outbox {
   /** Has a sublevel of its own, so that it also works after the mirror has ended. */
   async list (): Promise<OutboxContents> {
     const sublevel = outboxOf(this.#db)
-    const entries: Entry[] = await sublevel.values().all().finally(() => sublevel.close())
+    const entries: Entry[] = await sublevel.values().all()
+      .catch((error: unknown) => { throw withStoreCode(error) }).finally(() => sublevel.close())
     const contents: OutboxContents = { pending: [], rejected: [] }
     // The head has the last key.
     if ((entries.pop() as Head | undefined)?.owner !== this.#owner) return contents
@@ -111,9 +112,9 @@ export class Outbox {
   }
 
   async dismiss (id: string): Promise<void> {
-    await this.#locked(async ({ done }) => {
+    await this.#locked(async ({ done }, held) => {
       const entry = (await this.#entries(0, done)).find(each => each.id === id)
-      if (entry !== undefined) await this.#store.outbox.del(keyOf(entry.n))
+      if (entry !== undefined) await this.#store.write(held, [], undefined, [[keyOf(entry.n), undefined]])
     })
   }
 

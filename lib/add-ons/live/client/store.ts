@@ -1,5 +1,7 @@
 import type { AbstractSublevel } from 'abstract-level'
 import type { AnyLevel } from '../../../base/any-level.ts'
+import { withStoreCode } from '../../../base/page/error.ts'
+import { fenced } from '../../../base/page/lock.ts'
 import type { Bytes, Change } from '../format.ts'
 import type { Tabs } from './tabs.ts'
 import { tabsOf } from './tabs.ts'
@@ -38,12 +40,24 @@ type Sublevel<K, V> = AbstractSublevel<AnyLevel, any, K, V>
 const raw = { keyEncoding: 'view', valueEncoding: 'view' }
 const json = { valueEncoding: 'json' }
 const STATE = 'state'
+/** The keys of the fencing tokens, beside the state. */
+const LEADER = 'leader'
+const WRITER = 'writer'
 export const HEAD = 'head'
 /** Ends the owner of a copy with mutators. A mirror that cannot undo mutations takes that copy for somebody else's. */
 export const WRITABLE = '+'
 
 export function outboxOf (db: AnyLevel): Sublevel<string, any> {
   return db.sublevel('live-outbox', json)
+}
+
+/** The lock of the mirror that has the connection, and the messages between mirrors. */
+export function mirrorsOf<Message> (db: AnyLevel, onMessage: (message: Message) => void): Tabs<Message> {
+  return tabsOf(db, tokenKeyOf(db, LEADER), onMessage)
+}
+
+function tokenKeyOf (db: AnyLevel, name: string): string {
+  return `${db.prefixKey('', 'utf8', false)}!live-state!${name}`
 }
 
 /** The copy, its state and its mutations, in sublevels. */
@@ -60,13 +74,14 @@ export class Store {
   readonly #db: AnyLevel
   readonly #meta: Sublevel<string, State>
 
-  constructor (db: AnyLevel, onOutbox: (hasGrown: boolean) => void = () => {}) {
+  /** `waitMs`: how long a write waits for another page. */
+  constructor (db: AnyLevel, waitMs?: number, onOutbox: (hasGrown: boolean) => void = () => {}) {
     this.#db = db
     this.view = db.sublevel('live', { keyEncoding: db.keyEncoding(), valueEncoding: db.valueEncoding() })
     this.data = db.sublevel('live', raw)
     this.outbox = outboxOf(db)
     this.undo = db.sublevel('live-undo', json)
-    this.writers = tabsOf(this.outbox, onOutbox)
+    this.writers = tabsOf(this.outbox, tokenKeyOf(db, WRITER), onOutbox, waitMs)
     this.#meta = db.sublevel('live-state', json)
   }
 
@@ -79,9 +94,12 @@ export class Store {
   async clear (owner: string, signal: AbortSignal): Promise<void> {
     await this.writers.lead(async held => {
       const head: Head | undefined = await this.outbox.get(HEAD)
-      const steps = [() => this.#meta.del(STATE), () => this.data.clear(), () => this.undo.clear()]
+      const lock: object = { ...fenced(held) }
+      const steps = [() => this.#meta.del(STATE, lock), () => this.data.clear(lock), () => this.undo.clear(lock)]
       const isOwn = head?.owner === owner || head?.owner === owner + WRITABLE
-      if (!isOwn) steps.push(() => this.outbox.del(HEAD), () => this.outbox.clear())
+      if (!isOwn) steps.push(() => this.outbox.del(HEAD, lock), () => this.outbox.clear(lock))
+      // A purge leaves no key. A holder whose token is gone cannot write either.
+      if (owner === '') steps.push(() => this.#meta.clear(lock))
       for (const step of steps) {
         held.throwIfAborted()
         await step()
@@ -102,7 +120,7 @@ export class Store {
       ...outbox.map(row => operation(this.outbox, ...row)),
       ...undo.map(row => operation(this.undo, ...row)),
       ...state === undefined ? [] : [operation(this.#meta, STATE, state)]
-    ])
+    ], { ...fenced(held) } as object).catch((error: unknown) => { throw withStoreCode(error) })
   }
 
   async close (): Promise<void> {

@@ -1,12 +1,14 @@
 import type { AnyLevel } from '../../../base/any-level.ts'
-import { abortable, onAbort } from '../../../base/wait.ts'
-import { errorOf } from './error.ts'
+import { errorOf } from '../../../base/page/error.ts'
+import { acquirePageLock, requestWebLock } from '../../../base/page/lock.ts'
+import type { BrowserStore } from '../../../base/page/shared-store.ts'
+import { browserStoreOf, guardStore } from '../../../base/page/shared-store.ts'
 
 /** The mirrors that share a database: one at a time writes, and they can tell each other things. */
 export interface Tabs<Message> {
   /**
    * Runs `fn` when those that asked before have finished. Rejects if `signal` aborts before that. `fn` must not write
-   * once `held` has aborted: with `signal`, or because the tab was frozen. If it rejects after a freeze, it runs again.
+   * once `held` has aborted: with `signal`, or because the lock was lost. If it rejects after a loss, it runs again.
    */
   lead<Result> (fn: (held: AbortSignal) => Promise<Result>, signal?: AbortSignal): Promise<Result>
   /** To all others. */
@@ -21,61 +23,49 @@ interface Local {
 
 const locals = new WeakMap<object, Map<string, Local>>()
 
-/** Aborts at the next freeze of this page. */
-let running: AbortController | undefined
-/** Pending while the page is frozen. */
-let resumed: Promise<unknown> | undefined
-
-function onFreeze (): void {
-  const ended = running
-  resumed = new Promise(resolve => { document.addEventListener('resume', resolve, { once: true }) })
-  running = undefined
-  ended?.abort()
+/** The IndexedDB of a page or worker, which all tabs and workers of its site share. */
+export function sharedStoreOf (db: AnyLevel): BrowserStore | undefined {
+  return 'isSecureContext' in globalThis ? browserStoreOf(db) : undefined
 }
 
-/** A Web Lock that a frozen page neither holds nor waits for. */
-async function withLock<Result> (
-  name: string, fn: (held: AbortSignal) => Promise<Result>, signal?: AbortSignal
-): Promise<Result> {
-  for (;;) {
-    await resumed
-    const [frozen, held] = [(running ??= new AbortController()).signal, new AbortController()]
-    const unlisten = [signal, frozen].map(each => each && onAbort(each, () => { held.abort(each.reason) }))
-    let result: Promise<Result> | undefined
-    try {
-      return await navigator.locks.request(name, { signal: held.signal }, () => {
-        result = fn(held.signal)
-        return abortable(result, frozen)
-      })
-    } catch (error) {
-      if (!frozen.aborted) throw error
-      // It may have made its write just before the freeze.
-      const [outcome] = await Promise.allSettled(result ? [result] : [])
-      if (outcome?.status === 'fulfilled') return outcome.value
-    } finally {
-      for (const each of unlisten) each?.()
-    }
-  }
-}
-
-/** All tabs and workers of a site share IndexedDB. Any other database is shared within this program only. */
-export function tabsOf<Message> (db: AnyLevel, onMessage: (message: Message) => void): Tabs<Message> {
+/**
+ * Any database but IndexedDB is shared within this program only. `tokenKey` is where the root database has the lock's
+ * fencing token, and `waitMs` how long to wait for another page.
+ */
+export function tabsOf<Message> (
+  db: AnyLevel, tokenKey: string, onMessage: (message: Message) => void, waitMs?: number
+): Tabs<Message> {
   const { prefix = '', db: parent } = db as { prefix?: string, db?: object }
-  const root = (prefix === '' ? db : parent) as Record<string, string>
-  if (root.type === 'browser-level' && 'isSecureContext' in globalThis) {
+  const store = sharedStoreOf(db)
+  if (store !== undefined) {
     if (navigator.locks === undefined) {
       throw errorOf('LEVEL_NOT_SUPPORTED', 'A copy in IndexedDB needs Web Locks: use HTTPS, or memory-level')
     }
-    const name = `quorum-level/live ${root.namePrefix}${root.location}${prefix}`
-    globalThis.document?.addEventListener('freeze', onFreeze)
+    guardStore(store)
+    const name = `quorum-level/live ${store.namePrefix}${store.location}${prefix}`
+    const key = new TextEncoder().encode(tokenKey)
     const channel = new BroadcastChannel(name)
     channel.onmessage = ({ data }) => { onMessage(data) }
     return {
-      lead: (fn, signal) => withLock(name, fn, signal),
+      async lead (fn, signal) {
+        for (;;) {
+          const lock = await acquirePageLock(requestWebLock, name, signal, waitMs)
+          try {
+            await lock.claim(store, key, waitMs)
+            lock.held.throwIfAborted()
+            return await fn(lock.held)
+          } catch (error) {
+            if (!lock.isLost) throw error
+          } finally {
+            lock.release()
+          }
+        }
+      },
       post: message => { channel.postMessage(message) },
       close: () => { channel.close() }
     }
   }
+  const root = (prefix === '' ? db : parent) as object
   const byPrefix = locals.get(root) ?? new Map<string, Local>()
   const local = byPrefix.get(prefix) ?? { listeners: new Set(), last: Promise.resolve() }
   locals.set(root, byPrefix.set(prefix, local))

@@ -1,6 +1,6 @@
 import { PUSH_MUTATIONS_MAX } from '../format.ts'
 import { isRefused } from './connection.ts'
-import type { CopyError } from './error.ts'
+import type { CopyError } from '../../../base/page/error.ts'
 import type { Plan, Sending } from './outbox.ts'
 
 /** A lone mutation is given up after so many refusals in a row, each right after a probe that has passed. */

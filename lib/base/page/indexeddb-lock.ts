@@ -1,14 +1,14 @@
+import type { LockRequest } from './lock.ts'
+
 /**
  * An exclusive lock for pages without Web Locks: an open connection to an empty IndexedDB database. The browser deletes
  * a database only when all connections to it have closed, and closes those of a tab that ends.
- *
- * Resolves with the function that releases the lock. Rejects with the reason of `signal`.
  */
-export async function lockWithIndexedDb (name: string, signal: AbortSignal): Promise<() => void> {
-  for (;;) {
-    const connection = await recreate(name, signal)
-    if (connection !== null) return () => { connection.close() }
-  }
+export const requestIndexedDbLock: LockRequest = async (name, { held, released, onLost }) => {
+  let connection: IDBDatabase | null = null
+  while (connection === null) connection = await recreate(name, held)
+  connection.onclose = onLost
+  void released.then(() => { connection.close() })
 }
 
 /** Null if another tab has created the database first. */

@@ -1,0 +1,87 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { requestIndexedDbLock } from '../../base/page/indexeddb-lock.ts'
+import type { PageLock } from '../../base/page/lock.ts'
+import { acquirePageLock, fenced, requestWebLock } from '../../base/page/lock.ts'
+import type { BrowserStore, Fenced } from '../../base/page/shared-store.ts'
+import { PAGE_WAIT_MS } from '../../base/page/suspension.ts'
+import { onAbort } from '../../base/wait.ts'
+import type { Directory } from '../../store/files.ts'
+import { fenceKey } from '../../store/layout.ts'
+
+/** After a reload, the browser may take a moment to release the locks of the page before. */
+const WAIT_MS = 2000
+
+/**
+ * Keeps other nodes out of a database in IndexedDB. All tabs of a site share such a database, and two nodes on it would
+ * overwrite each other's log.
+ */
+export class PageDirectory implements Directory {
+  readonly #store: BrowserStore
+  readonly #name: string
+  readonly #key: Uint8Array<ArrayBuffer>
+  readonly #onLost: () => void
+  /** The last lock, which may be lost or released. */
+  #lock: PageLock | undefined
+  #acquiring: Promise<PageLock> | undefined
+
+  /** `prefix`: that of a replicated sublevel. `onLost` is called if a node has begun to use the store. */
+  constructor (store: BrowserStore, prefix: string, onLost: () => void) {
+    this.#store = store
+    this.#name = store.namePrefix + store.location + prefix
+    this.#key = Uint8Array.of(...new TextEncoder().encode(prefix), ...fenceKey)
+    this.#onLost = onLost
+  }
+
+  get isLost (): boolean { return this.#lock?.isLost === true }
+
+  fence (): Fenced | undefined { return this.#lock && fenced(this.#lock.held) }
+
+  async take (): Promise<void> {
+    await this.#acquire(undefined, WAIT_MS).catch((error: { code?: unknown }) => {
+      throw error.code === codes.timeout ? takenError(this.#name) : error
+    })
+  }
+
+  /** Waits for as long as another page has the lock, or keeps the store busy. */
+  async regain (signal: AbortSignal): Promise<void> {
+    do await (await this.#acquire(signal)).claim(this.#store, this.#key)
+    while (this.isLost)
+  }
+
+  /** The log is in the store. */
+  async files (): Promise<null> {
+    do {
+      await this.take()
+      await this.#lock?.claim(this.#store, this.#key, PAGE_WAIT_MS)
+    } while (this.isLost)
+    const lock = this.#lock as PageLock
+    onAbort(lock.held, () => { if (lock.isLost) this.#onLost() })
+    return null
+  }
+
+  settle (): null { return null }
+
+  async release (): Promise<void> {
+    // The caller of `take()` has been told of a failure.
+    await Promise.allSettled([this.#acquiring])
+    this.#lock?.release()
+  }
+
+  async #acquire (signal: AbortSignal | undefined, waitMs?: number): Promise<PageLock> {
+    if (this.#lock?.held.aborted === false) return this.#lock
+    // Only secure contexts have Web Locks, and all tabs of a site are of the same kind.
+    const request = globalThis.navigator?.locks === undefined ? requestIndexedDbLock : requestWebLock
+    this.#acquiring ??= acquirePageLock(request, `quorum-level ${this.#name}`, signal, waitMs)
+      .then(lock => (this.#lock = lock))
+      .finally(() => { this.#acquiring = undefined })
+    return await this.#acquiring
+  }
+}
+
+function takenError (name: string): ReplicatorError {
+  return new ReplicatorError(
+    codes.alreadyWrapped,
+    `Another tab or worker has a replicator on the database ${JSON.stringify(name)}: ` +
+      'close that one first, or give each tab a database of its own'
+  )
+}

@@ -1,0 +1,36 @@
+import { noLineage } from '../core/model/lineage.ts'
+import type { Operation } from '../wire/operations.ts'
+import {
+  appliedKey, baseKey, encodeApplied, encodeBase, encodeLineage, lineageKey, logEnd, logStart, numberOf
+} from './layout.ts'
+import { readStoredState } from './recovery.ts'
+import type { Store } from './store.ts'
+
+/**
+ * Replaces a damaged log in the store by an empty one, in one batch. Only a node that is its cluster's only member may:
+ * it has applied each write before it acknowledged it, so its data lack none. No reader of the old log can resume, so
+ * an exchange compares the data with its records. Resolves with false, and changes nothing, for any other node.
+ */
+export async function restartLog (store: Store): Promise<boolean> {
+  const { identity, view, accepted, applied, base, copy, logFile, keys } = await readStoredState(store)
+  const isAlone = view !== null && [view, accepted ?? view].every(({ members }) => members.join() === identity?.id)
+  if (!isAlone || copy !== null || logFile !== '' || applied.durable < applied.position) return false
+
+  const operations: Operation[] = []
+  // No position is used twice, whichever page has given it out.
+  let position = Math.max(applied.position, base.position)
+  for (const keyed of keys.keys()) position = Math.max(position, keyed)
+  for await (const chunk of store.keys({ gte: logStart, lt: logEnd })) {
+    for (const key of chunk) {
+      operations.push({ type: 'del', key })
+      position = Math.max(position, numberOf(key))
+    }
+  }
+  await store.batch([
+    ...operations,
+    { type: 'put', key: baseKey, value: encodeBase({ position, epoch: view.epoch }) },
+    { type: 'put', key: appliedKey, value: encodeApplied({ ...applied, position, epoch: view.epoch, durable: position }) },
+    { type: 'put', key: lineageKey, value: encodeLineage(noLineage) }
+  ], { sync: true })
+  return true
+}
