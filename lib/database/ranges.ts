@@ -69,6 +69,8 @@ export function rootRange (rootPrefix: Uint8Array, range: ByteRange): ByteRange 
   if (range.gte !== undefined) result.gte = concat(rootPrefix, range.gte)
   else if (range.gt !== undefined) result.gt = concat(rootPrefix, range.gt)
   else if (!whole) result.gte = rootPrefix
+  // An IndexedDB may refuse the empty key, and browser-level then finds the range empty.
+  if (result.gte?.length === 0) delete result.gte
 
   if (range.lte !== undefined) result.lte = concat(rootPrefix, range.lte)
   else if (range.lt !== undefined) result.lt = concat(rootPrefix, range.lt)

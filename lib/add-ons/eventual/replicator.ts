@@ -5,7 +5,7 @@ import { Exchange } from '../exchange/exchange.ts'
 import type { Internals, ServedNetwork } from '../../replicator/internals.ts'
 import { realInternals } from '../../replicator/internals.ts'
 import { PageRestarter } from '../../replicator/life/page-restarter.ts'
-import { restartLog } from '../../store/restart-log.ts'
+import { logRepair } from '../../store/log-repair.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { EVENTUAL_NAME } from '../../net/kinds.ts'
@@ -42,7 +42,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
       // Only the settings of the node say that, not those of an exchange.
       network: (settings, ...rest) =>
         settings.consistency === 'eventual' ? noNetwork : internals.network(settings, ...rest),
-      restarter: host => PageRestarter.of(host, restartLog) ?? internals.restarter?.(host)
+      restarter: host => PageRestarter.of(host, logRepair) ?? internals.restarter?.(host)
     })
     this.#kernel = requireKernel(this)
     this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)

@@ -52,7 +52,9 @@ export class PageDirectory implements Directory {
   async files (): Promise<null> {
     do {
       await this.take()
-      await this.#lock?.claim(this.#store, this.#key, PAGE_WAIT_MS)
+      await this.#lock?.claim(this.#store, this.#key, PAGE_WAIT_MS).catch((error: Error & { code?: unknown }) => {
+        throw error.code === codes.timeout ? new ReplicatorError(codes.timeout, error.message) : error
+      })
     } while (this.isLost)
     const lock = this.#lock as PageLock
     onAbort(lock.held, () => { if (lock.isLost) this.#onLost() })

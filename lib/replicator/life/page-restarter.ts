@@ -3,8 +3,10 @@ import type { BrowserStore } from '../../base/page/shared-store.ts'
 import { browserStoreOf, guardStore } from '../../base/page/shared-store.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import type { Node } from '../../node/node.ts'
+import { fitRemedy } from '../../node/remedy.ts'
+import type { logRepair } from '../../store/log-repair.ts'
 import { storeError } from '../../store/store-error.ts'
-import type { Store } from '../../store/store.ts'
+import { WireError } from '../../wire/bytes.ts'
 import { HeldCalls } from './held-calls.ts'
 import { PageDirectory } from './page-directory.ts'
 import type { RestartableRun, Restarter } from './restarter.ts'
@@ -14,8 +16,7 @@ const LOCK_LOST = 'this page was suspended, or has lost the lock of its database
   'and its node restarts as soon as no other tab or worker has that lock'
 const LOG_DAMAGED = 'the log of this node is damaged, and begins anew'
 
-/** Resolves with false if the damage is not one that it can repair. */
-type LogRepair = (store: Store) => Promise<boolean>
+type LogRepair = typeof logRepair
 
 /**
  * Stops the node of a page that has lost the lock of its IndexedDB, and starts another when it has that lock again.
@@ -26,7 +27,7 @@ export class PageRestarter implements Restarter {
   readonly directory: PageDirectory
   readonly #host: RestarterHost
   readonly #held: HeldCalls
-  #repairLog: LogRepair | undefined
+  #logRepair: LogRepair | undefined
   /** The node that is being replaced, or was last, and why. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
@@ -34,16 +35,16 @@ export class PageRestarter implements Restarter {
   #released = new AbortController()
 
   /** Undefined unless the database is in IndexedDB. Call it before the database is intercepted. */
-  static of (host: RestarterHost, repairLog?: LogRepair): PageRestarter | undefined {
+  static of (host: RestarterHost, repair?: LogRepair): PageRestarter | undefined {
     const store = browserStoreOf(host.db)
-    return store && new PageRestarter(host, store, repairLog)
+    return store && new PageRestarter(host, store, repair)
   }
 
-  private constructor (host: RestarterHost, store: BrowserStore, repairLog: LogRepair | undefined) {
+  private constructor (host: RestarterHost, store: BrowserStore, repair: LogRepair | undefined) {
     guardStore(store)
     this.#host = host
     this.#held = new HeldCalls(host.env, host.settings)
-    this.#repairLog = repairLog
+    this.#logRepair = repair
     this.directory = new PageDirectory(store, host.db.prefixKey('', 'utf8', false), () => {
       host.node().fail(new ReplicatorError(codes.storeFailed, 'This page has lost the lock of its database'))
     })
@@ -54,10 +55,17 @@ export class PageRestarter implements Restarter {
     return true
   }
 
-  prepare (): undefined {}
+  prepare (): Promise<void> | undefined {
+    const repair = this.#logRepair
+    return repair && this.directory.files().then(() => repair.check(this.#host.interception().store)).catch(error => {
+      if (error instanceof ReplicatorError) throw error
+      // The node's recovery tells a damaged record from one of a newer version.
+      if (!(error instanceof WireError)) throw storeError('The log could not be read', error)
+    })
+  }
 
   restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null {
-    const isDamaged = this.#repairLog !== undefined && (error.code === codes.logCorrupt || error.code === codes.logTorn)
+    const isDamaged = this.#logRepair !== undefined && (error.code === codes.logCorrupt || error.code === codes.logTorn)
     if (!isDamaged && !this.directory.isLost) return null
     const { node } = run
     const reason = isDamaged ? LOG_DAMAGED : LOCK_LOST
@@ -66,6 +74,7 @@ export class PageRestarter implements Restarter {
       .catch((cause: unknown) => {
         if (run.stopping) return
         this.#replaced = null
+        fitRemedy(cause, this.#host.settings)
         node.failForGood(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
       })
       .finally(() => { this.#held.check() })
@@ -93,18 +102,18 @@ export class PageRestarter implements Restarter {
     await node.ended()
     await this.directory.regain(this.#released.signal)
     if (damage !== null) await this.#repair(damage)
-    if (await run.replaceNetwork()) run.replaceNode()
+    if (await run.replaceNetwork()) run.replaceNode(this.prepare())
   }
 
   /** A log that is damaged again after its repair stays as it is. After a loss of the lock, the next start tries. */
   async #repair (damage: ReplicatorError): Promise<void> {
     try {
-      if (await this.#repairLog?.(this.#host.interception().store) !== true) throw damage
+      if (await this.#logRepair?.restart(this.#host.interception().store) !== true) throw damage
     } catch (error) {
       if (this.directory.isLost) return
       throw error
     }
-    this.#repairLog = undefined
+    this.#logRepair = undefined
     this.#host.warn(`${LOG_DAMAGED}. Its data are kept, and what it had not sent goes to its peers`)
   }
 }

@@ -350,3 +350,34 @@ test('keys too long for a position, a store that fails, and wrong arguments', { 
     [local, url, { user: 1 }], [local, url, { user, headers: {} }], [local, url, { user, fetch: 1 }], [local, url, { user, renew: 1 }], [local, url, { user, timeoutMs: 0 }]
   ]) t.match(String(await rejection(mirror(...args as Parameters<typeof mirror>))), /^(Type|Range)Error/)
 })
+
+test("a stream is read while earlier changes are stored, and a browser's error gets a code", { timeout: 30_000 }, async (t) => {
+  const { db, streams } = createSite(t)
+  const local = new MemoryLevel<string, string>()
+  let chunks = 0
+  const copy = await open(t, local, 'ann', async (...args) => {
+    const response = await fetchOf(streams, { user: 'ann', db })(...args)
+    const reader = response.body!.getReader()
+    // Like WebKit's, this body gives a chunk only to a reader that waits.
+    const body = new ReadableStream({
+      async pull (controller) {
+        const { done, value } = await reader.read()
+        chunks++
+        done ? controller.close() : controller.enqueue(value)
+      },
+      cancel: () => reader.cancel()
+    }, { highWaterMark: 0 })
+    return new Response(body, response)
+  })
+  await copy.sync()
+  let fail: ((error: unknown) => void) | undefined
+  local.batch = (() => new Promise((_resolve, reject) => { fail = reject })) as any
+  for (let i = 0; i < 4; i++) {
+    const before = chunks
+    await db.put(`key ${i}`, 'v')
+    await poll(() => chunks > before && fail !== undefined)
+  }
+  fail!(new DOMException('The quota has been exceeded', 'QuotaExceededError'))
+  await until(copy, () => copy.status === 'failed')
+  t.deepEqual([copy.error?.code, copy.error?.name], ['LEVEL_STORE_FAILED', 'QuotaExceededError'])
+})
