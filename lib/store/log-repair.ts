@@ -48,10 +48,11 @@ async function restartLog (store: Store): Promise<boolean> {
       position = Math.max(position, numberOf(key))
     }
   }
+  const { epoch } = view
   await store.batch([
     ...operations,
-    { type: 'put', key: baseKey, value: encodeBase({ position, epoch: view.epoch }) },
-    { type: 'put', key: appliedKey, value: encodeApplied({ ...applied, position, epoch: view.epoch, durable: position }) },
+    { type: 'put', key: baseKey, value: encodeBase({ position, epoch }) },
+    { type: 'put', key: appliedKey, value: encodeApplied({ ...applied, position, epoch, durable: position }) },
     { type: 'put', key: lineageKey, value: encodeLineage(noLineage) }
   ], { sync: true })
   return true

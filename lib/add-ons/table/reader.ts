@@ -92,7 +92,9 @@ export class RowReader {
   }
 
   /** Those of these rows that have an entry in the range of an index. */
-  async among (tx: Transaction, range: QueryRange, keys: readonly string[]): Promise<Array<Pick<Match, 'key' | 'row'>>> {
+  async among (
+    tx: Transaction, range: QueryRange, keys: readonly string[]
+  ): Promise<Array<Pick<Match, 'key' | 'row'>>> {
     const [head, ...texts] = await this.#readRows(tx, keys.map(rowAt))
     const index = this.#ready(this.#storage.definitionsOf(head), range.name)
     return keys.flatMap((key, i) => {

@@ -8,7 +8,7 @@ import { FROZEN_LOCK, pageResumed, pageRunning, unlessBlocked } from './suspensi
 /** How often a waiting page looks whether the holder is frozen. */
 const LOOK_MS = 1000
 
-/** Resolves when the browser has granted the lock, and keeps it until it is released. Rejects if `held` aborts first. */
+/** Resolves when the browser grants the lock, and keeps it until it is released. Rejects if `held` aborts first. */
 export type LockRequest = (name: string, lock: PageLock) => Promise<void>
 
 /** The fences of each lock, by its signal `held`. */

@@ -49,7 +49,9 @@ export function guardStore (store: BrowserStore): void {
   if (guarded.has(store)) return
   guarded.add(store)
   const methods = store as unknown as Record<string, Method>
-  for (const name of [...reads, ...writes]) methods[name] = repeating(store, methods[name] as Method, reads.includes(name))
+  for (const name of [...reads, ...writes]) {
+    methods[name] = repeating(store, methods[name] as Method, reads.includes(name))
+  }
 }
 
 /** Stores the token. Each transaction that begins later sees it, and waits for those that began before. */

@@ -36,14 +36,15 @@ export function onPageResume (fn: () => void): () => void {
   return () => { resumeListeners.delete(fn) }
 }
 
-/** Settles like `promise`, which only another page can hold up. Rejects once this page has run for `ms` without that. */
+/** Settles like `promise`, which only another page can hold up. Rejects once this page has waited for `ms`. */
 export async function unlessBlocked<Result> (promise: Promise<Result>, ms: number | undefined): Promise<Result> {
   if (ms === undefined) return await promise
   for (;;) {
     const signal = pageRunning()
     let timer: ReturnType<typeof setTimeout> | undefined
     const late = new Promise<undefined>(resolve => { timer = setTimeout(() => { resolve(undefined) }, ms) })
-    const settled = await Promise.race([promise.then(value => ({ value })), late]).finally(() => { clearTimeout(timer) })
+    const settled = await Promise.race([promise.then(value => ({ value })), late])
+      .finally(() => { clearTimeout(timer) })
     if (settled) return settled.value
     if (signal.aborted) await resumed
     else {

@@ -38,6 +38,8 @@ const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 15_000
 /** After so many failed pushes, the copy follows even a server that cannot tell which mutations its data include. */
 const BLIND_AFTER = 3
+/** The codes of errors that end one attempt. Any other is a failure of the store. */
+const OF_ATTEMPT = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
 
 /** Random, so that the clients of a dead node do not all arrive at the next one together. */
 function pauseOf (failures: number): number {
@@ -135,7 +137,7 @@ export class Leader {
         const failure = error as CopyError
         const { code, status } = failure
         const sending = this.#unanswered
-        if (stop.aborted || !/^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/.test(String(code))) throw error
+        if (stop.aborted || !OF_ATTEMPT.test(String(code))) throw error
         if (attempt.signal.reason === this) continue
         turn++
         if (sending !== undefined) {
