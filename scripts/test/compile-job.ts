@@ -8,6 +8,7 @@ import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { BuildContext, Plugin } from 'esbuild'
 import { context } from 'esbuild'
+import { sourceOf } from './engines.ts'
 import { isNamedBy } from './tiers.ts'
 
 export interface Program {
@@ -26,7 +27,7 @@ const withLoader = [
 ]
 
 export function needsLoader (file: string): boolean {
-  return withLoader.some(name => isNamedBy(file, name))
+  return withLoader.some(name => isNamedBy(sourceOf(file), name))
 }
 
 /** One for all jobs, so that it parses each source file only once. Its entry points are indexes into `entries`. */
@@ -47,7 +48,7 @@ export async function closeCompiler (): Promise<void> {
 }
 
 async function compile (files: readonly string[]): Promise<Program> {
-  const loaded = { args: ['--import', 'tsx', RUNNER, ...files], remove () {} }
+  const loaded = { args: ['--import', 'tsx', RUNNER, ...files.map(file => `${file}=${sourceOf(file)}`)], remove () {} }
   if (files.some(needsLoader)) return loaded
   compiler ??= context({
     entryPoints: Array.from({ length: 1 + FILES_MAX }, (_, i) => ({ in: `entry:${i}`, out: String(i) })),
@@ -64,7 +65,7 @@ async function compile (files: readonly string[]): Promise<Program> {
     logLevel: 'silent',
     plugins: [entriesOfJob, asIfInPlace]
   })
-  entries = [RUNNER, ...files]
+  entries = [RUNNER, ...files.map(sourceOf)]
   const [built] = await Promise.allSettled([(await compiler).rebuild()])
   // Through tsx, a file that does not compile fails alone, and says why.
   if (built.status === 'rejected') return loaded

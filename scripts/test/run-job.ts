@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import { beginRun } from '../../test/support/folders.ts'
 import { shortRunFlags } from '../../test/support/node-flags.ts'
 import { compileJob } from './compile-job.ts'
+import { engineOf, isolation } from './engines.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
 import { readTap, skippedIn } from './read-tap.ts'
@@ -69,8 +70,10 @@ interface Run {
 }
 
 async function runTape ({ files, tier }: Job): Promise<Run> {
+  const [engine] = files.map(engineOf)
+  const wrapper = engine === undefined ? [] : isolation()
   const { args, remove } = await compileJob(files)
-  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun }
+  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun, TEST_ENGINE: engine }
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
   if (!files.some(downloads)) delete env.NODE_EXTRA_CA_CERTS
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
@@ -78,8 +81,9 @@ async function runTape ({ files, tier }: Job): Promise<Run> {
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
   const flags = [...shortRunFlags, '--min-semi-space-size=16']
+  const [command = '', ...words] = [...wrapper, process.execPath, ...flags, ...args]
   // In a process group of its own, so that a time-out ends what the tests have started, too.
-  const child = spawn(process.execPath, [...flags, ...args], { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
+  const child = spawn(command, words, { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
   running.add(child.pid)
 

@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs'
+import { engineRunsOf } from './engines.ts'
 import type { SlowCheck } from './slow-checks.ts'
 import { slowChecks } from './slow-checks.ts'
 import { isInQuickTier, isInRest, isNamedBy } from './tiers.ts'
@@ -68,5 +69,5 @@ function listTests (group: string): string[] {
     .filter(file => file.endsWith('.test.ts'))
     .map(file => `test/${group}/${file.replaceAll('\\', '/')}`)
   if (files.length === 0) throw new UsageError(`test/${group} holds no file that ends in .test.ts`)
-  return files.sort()
+  return [...files, ...files.flatMap(engineRunsOf)].sort()
 }

@@ -1,5 +1,6 @@
 /** Which files the quick tier, `npm test`, runs: all that are not named here, and are no searches in virtual time. */
 import { readFileSync } from 'node:fs'
+import { sourceOf } from './engines.ts'
 
 /** Files, without `test/` and `.test.ts`, and folders. */
 export const fullTierOnly: readonly string[] = [
@@ -165,7 +166,7 @@ export function downloads (file: string): boolean {
 
 /** Whether the quick tier runs only a part of the file. */
 export function isScaled (file: string): boolean {
-  return readFileSync(file, 'utf8').includes("/support/tier.ts'")
+  return readFileSync(sourceOf(file), 'utf8').includes("/support/tier.ts'")
 }
 
 export function nameOf (file: string): string {

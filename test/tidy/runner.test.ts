@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'tape'
+import { engineOf } from '../../scripts/test/engines.ts'
 import type { Job } from '../../scripts/test/jobs.ts'
 import { isComputeOnly, planJobs, runPool } from '../../scripts/test/jobs.ts'
 import { readTap } from '../../scripts/test/read-tap.ts'
@@ -15,7 +16,7 @@ const timeout = 30_000
 const all = select(['--all'])
 
 test('the quick tier and the rest together run every file', { timeout }, async (t) => {
-  t.same([...all.files].sort(), listFiles('test').filter(path => path.endsWith('.test.ts')).sort())
+  t.same(all.files.filter(file => engineOf(file) === undefined).sort(), listFiles('test').filter(path => path.endsWith('.test.ts')).sort())
   const quick = select([])
   const rest = select(['--rest'])
   t.same([quick.tier, rest.tier, all.tier], ['quick', 'rest', 'all'])

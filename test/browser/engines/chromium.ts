@@ -1,0 +1,65 @@
+/**
+ * Chromium, started by Playwright. Playwright keeps its own pages visible, so that they cannot be frozen, and does not
+ * follow them into the back/forward cache. These tabs are therefore in the browser's default context, which it leaves alone.
+ */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { chromium } from 'playwright-core'
+import type { Browser, LaunchOptions } from 'playwright-core'
+import type { Lifetime } from '../../support/cluster/cluster.ts'
+import { INSECURE_HOST } from './driver.ts'
+import type { Driver, TabDriver } from './driver.ts'
+
+// It is not to ask the network for anything.
+const args = [
+  '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update',
+  '--disable-sync', `--host-resolver-rules=MAP ${INSECURE_HOST} 127.0.0.1`, '--no-proxy-server'
+]
+
+export async function launch (lifetime: Lifetime, options: LaunchOptions = {}): Promise<Browser> {
+  await promisify(execFile)(process.execPath, ['scripts/install-chromium.js'])
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args, ...options })
+  lifetime.teardown(async () => { await browser.close() })
+  return browser
+}
+
+export async function start (lifetime: Lifetime): Promise<Driver> {
+  const browser = await launch(lifetime, { ignoreDefaultArgs: ['--disable-back-forward-cache'] })
+  return { openTab: onError => openTab(browser, onError) }
+}
+
+async function openTab (browser: Browser, onError: (error: Error) => void): Promise<TabDriver> {
+  const session = await browser.newBrowserCDPSession()
+  const { targetId } = await session.send('Target.createTarget', { url: 'about:blank' })
+  const { sessionId } = await session.send('Target.attachToTarget', { targetId, flatten: false })
+  const calls: Array<(reply: any) => void> = []
+  session.on('Target.receivedMessageFromTarget', ({ message }) => {
+    const reply = JSON.parse(message)
+    if (reply.method === 'Runtime.exceptionThrown') onError(errorOf(reply.params.exceptionDetails))
+    else calls[reply.id - 1]?.(reply)
+  })
+  const closed = new Promise<void>(resolve => session.once('Target.detachedFromTarget', () => {
+    for (const call of calls) call({ error: { message: 'The tab has closed' } })
+    resolve()
+  }))
+  const send = async (method: string, params: object = {}): Promise<any> => {
+    const { result, error } = await new Promise<any>((resolve, reject) => {
+      const message = JSON.stringify({ id: calls.push(resolve), method, params })
+      session.send('Target.sendMessageToTarget', { sessionId, message }).catch(reject)
+    })
+    if (error !== undefined) throw new Error(`${method}: ${error.message}`)
+    if (result.exceptionDetails !== undefined) throw errorOf(result.exceptionDetails)
+    return result
+  }
+  await send('Runtime.enable')
+  return {
+    run: async expression => (await send('Runtime.evaluate', { expression, awaitPromise: true })).result.value,
+    navigate: url => send('Page.navigate', { url }),
+    setState: state => send('Page.setWebLifecycleState', { state }),
+    close: () => Promise.all([session.send('Target.closeTarget', { targetId }), closed])
+  }
+}
+
+function errorOf ({ text, exception }: { text: string, exception?: { description?: string } }): Error {
+  return new Error(exception?.description ?? text)
+}
