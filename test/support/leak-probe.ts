@@ -6,6 +6,7 @@ import { ownVersions } from '../../lib/wire/handshake.ts'
 import { connect } from 'node:net'
 import type { EventEmitter } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { getHeapSpaceStatistics } from 'node:v8'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../index.ts'
 import { realEnvironment } from '../../lib/base/env.ts'
@@ -44,7 +45,11 @@ async function measure (emitters: readonly unknown[]): Promise<Measure> {
     await sleep(20)
     gc?.()
   }
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  // Compiled code and its metadata do not count: Node.js 24 goes on optimising functions for a long time.
+  const heapUsed = getHeapSpaceStatistics()
+    .filter(space => !/code|trusted/.test(space.space_name))
+    .reduce((sum, space) => sum + space.space_used_size, 0)
+  const { arrayBuffers } = process.memoryUsage()
   const resources: Record<string, number> = {}
   for (const name of process.getActiveResourcesInfo()) resources[name] = (resources[name] ?? 0) + 1
   let listeners = 0
