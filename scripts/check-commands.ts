@@ -9,7 +9,11 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
 /** What the manual says, and what it is here. */
-const places = [['/mnt/disk/backup/shop', 'backup'], ['db1:3000 db2:3000', 'localhost:3001 localhost:3002']] as const
+const places = [
+  ['/mnt/disk/backup/shop', 'backup'],
+  ['db1:3000 db2:3000', 'localhost:3001 localhost:3002'],
+  ['x.y.z', JSON.parse(readFileSync('package.json', 'utf8')).version as string]
+] as const
 
 /** What differs from run to run. */
 const different = [
