@@ -9,15 +9,16 @@ import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { run } from './run.ts'
 
-/** Runs in a network namespace of its own. The last commands end the processes of this Wine prefix, and of no other. */
+/** Without the server of Wine, its programs hang, so this ends with whichever ends first. */
 const SCRIPT = `
-  ip link set lo up || exit
-  wineboot --init && wine winecfg -v win10 && timeout 20m wine "$1" scenario.mjs
-  status=$?
-  wineserver --kill
-  wineserver --wait
-  exit $status
+  ip link set lo up && mkdir "$WINEPREFIX" && wineserver --persistent || exit
+  { wineserver --wait; exit 1; } &
+  { wineboot --init && wine winecfg -v win10 && wine "$1" scenario.mjs; } &
+  wait -n
 `
+/** A network with only loopback, and a namespace of processes, so that none of Wine's outlives the script. */
+const ISOLATION = ['--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child']
+const TIMEOUT_MS = 20 * 60_000
 
 const folder = mkdtempSync(join(tmpdir(), 'quorum-level-windows-'))
 
@@ -32,12 +33,15 @@ try {
   // Under Wine, Node.js cannot write to a pipe of Linux.
   const log = join(folder, 'log')
   const output = openSync(log, 'a')
-  const { status, error } = spawnSync('unshare', ['--map-root-user', '--net', 'sh', '-c', SCRIPT, 'sh', node], {
+  const { status, error } = spawnSync('unshare', [...ISOLATION, 'bash', '-c', SCRIPT, 'bash', node], {
+    timeout: TIMEOUT_MS,
+    killSignal: 'SIGKILL',
     cwd: project,
     stdio: ['ignore', output, output],
     env: {
       PATH: process.env.PATH,
       HOME: folder,
+      TMPDIR: folder,
       LANG: 'C.UTF-8',
       WINEPREFIX: join(folder, 'wine'),
       WINEDEBUG: '-all',
@@ -47,10 +51,10 @@ try {
   })
   closeSync(output)
   const printed = readFileSync(log, 'utf8')
-  console.log(printed.trimEnd())
   if (status !== 0 || !printed.includes('Every step passed')) {
-    throw error ?? new Error(`The scenario did not pass under Wine: its exit code is ${status}`)
+    throw new Error(`${printed}\nThe scenario did not pass under Wine: ${error?.message ?? `exit code ${status}`}`)
   }
+  console.log(printed.match(/^(Node\.js|ok) .*/gm)?.join('\n'))
 } catch (err) {
   const { message, stdout = '', stderr = '' } = err as Error & { stdout?: string, stderr?: string }
   console.error(`${message}\n${stdout}${stderr}`)

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { fork, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -27,6 +27,12 @@ const env = {
   QUORUM_LEVEL_ADMIN_TOKEN: randomBytes(24).toString('hex')
 }
 
+/** On Windows, one process cannot send a signal to another. With this module, a message has the effect of Ctrl-C. */
+const CTRL_C = `data:text/javascript,${encodeURIComponent(`
+  process.once('message', () => { process.emit('SIGINT') })
+  process.channel.unref()
+`)}`
+
 /** Runs a command to its end, and resolves with its output. */
 async function run (words: string[], input = ''): Promise<string> {
   const child = spawn(process.execPath, [COMMAND, ...words], { env })
@@ -38,11 +44,11 @@ async function run (words: string[], input = ''): Promise<string> {
 
 /** Starts a command that goes on, and resolves when it has printed `ready`. */
 function start (words: string[], ready: string): Promise<ChildProcess> {
-  const child = spawn(process.execPath, [COMMAND, ...words], { env })
+  const child = fork(COMMAND, words, { env, execArgv: ['--import', CTRL_C], silent: true })
   let printed = ''
-  child.stderr.on('data', (chunk) => { process.stderr.write(chunk) })
+  child.stderr?.on('data', (chunk) => { process.stderr.write(chunk) })
   return new Promise((resolve, reject) => {
-    child.stdout.on('data', (chunk) => { if ((printed += chunk).includes(ready)) resolve(child) })
+    child.stdout?.on('data', (chunk) => { if ((printed += chunk).includes(ready)) resolve(child) })
     child.on('exit', (code) => { reject(new Error(`${words.join(' ')} ended with ${code}:\n${printed}`)) })
   })
 }
@@ -52,10 +58,10 @@ function serve (name: string): Promise<ChildProcess> {
   return start(['serve', name, ...peers, ...options], ' serves ')
 }
 
-/** Windows has no signal that a process could handle, so this is a crash. */
-async function kill (child: ChildProcess): Promise<void> {
-  assert.ok(child.kill(), 'a process has ended by itself')
-  await once(child, 'exit')
+/** Only the tour kills a node, because the server of Wine 8 can crash when a process is killed. */
+async function stop (child: ChildProcess): Promise<void> {
+  child.send('stop')
+  assert.deepEqual(await once(child, 'exit'), [0, null])
 }
 
 /** Whether a file in the directory has these bytes. Windows lets nobody read the lock files, which are empty. */
@@ -99,16 +105,15 @@ assert.deepEqual(names.filter(name => isStored(name, erased)), [])
 passed('an erasure')
 
 // The erasure has truncated the logs, so the node needs a snapshot transfer.
-await kill(c)
+await stop(c)
 rmSync('c', { recursive: true })
 const refilled = await serve('c')
-await run(['get', monitorOf('c'), 'kept/1000'])
-await kill(refilled)
-await assertHasEntries('c')
+await run(['check', ...names.map(monitorOf)])
 passed('a refill')
 
-await kill(await start(['archive', 'backup', ...peers], 'Everything up to position'))
-await Promise.all([a, b].map(kill))
+await stop(await start(['archive', 'backup', ...peers], 'Everything up to position'))
+await Promise.all([a, b, refilled].map(stop))
+await assertHasEntries('c')
 assert.match(await run(['verify', 'backup']), /Nothing is missing/)
 await run(['restore', 'backup', 'restored'])
 await assertHasEntries('restored')
