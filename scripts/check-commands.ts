@@ -19,6 +19,8 @@ const places = [
 const different = [
   // The first scrub may not have ended yet.
   [/\S+ \S+ ago, clean|none yet/g, 'SCRUB'],
+  // The machine may be busy.
+  [/^db\d is slow: .*\n/gm, ''],
   // Who coordinates, and in which order the three were written.
   [/, coordinates|(?<=greeting) \d/g, ''],
   [/(db\d|^) +\d+(?= )/gm, '$1 POSITION'],
