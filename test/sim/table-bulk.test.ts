@@ -71,3 +71,33 @@ tape('bulk calls do all their work, whatever is written beside them', { timeout:
   t.deepEqual(results.flatMap(({ problem }) => problem ?? []), [], 'each matching row is deleted, and no other')
   t.ok(results.some(({ hasMet }) => hasMet), 'updates commit during the calls')
 })
+
+tape('without other writes, the filter of delMany() sees each row once', { timeout: 600_000 }, async (t) => {
+  const { a, until } = await simulatedClients()
+  const users = table(a.replicator, 'users', { key: ['id'], indexes: { byEmail: ['email'] } })
+  await until(users.ready())
+  await until(users.putMany(Array.from({ length: 200 }, (_, id) => ({ id, email: `${id >> 1}@x` }))))
+  const seen = new Set()
+  const isDuplicate = ({ email }: any) => seen.size === seen.add(email).size
+  t.deepEqual([await until(users.delMany('byEmail', { filter: isDuplicate })), await until(users.count('primary'))], [100, 100])
+})
+
+tape('putMany() with tx refuses a generator that a failover has interrupted', { timeout: 600_000 }, async (t) => {
+  const endings = []
+  for (const victim of ['a', 'b', 'c']) {
+    const { cluster, connect, until } = await simulatedClients({ seed: 2 })
+    const { db } = connect('job')
+    const users = table(db, 'users', { key: ['id'], indexes: { byEmail: { fields: ['email'], unique: true } } })
+    await until(users.ready())
+    const rows = (async function * () {
+      for (let id = 0; id < 20; id++) {
+        if (id === 5) cluster.machine(victim).kill()
+        await new Promise<void>(resolve => { cluster.world.schedule(20, 'sleep', resolve) })
+        yield { id, email: `${id}@x` }
+      }
+    })()
+    const [result] = await until(Promise.allSettled([db.transaction((tx: any) => users.putMany(rows, { tx }))]))
+    endings.push(`${result.status === 'fulfilled' ? 'resolved' : result.reason.code} ${await until(users.count('primary'))}`)
+  }
+  t.deepEqual([...new Set(endings)].filter(ending => ending !== 'resolved 20'), ['LEVEL_NOT_SUPPORTED 0'])
+})

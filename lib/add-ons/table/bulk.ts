@@ -94,12 +94,12 @@ export class BulkWrite {
   async del (selection: Selection, most: number): Promise<number> {
     try {
       while (this.#done < most) {
-        const { last } = await this.#commit(async (tx, limit) => {
-          const { matches, last } = await selection.piece(tx, Math.min(limit, most - this.#done), limit)
-          return { last, writes: deletionsOf(matches.map(({ key }) => key)) }
+        const { last, rejected } = await this.#commit(async (tx, limit) => {
+          const { matches, rejected, last } = await selection.piece(tx, Math.min(limit, most - this.#done), limit)
+          return { last, rejected, writes: deletionsOf(matches.map(({ key }) => key)) }
         })
         if (last === undefined) break
-        if (selection.range.canRowsMove) return await this.#delListed(selection, most)
+        if (selection.range.canRowsMove) return await this.#delListed(selection, most, new Set(rejected))
         selection.range.continueAfter(last)
       }
       return this.#done
@@ -108,9 +108,11 @@ export class BulkWrite {
     }
   }
 
-  async #delListed (selection: Selection, most: number): Promise<number> {
+  /** Leaves out the rows that the first piece has `rejected`: a filter that remembers rows would take them for new. */
+  async #delListed (selection: Selection, most: number, rejected: ReadonlySet<string>): Promise<number> {
     if (this.#done === most) return most
-    for await (const keys of selection.rowKeys(PIECE_ROWS)) {
+    for await (const listed of selection.rowKeys(PIECE_ROWS)) {
+      const keys = listed.filter(key => !rejected.has(key))
       while (keys.length > 0) {
         const { examined } = await this.#commit(async (tx, limit) => {
           const matching = await selection.among(tx, keys.slice(0, limit), most - this.#done)
@@ -132,7 +134,10 @@ export class BulkWrite {
     const failAt = (position: number) => (error: unknown): void => {
       if (failure === undefined || position < failure.position) failure = { error, position }
     }
+    const wasUsed = tx.attempt > 1 && usedSources.has(rows)
     const add = (given: Input): void => {
+      // The run may end at any row, so the first one marks the source.
+      if (puts.length === 0 && !Array.isArray(rows) && !(rows instanceof Set)) usedSources.add(rows)
       if (failure !== undefined) throw failure.error
       this.#assertNotAborted()
       assertAtomic(puts.length + 1)
@@ -141,10 +146,9 @@ export class BulkWrite {
     const addAll = async (): Promise<void> => {
       if (Symbol.asyncIterator in rows) for await (const given of rows) add(given)
       else for (const given of rows) add(given)
+      if (wasUsed && puts.length === 0) throw usedUpError()
     }
-    await abortable(addAll(), this.#options.signal)
-      .then(() => { assertNotUsedUp(tx, rows, puts.length) })
-      .catch((error: unknown) => { failAt(puts.length)(error) })
+    await abortable(addAll(), this.#options.signal).catch((error: unknown) => { failAt(puts.length)(error) })
     await Promise.all(puts)
     if (failure !== undefined) throw this.#storage.fail(tx, withProgress(failure.error, 0, failure.position))
     return this.#advance(puts.length)
@@ -222,14 +226,10 @@ function deletionsOf (keys: readonly string[]): RowWrite[] {
 const usedSources = new WeakSet<object>()
 
 /** A generator or a stream from outside the function is empty in a further run, which would commit no row. */
-function assertNotUsedUp (tx: Transaction, rows: RowSource<unknown>, count: number): void {
-  if (Array.isArray(rows) || rows instanceof Set) return
-  if (count > 0) usedSources.add(rows)
-  else if (tx.attempt > 1 && usedSources.has(rows)) {
-    const message = 'The transaction runs again, and its earlier run has used up the rows of putMany(): ' +
-      'pass an array, or make the iterator within the function'
-    throw new TableError(codes.notSupported, message)
-  }
+function usedUpError (): TableError {
+  const message = 'The transaction runs again, and its earlier run has used up the rows of putMany(): ' +
+    'pass an array, or make the iterator within the function'
+  return new TableError(codes.notSupported, message)
 }
 
 function assertAtomic (rows: number): void {

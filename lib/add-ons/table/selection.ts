@@ -14,6 +14,11 @@ export interface Selected {
   readonly last: string | undefined
 }
 
+export interface SelectedPiece extends Selected {
+  /** The keys of the rows that the filter has rejected. */
+  readonly rejected: string[]
+}
+
 export interface RowSteps {
   /** Adds the schema's defaults to a row. */
   readonly complete: ((row: Row) => void | Promise<void>) | undefined
@@ -33,17 +38,19 @@ export class Selection {
   }
 
   /** Up to `limit` matches among the next `scanned` rows, from one read. It does not advance the range. */
-  async piece (tx: Transaction | undefined, limit: number, scanned: number): Promise<Selected> {
+  async piece (tx: Transaction | undefined, limit: number, scanned: number): Promise<SelectedPiece> {
     const { complete, filter } = this.#steps
     const size = filter === undefined ? limit : scanned
     const found = await this.#reader.find(tx, this.range, size + 1)
     if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
     const matches: Match[] = []
+    const rejected: string[] = []
     for (const [i, match] of found.entries()) {
-      if (i === size || matches.length === limit) return { matches, last: found[i - 1]?.position }
+      if (i === size || matches.length === limit) return { matches, rejected, last: found[i - 1]?.position }
       if (this.#passes(match.row)) matches.push(match)
+      else rejected.push(match.key)
     }
-    return { matches, last: undefined }
+    return { matches, rejected, last: undefined }
   }
 
   /** Reads until it has `limit` matches, or the filter has seen `scanLimit` rows. */
