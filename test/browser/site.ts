@@ -13,7 +13,7 @@ import { blockOf } from '../support/eventual-manual.ts'
 
 const run = promisify(execFile)
 const types: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript' }
-const scripts = ['page.ts', 'worker.ts', 'hub-worker.ts', 'offline.js']
+const scripts = ['page.ts', 'worker.ts', 'hub-worker.ts', 'offline.js', 'suspension.js']
 
 /** The page of docs/eventual.md. Its URL gives the port and the secret. */
 const offlineScript = `
@@ -59,11 +59,16 @@ async function bundle (bundler: Bundler): Promise<string> {
   return out
 }
 
-/** Serves the pages until the test is over. Returns their URL. */
-export async function serveSite (lifetime: Lifetime, bundler: Bundler): Promise<string> {
+/** The folder with the bundled pages. */
+export function bundledSite (bundler: Bundler): Promise<string> {
   const bundling = bundled.get(bundler) ?? bundle(bundler)
   bundled.set(bundler, bundling)
-  const out = await bundling
+  return bundling
+}
+
+/** Serves the pages until the test is over. Returns their URL. */
+export async function serveSite (lifetime: Lifetime, bundler: Bundler): Promise<string> {
+  const out = await bundledSite(bundler)
 
   const server = createServer(async (request, response) => {
     const { pathname } = new URL(request.url ?? '/', 'http://localhost')

@@ -1,0 +1,140 @@
+/** Pages that are left, cached, frozen and restored while they write. See `spec/pages.md`. */
+import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import type { Test } from 'tape'
+import { Replicator } from '../../index.ts'
+import { live } from '../../lib/add-ons/live/index.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
+import { scaled } from '../support/tier.ts'
+import { counting, json } from '../unit/add-ons/live/shop.ts'
+import type { Tab } from './engines.ts'
+import { canFreeze, engine, startEngine } from './engines.ts'
+import { bundledSite } from './site.ts'
+
+const timeout = 300_000
+const locks = [
+  'quorum-level level-js-notes', 'quorum-level/live level-js-counts', 'quorum-level/live level-js-counts!live-outbox!'
+]
+
+/** Each path but those under `/live` has the page, which decides by its path what it runs. */
+async function startSite (t: Test) {
+  const db = new MemoryLevel()
+  const streams = live(Replicator(db), { secret: 'made up for the positions', devices: db.sublevel('devices') })
+  const rows = { ann: db.sublevel('ann', json), bob: db.sublevel('bob', json) }
+  const site = { refusesPushes: false, rows }
+  const [browser, folder] = await Promise.all([startEngine(t), bundledSite('esbuild')])
+  const script = await readFile(join(folder, 'suspension.js'))
+  const server = createServer((request, response) => {
+    const [, first, user] = request.url!.split('/') as [string, string, 'ann' | 'bob']
+    if (first === 'page.js') response.setHeader('content-type', 'text/javascript').end(script)
+    else if (first !== 'live') response.setHeader('content-type', 'text/html').end('<script type="module" src="/page.js"></script>')
+    else if (request.method === 'POST' && site.refusesPushes) response.writeHead(503).end()
+    else void streams.serve(request, response, { user, db: rows[user], mutators: counting })
+  })
+  t.teardown(async () => {
+    server.close().closeAllConnections()
+    await db.close()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  return { site, open: (path: string) => browser.open(url + path, error => { t.fail(error.stack) }) }
+}
+
+/** Resolves when the page has had further writes of these kinds acknowledged. */
+async function goesOn (tab: Tab, ...kinds: string[]): Promise<void> {
+  await tab.waitForFunction("'harness' in globalThis")
+  for (const kind of kinds) await tab.waitForFunction(`harness.${kind} > ${await tab.evaluate(`harness.${kind}`)}`)
+}
+
+test('pages are suspended while they write', { timeout }, async (t) => {
+  const { site, open } = await startSite(t)
+  const tab = await open('/both')
+  await goesOn(tab, 'node', 'copy')
+
+  await tab.follow('/both?next')
+  await goesOn(tab, 'node', 'copy')
+  const arrival = await tab.back()
+  // Other engines may drop a cached page, as when another page posts a message to it.
+  if (engine === 'webkit') t.equal(arrival, 'restored', 'the page comes from the cache')
+  await goesOn(tab, 'node', 'copy')
+  t.pass('the next page writes, and so does the first after Back')
+
+  const other = await open('/copy')
+  const seed = Number(process.env.TEST_SEED ?? 1)
+  const random = new Random(seed)
+  const moment = () => sleep(random.below(200))
+  const steps: Record<string, () => Promise<unknown>> = {
+    async 'leave and come back' () {
+      const path = random.pick(['/both?next', '/help'])
+      await tab.follow(path)
+      await (path === '/help' ? goesOn(other, 'copy') : goesOn(tab, 'node', 'copy'))
+      await moment()
+      await tab.back()
+    },
+    reload: () => tab.reload(),
+    steal: () => other.evaluate(name => navigator.locks.request(name, { steal: true }, () => {}), random.pick(locks)),
+    ...canFreeze && {
+      async freeze () {
+        await tab.freeze()
+        await goesOn(other, 'copy', 'copy')
+        await moment()
+        await tab.resume()
+      }
+    }
+  }
+  const names = [...Object.keys(steps), ...Array.from({ length: scaled(16, 0.25) }, () => random.pick(Object.keys(steps)))]
+  for (const name of names) {
+    await moment()
+    await steps[name]!()
+    await goesOn(tab, 'node', 'copy')
+    await goesOn(other, 'copy')
+  }
+
+  for (const each of [tab, other]) await each.evaluate("(sessionStorage.setItem('stop', ''), harness.ended)")
+  await tab.reload()
+  await tab.waitForFunction('globalThis.harness?.ended.then(() => harness.live.outbox()).then(({ pending }) => pending.length === 0)')
+  const noted = await tab.evaluate<string[]>('Object.keys(localStorage)')
+  const { count, ...node } = Object.fromEntries(await tab.evaluate<any>('harness.db.iterator().all()'))
+  const server = Object.fromEntries(await site.rows.ann.iterator().all())
+  t.deepEqual(noted.filter(key => node[key] !== 1 && server[key] !== 1), [], `seed ${seed}: no acknowledged write is lost`)
+  t.equal(count, Object.keys(node).length, 'the node had one writer')
+  t.deepEqual(Object.values(server).filter(runs => runs !== 1), [], 'no mutation ran twice')
+  for (const each of [tab, other]) {
+    t.deepEqual(Object.fromEntries(await each.evaluate<any>('harness.live.sync().then(() => harness.live.db.iterator().all())')), server)
+  }
+  await other.close()
+
+  // A login on the next page, while the page of the last user is in the cache.
+  await tab.follow('/help')
+  await tab.evaluate("harness.mirror('shared', 'ann').then(copy => (harness.live = copy).sync())")
+  await tab.follow('/login')
+  site.refusesPushes = true
+  await tab.evaluate("harness.mirror('shared', 'bob').then(async copy => { await copy.sync(); await copy.mutate('add', 'unsent') })")
+  if (await tab.back() === 'restored') await tab.waitForFunction("harness.live.status === 'failed'")
+  site.refusesPushes = false
+  await tab.evaluate("harness.mirror('shared', 'bob').then(copy => { harness.live = copy })")
+  await tab.waitForFunction('harness.live.outbox().then(({ pending }) => pending.length === 0)')
+  t.equal(await site.rows.bob.get('unsent'), 1, "a restored page leaves the next user's outbox alone")
+
+  const holder = await open('/help')
+  await goesOn(holder)
+  await holder.evaluate(() => Promise.all([['quorum-level frozen', 'shared'], ['quorum-level/live level-js-stolen', 'exclusive']].map(
+    ([name, mode]) => new Promise(resolve => navigator.locks.request(name!, { mode } as any, () => new Promise(() => resolve(0))).catch(resolve))
+  )))
+  t.equal(await tab.evaluate("harness.mirror('stolen', 'bob').then(copy => copy.sync().then(() => copy.status))"), 'live', 'a frozen holder loses its lock')
+
+  await holder.evaluate(`(async () => {
+    const db = new harness.BrowserLevel('blocked')
+    await db.open()
+    const store = db.db.transaction('blocked', 'readwrite').objectStore('blocked')
+    await new Promise(resolve => (function keepOpen () { store.get(0).onsuccess = () => { resolve(); keepOpen() } })())
+  })()`)
+  const error = await tab.evaluate("harness.mirror('blocked', 'bob').catch(({ code, message }) => code + ' ' + message)")
+  t.match(String(error), /^LEVEL_TIMEOUT Another page/, 'a wait that cannot be ended has a deadline')
+})
