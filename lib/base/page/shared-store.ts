@@ -97,6 +97,11 @@ function guardConnection ({ db, location }: BrowserStore): void {
     const abort = (): void => {
       try {
         transaction.abort()
+        // WebKit still reports the requests that had succeeded, and browser-level would throw as it goes on from them.
+        transaction.abort = transaction.commit = () => {}
+        transaction.addEventListener('success', event => {
+          if ((event.target as IDBRequest).result instanceof IDBCursor) event.stopPropagation()
+        }, true)
       } catch {
         // It throws only if the transaction is committing or over, and so needs nothing more from this page.
       }
