@@ -25,7 +25,10 @@ import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-
 
 export type Kind = '_iterator' | '_keys' | '_values'
 
-type Items = Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'>
+interface Items extends Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'> {
+  /** If false, the store is asked only for keys, and `item` and `sizeOf` must not use the value. */
+  readonly hasValues: boolean
+}
 
 const iterators = {
   _iterator: ReplicaEntryIterator,
@@ -166,7 +169,8 @@ export class RangeReads {
 
   async * #mergedKeys (view: View, step: TransactionStep, options: PrivateRangeOptions): AsyncGenerator<Uint8Array[]> {
     const inBytes = { ...options, keyEncoding: 'view' } as const
-    const keys = this.#merged(view, step, inBytes, { item: key => key, bytesMax: Infinity, sizeOf: () => 0 })
+    const items: Items = { item: key => key, bytesMax: Infinity, sizeOf: () => 0, hasValues: false }
+    const keys = this.#merged(view, step, inBytes, items)
     try {
       for (let left = options.limit < 0 ? Infinity : options.limit; left > 0;) {
         const chunk = (await keys.nextv(Math.min(left, clearKeysMax))) as Uint8Array[]
@@ -223,19 +227,19 @@ export class RangeReads {
   #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
     const { keyEncoding, valueEncoding } = options
     const { flushes } = this.#store
+    const hasKeys = kind !== '_values' && options.keys !== false
+    const hasValues = kind === '_values' || (kind === '_iterator' && options.values !== false)
     // LevelDB makes new buffers for each read, so they need no copy. The keys of a `KeyIndex` are no buffers.
     const own = (data: Data, format: Format | undefined, isStored: boolean): Data =>
       isStored && flushes && format !== 'utf8' && data.constructor !== Uint8Array ? data : this.#toData(data, format)
     const toKey: Items['item'] = (key, _, isStored) => own(stripPrefix(key, view.prefix.length), keyEncoding, isStored)
     const toValue: Items['item'] = (_, value, isStored) => own(value, valueEncoding, isStored)
     const toEntry: Items['item'] = (key, value, isStored) =>
-      [toKey(key, value, isStored), toValue(key, value, isStored)]
+      [toKey(key, value, isStored), hasValues ? toValue(key, value, isStored) : undefined]
     const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
-    const hasKeys = kind !== '_values' && options.keys !== false
-    const hasValues = kind !== '_keys' && options.values !== false
     const sizeOf = (key: Data, value: Data): number =>
       (hasKeys ? this.#rootPrefix.length + key.length : 0) + (hasValues ? value.length : 0)
-    return { item, sizeOf, bytesMax: this.#bytesMaxOf(options) }
+    return { item, sizeOf, bytesMax: this.#bytesMaxOf(options), hasValues }
   }
 
   /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
@@ -264,7 +268,7 @@ export class RangeReads {
       isShort,
       keyEncoding: isUnsized && written.length === 0 ? options.keyEncoding : undefined,
       valueEncoding: isUnsized ? options.valueEncoding : undefined
-    })
+    }, items.hasValues)
     const { lt, ...behind } = range
     return new MergedIterator({
       stored: isOpen ? this.#guardSeek(stored as PrivateIterator, options.lte, options.lt) : stored,
