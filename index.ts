@@ -14,6 +14,7 @@ export { ReplicatorError } from './lib/base/errors.ts'
 export type { AnyLevel } from './lib/base/any-level.ts'
 export type { ReplicatorConstructor } from './lib/factory.ts'
 export type { DatabaseReplicator } from './lib/replicator/replicator.ts'
+export type { ClientOrReplicator } from './lib/replicator/client-or-replicator.ts'
 export type { EventualOptions } from './lib/add-ons/eventual/options.ts'
 export type { EventualReplicator } from './lib/add-ons/eventual/replicator.ts'
 export type {

@@ -15,6 +15,7 @@ import type { ClientInternals } from './settings.ts'
 import { withUrl } from './url.ts'
 
 export type { Client }
+export type { ClientOrReplicator } from '../../replicator/client-or-replicator.ts'
 
 /** What `connect()` takes. */
 export interface ConnectOptions<K = string, V = string>
