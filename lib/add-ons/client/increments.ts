@@ -1,10 +1,12 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { abortable, nextTurnOf, withSignal } from '../../base/wait.ts'
+import { nextTurnOf } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { keyBytesOf, namedIn } from '../../database/decoder.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import { Call, DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
+import type { TimeLimit } from '../../replicator/transactions/deadline.ts'
+import { DeadlineTimer } from '../../replicator/transactions/deadline.ts'
 import type { IncrementOptions } from '../../replicator/transactions/increment.ts'
 import { isReserved } from '../../store/keys.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
@@ -19,12 +21,10 @@ type Counter = Pick<ArgsOf<'increment'>, 'key' | 'isJson' | 'ttlMs'>
 /** Beyond so many unanswered batches, further ones pass through the backlog. */
 const BATCHES_MAX = 512
 
-interface Batch {
+/** Its calls have the same timeout, and share the deadline of the last. */
+interface Batch extends TimeLimit {
   readonly amounts: number[]
   readonly beganAt: number
-  /** Its calls have no `timeoutMs` of their own. */
-  readonly hasDefaultTimeout: boolean
-  deadline: number
 }
 
 /** Sends the increments of one key and one turn as one call, which the node carries out without asking back. */
@@ -60,8 +60,8 @@ export class Increments {
     let open = this.#batches.get(name)
     const isLate = open !== undefined && now - open.batch.beganAt > DEADLINE_SHARE * timeoutMs
     if (open === undefined || isLate || open.batch.amounts.length === INCREMENTS_MAX) {
-      const hasDefaultTimeout = options.timeoutMs === undefined
-      const batch: Batch = { amounts: [], beganAt: now, hasDefaultTimeout, deadline: now }
+      const hasOwnTimeout = options.timeoutMs !== undefined
+      const batch: Batch = { amounts: [], beganAt: now, timeoutMs, hasOwnTimeout, deadline: now }
       open = { batch, sums: this.#flush(name, { key, isJson, ttlMs }, batch) }
       this.#batches.set(name, open)
     }
@@ -87,13 +87,12 @@ export class Increments {
 
   async #inBacklog<Result> (batch: Batch, send: () => Promise<Result>): Promise<Result> {
     const { env, connector } = this.#session
-    const options = batch.hasDefaultTimeout ? {} : { timeoutMs: Math.max(1, batch.deadline - env.now()) }
+    const options = batch.hasOwnTimeout ? { timeoutMs: Math.max(1, batch.deadline - env.now()) } : {}
     const call = new Call(env, send, options, connector.settings.timeoutMs, () => connector.waitingFor)
     try {
-      return await this.#backlog.run(call, () => {
+      return await this.#backlog.runBehind(call, () => {
         batch.deadline = call.deadline
-        call.waitBehind(this.#pipeline)
-        return send().finally(() => { call.waitBehind(null) })
+        return send()
       })
     } finally {
       call.close()
@@ -119,15 +118,19 @@ export class Increments {
     }
   }
 
-  /** Behind a backlog of plain writes, the default timeout counts from their last commit. */
+  /** Waits for earlier calls of this client, whose plain writes may be a backlog. */
   async #waitFor (earlier: Promise<unknown>, batch: Batch): Promise<void> {
     const { env, connector } = this.#session
-    for (let isDone = false; !isDone;) {
-      const timeout = { env, ms: connector.timeLeft(batch.deadline), error: lateError }
-      isDone = await withSignal([], signal => abortable(earlier, signal), timeout).then(() => true, () => false)
-      const extended = this.#pipeline.progressAt + connector.settings.timeoutMs
-      if (batch.hasDefaultTimeout && extended > batch.deadline) batch.deadline = extended
-      else if (!isDone) throw lateError()
+    let timer!: DeadlineTimer
+    const timeout = new Promise<never>((_resolve, reject) => {
+      timer = new DeadlineTimer(env, batch, connector.timeLeft(batch.deadline), () => { reject(lateError()) })
+    })
+    try {
+      timer.waitBehind(this.#pipeline)
+      await Promise.race([timeout, earlier])
+      timer.waitBehind(null)
+    } finally {
+      timer.cancel()
     }
   }
 }

@@ -3,6 +3,8 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { optionLimits } from '../../config/limits.ts'
 import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'
+import type { TimeLimit } from '../../replicator/transactions/deadline.ts'
+import { deadlineBehind } from '../../replicator/transactions/deadline.ts'
 import type { Ticket } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import { refuseLater, withOutcome } from './errors.ts'
@@ -15,11 +17,10 @@ const [QUEUE_MAX, QUEUE_BYTES_MAX] = [optionLimits.queueMax.value, optionLimits.
 /** A timer may fire this much before its time. */
 const TIMER_SLACK_MS = 5
 
-interface Write {
+interface Write extends TimeLimit {
   readonly body: Uint8Array
   readonly idempotencyKey: string
   readonly calledAt: number
-  readonly deadline: number
   /** An attempt may have committed it. */
   isInDoubt: boolean
   readonly resolve: () => void
@@ -69,8 +70,11 @@ export class Pipeline {
     this.#queueBytes += body.length
     this.#last = new Promise((resolve, reject) => {
       const calledAt = session.env.now()
-      const deadline = session.connector.deadline()
-      this.#queue.push({ body, idempotencyKey, calledAt, deadline, isInDoubt: false, resolve, reject })
+      const { timeoutMs } = session.connector.settings
+      const deadline = calledAt + timeoutMs
+      this.#queue.push({
+        body, idempotencyKey, calledAt, timeoutMs, hasOwnTimeout: false, deadline, isInDoubt: false, resolve, reject
+      })
     })
     return this.#last
   }
@@ -190,9 +194,7 @@ export class Pipeline {
     return this.#queue.splice(0, count)
   }
 
-  #deadlineOf ({ deadline }: Write): number {
-    return Math.max(deadline, this.progressAt + this.#session.connector.settings.timeoutMs)
-  }
+  #deadlineOf (write: Write): number { return deadlineBehind(write, this.#progress) }
 
   /** Rejects each write at its deadline while an attempt runs. */
   #watch (): void {
@@ -214,19 +216,18 @@ export class Pipeline {
 
   /** Rejects the writes whose deadline is not after `time`. */
   #expire (time: number, cause?: unknown): void {
-    if (time < this.progressAt + this.#session.connector.settings.timeoutMs) return
-    const [sent, queued] = [takeDue(this.#batch, time), takeDue(this.#queue, time)]
+    const [sent, queued] = [this.#takeDue(this.#batch, time), this.#takeDue(this.#queue, time)]
     if (sent.length + queued.length === 0) return
     for (const { body } of queued) this.#queueBytes -= body.length
     const message = `The write timed out. ${this.#session.connector.waitingFor || 'Try again, or raise timeoutMs'}`
     const error = cause ?? new ReplicatorError(codes.timeout, message)
     for (const write of [...sent, ...queued]) fail(write, error)
   }
-}
 
-function takeDue (writes: Write[], time: number): Write[] {
-  const count = writes.findIndex(({ deadline }) => deadline > time)
-  return count === 0 ? [] : writes.splice(0, count === -1 ? writes.length : count)
+  #takeDue (writes: Write[], time: number): Write[] {
+    const count = writes.findIndex(write => this.#deadlineOf(write) > time)
+    return count === 0 ? [] : writes.splice(0, count === -1 ? writes.length : count)
+  }
 }
 
 function fail ({ isInDoubt, reject }: Write, error: unknown): void {

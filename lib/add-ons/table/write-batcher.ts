@@ -4,8 +4,10 @@ import type { ReplicatorError } from '../../base/errors.ts'
 import { onAbort } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
-import type { Progress, TransactionOptions } from '../../replicator/transactions/call.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Call, DEADLINE_SHARE, ONCE, UNTRACED } from '../../replicator/transactions/call.ts'
+import type { Progress } from '../../replicator/transactions/deadline.ts'
+import { deadlineBehind } from '../../replicator/transactions/deadline.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { TableStorage } from './storage.ts'
 
@@ -54,11 +56,7 @@ export class WriteBatcher {
     call.context = captureContext()
     this.#measureTurn()
     try {
-      return await this.#backlog.run(call, async () => {
-        call.waitBehind(this.#ahead)
-        // The backlog compares the end of the call with its extended deadline.
-        return await this.#start(key, call).finally(() => { call.waitBehind(null) })
-      }) as Result
+      return await this.#backlog.runBehind(call, () => this.#start(key, call)) as Result
     } finally {
       call.close()
     }
@@ -140,8 +138,7 @@ export class WriteBatcher {
    */
   #timeoutOf (calls: readonly Call[]): number | undefined {
     const { env, isClient, pipeline, writeTimeoutMs } = this.#storage.handle
-    const deadline = Math.min(...calls.map(call => call.deadline))
-    const leftMs = Math.max(deadline, this.#ahead.progressAt + writeTimeoutMs) - env.now()
+    const leftMs = Math.min(...calls.map(call => deadlineBehind(call, this.#ahead))) - env.now()
     const mayWait = isClient && pipeline?.settled() !== null
     return mayWait && leftMs > writeTimeoutMs / 2 ? undefined : Math.max(1, Math.ceil(leftMs))
   }

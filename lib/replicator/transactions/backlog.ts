@@ -1,6 +1,7 @@
 import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import type { Call, Progress } from './call.ts'
+import type { Call } from './call.ts'
+import type { Progress } from './deadline.ts'
 
 /** The bursts that have waiting calls share this many running ones. */
 const RUNNING_MAX = 512
@@ -64,6 +65,15 @@ export class Backlog {
         this.#admit(burst)
       }
     }
+  }
+
+  /** Like `run()`, for work that may wait for `ahead` at any time until it ends. */
+  runBehind<Result> (call: Call, work: () => Promise<Result>): Promise<Result> {
+    return this.run(call, () => {
+      call.waitBehind(this.#ahead)
+      // `run()` compares the end of the call with its extended deadline.
+      return work().finally(() => { call.waitBehind(null) })
+    })
   }
 
   #newBurst (): Burst {

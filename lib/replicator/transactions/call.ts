@@ -1,10 +1,12 @@
 import { abortError } from '../../base/abort-error.ts'
 import { idempotencyKeyOf } from '../../database/submission.ts'
 import type { Context } from '../../base/context.ts'
-import type { Environment, Timer } from '../../base/env.ts'
+import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { number, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
 import { onAbort } from '../../base/wait.ts'
+import type { Progress, TimeLimit } from './deadline.ts'
+import { DeadlineTimer } from './deadline.ts'
 import type { Transaction } from './transaction.ts'
 
 /** What `transaction()` takes beside its function. */
@@ -64,12 +66,6 @@ const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOpt
 /** A queue of more calls than this is a backlog. */
 export const BACKLOG_MIN = 32
 
-/** Work that calls wait behind. */
-export interface Progress {
-  /** When some of it has last ended in time. */
-  readonly progressAt: number
-}
-
 /**
  * The progress of a queue through its backlog: the calls that had been made when it first committed with many waiting.
  * Later calls make no progress, so under a steady overload the calls time out, and the queue stops growing.
@@ -92,7 +88,7 @@ export class QueueProgress implements Progress {
 export type HealthCheck = (call: Call) => boolean
 
 /** One call of `transaction()`, from its first run to its end. */
-export class Call {
+export class Call implements TimeLimit {
   readonly fn: (tx: Transaction) => unknown
   readonly idempotencyKey: string
   readonly timeoutMs: number
@@ -121,10 +117,7 @@ export class Call {
   #conflicts = 0
   /** Made at its last conflict. */
   #hasStayedHealthy: HealthCheck | null = null
-  readonly #env: Environment
-  /** The backlog that it waits in, if that extends its time. */
-  #backlog: Progress | null = null
-  #timer: Timer
+  readonly #timer: DeadlineTimer
   readonly #waitingFor: () => string
   readonly #unlisten: (() => void) | null
 
@@ -141,13 +134,12 @@ export class Call {
     this.idempotencyKey = idempotencyKeyOf(options)
     this.isOnce = (options as { [ONCE]?: boolean } | null)?.[ONCE] === true
     this.attempts = (options as { [EARLIER_RUNS]?: number } | null)?.[EARLIER_RUNS] ?? 0
-    this.#env = env
     this.timeoutMs = timeoutMs
     this.calledAt = env.now()
     this.deadline = this.calledAt + timeoutMs
     this.#waitingFor = waitingFor
     this.hasOwnTimeout = options?.timeoutMs !== undefined
-    this.#timer = this.#setTimer(timeoutMs)
+    this.#timer = new DeadlineTimer(env, this, timeoutMs, () => { this.end(this.lateError()) })
     this.#unlisten = signal === undefined
       ? null
       : onAbort(signal, () => {
@@ -222,9 +214,7 @@ export class Call {
 
   /** While it waits behind a backlog, its default timeout counts from the last progress of that. Null ends the wait. */
   waitBehind (backlog: Progress | null): void {
-    if (this.hasOwnTimeout || this.isOver) return
-    this.#extend()
-    this.#backlog = backlog
+    if (!this.isOver) this.#timer.waitBehind(backlog)
   }
 
   async waitInBacklog (backlog: Progress, started: Promise<unknown>): Promise<void> {
@@ -246,19 +236,5 @@ export class Call {
     this.#interruption = error
     this.#interrupt?.(error)
     this.#controller?.abort(error)
-  }
-
-  #setTimer (delayMs: number): Timer {
-    return this.#env.setTimer(() => { if (!this.#extend()) this.end(this.lateError()) }, delayMs)
-  }
-
-  #extend (): boolean {
-    if (this.#backlog === null) return false
-    const deadline = this.#backlog.progressAt + this.timeoutMs
-    if (deadline <= this.deadline) return false
-    this.deadline = deadline
-    this.#timer.cancel()
-    this.#timer = this.#setTimer(Math.max(0, Math.ceil(deadline - this.#env.now())))
-    return true
   }
 }

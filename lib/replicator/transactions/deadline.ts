@@ -1,0 +1,86 @@
+/**
+ * The rule for when a waiting call times out. An explicit timeout counts from the call. A default timeout counts from
+ * the call, or from the last progress of the work that the call waits behind, whichever is later. So a backlog that is
+ * being worked off fails no call, and an outage fails each within its timeout.
+ */
+import type { Environment, Timer } from '../../base/env.ts'
+import { assert } from '../../base/errors.ts'
+
+/** Work that calls wait behind. */
+export interface Progress {
+  /** When some of it has last ended in time. */
+  readonly progressAt: number
+}
+
+/** The time that a call has. */
+export interface TimeLimit {
+  readonly timeoutMs: number
+  /** The caller has passed `timeoutMs`; it is not the default. */
+  readonly hasOwnTimeout: boolean
+  /** When the call times out, unless progress extends its time. */
+  deadline: number
+}
+
+/** When a call that waits behind `ahead` times out, if that makes no further progress. */
+export function deadlineBehind ({ timeoutMs, hasOwnTimeout, deadline }: TimeLimit, ahead: Progress): number {
+  assert(timeoutMs > 0, 'a call has a positive timeout')
+  const extended = ahead.progressAt + timeoutMs
+  return !hasOwnTimeout && extended > deadline ? extended : deadline
+}
+
+/**
+ * Times out one call, by `deadlineBehind()`. It updates the call's deadline only when its timer fires and when a wait
+ * ends, so progress costs nothing for each waiting call.
+ */
+export class DeadlineTimer {
+  readonly #env: Pick<Environment, 'now' | 'setTimer'>
+  readonly #limit: TimeLimit
+  readonly #onTimeout: () => void
+  #state: 'running' | 'timed out' | 'cancelled' = 'running'
+  #ahead: Progress | null = null
+  #timer: Timer
+  /** The deadline that the timer is set for. */
+  #deadline: number
+
+  /** `leftMs` is the time until the present deadline. */
+  constructor (env: Pick<Environment, 'now' | 'setTimer'>, limit: TimeLimit, leftMs: number, onTimeout: () => void) {
+    this.#env = env
+    this.#limit = limit
+    this.#onTimeout = onTimeout
+    this.#deadline = limit.deadline
+    this.#timer = this.#setTimer(leftMs)
+  }
+
+  /** From now on, the call waits behind `ahead`, or behind nothing. It keeps the time that it has gained so far. */
+  waitBehind (ahead: Progress | null): void {
+    assert(this.#state !== 'timed out', 'a call that has timed out waits no more')
+    if (this.#state === 'cancelled') return
+    this.#extend()
+    this.#ahead = ahead
+  }
+
+  cancel (): void {
+    this.#state = 'cancelled'
+    this.#timer.cancel()
+  }
+
+  #setTimer (delayMs: number): Timer {
+    return this.#env.setTimer(() => {
+      if (this.#extend()) return
+      this.#state = 'timed out'
+      this.#onTimeout()
+    }, delayMs)
+  }
+
+  /** Returns whether the deadline has moved. */
+  #extend (): boolean {
+    const limit = this.#limit
+    assert(limit.deadline >= this.#deadline, 'a deadline never moves to an earlier time')
+    const deadline = this.#ahead === null ? limit.deadline : deadlineBehind(limit, this.#ahead)
+    if (deadline === limit.deadline) return false
+    limit.deadline = this.#deadline = deadline
+    this.#timer.cancel()
+    this.#timer = this.#setTimer(Math.max(0, Math.ceil(deadline - this.#env.now())))
+    return true
+  }
+}
