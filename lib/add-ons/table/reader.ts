@@ -7,6 +7,7 @@ import { TableError } from './errors.ts'
 import type { Index, Row } from './keys.ts'
 import { entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
 import type { QueryRange } from './query.ts'
+import { ReadBatcher } from './read-batcher.ts'
 import { EntryMatcher, someEntry } from './row-entries.ts'
 import type { Address, KeyRange, TableStorage } from './storage.ts'
 import { DEFINITIONS, rowAt } from './storage.ts'
@@ -36,11 +37,13 @@ interface Piece {
 /** Runs queries. It returns a row only if the row, as it was read, has the entry that led to it. */
 export class RowReader {
   readonly #storage: TableStorage
+  readonly #batcher: ReadBatcher<Address>
   /** As last read outside of a transaction, so they were committed. */
   #committedDefinitions: Definitions | undefined
 
   constructor (storage: TableStorage) {
     this.#storage = storage
+    this.#batcher = new ReadBatcher(storage.handle.env, DEFINITIONS, addresses => storage.read(undefined, addresses))
   }
 
   /**
@@ -157,6 +160,7 @@ export class RowReader {
 
   /** The texts of the definitions and of these rows, from one state. */
   #readRows (tx: Transaction | undefined, rows: Address[]): Promise<Array<string | undefined>> {
+    if (tx === undefined && !this.#storage.handle.isClient) return this.#batcher.read(rows)
     return this.#storage.read(tx, [DEFINITIONS, ...rows])
   }
 
