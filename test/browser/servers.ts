@@ -22,13 +22,17 @@ export interface Server {
 /** Servers in processes of their own, which found a cluster: the first one alone, the others join it. */
 export async function startServers (lifetime: Lifetime, names: readonly string[], options: ReplicatorOptions = {}): Promise<Server[]> {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
-  lifetime.teardown(async () => { await rm(directory, { recursive: true, force: true }) })
 
   const servers: Server[] = []
-  for (const name of names) {
-    const peers = servers.map(({ address }) => address)
-    const server = await startServer(lifetime, join(directory, name), { name, ...(peers.length === 0 ? {} : { peers }), ...options })
-    servers.push(server)
+  try {
+    for (const name of names) {
+      const peers = servers.map(({ address }) => address)
+      const server = await startServer(lifetime, join(directory, name), { name, ...(peers.length === 0 ? {} : { peers }), ...options })
+      servers.push(server)
+    }
+  } finally {
+    // Teardowns run in the order of their registration, and the servers write until they are killed.
+    lifetime.teardown(async () => { await rm(directory, { recursive: true, force: true }) })
   }
   await Promise.all(servers.map(async ({ member }) => { await member.ready() }))
   return servers
