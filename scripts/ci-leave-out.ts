@@ -1,4 +1,6 @@
-/** Prints the slow checks that `.ci/run` leaves out on this commit, as a value for `TEST_LEAVE_OUT`. */
+/** Prints the slow checks and runs in other engines that `.ci/run` leaves out on this commit, as a value for `TEST_LEAVE_OUT`. */
+import { engineRunsToLeaveOut } from './test/engines.ts'
 import { checksToLeaveOut, countCommits, digestsOf, readPassed, slowChecks } from './test/slow-checks.ts'
 
-console.log(checksToLeaveOut(countCommits(), digestsOf(slowChecks), readPassed()).join(' '))
+const commitNumber = countCommits()
+console.log([...checksToLeaveOut(commitNumber, digestsOf(slowChecks), readPassed()), ...engineRunsToLeaveOut(commitNumber)].join(' '))

@@ -4,17 +4,39 @@
  * timed like any file.
  */
 import { execFileSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { basename } from 'node:path'
 
 const otherEngines = ['firefox', 'webkit']
 const IN_ENGINE = new RegExp(`(?<=^test/browser/)(${otherEngines.join('|')})/`)
 
-/** The tests that every CI run has in each engine. */
-const shortSet = ['engines', 'suspension']
+/** The tests that every CI run has in each engine. The others take turns. */
+const shortSet = ['servers', 'suspension']
+/** Each of the other runs has its turn on one of this many consecutive commits. */
+export const ENGINE_TURNS = 8
 
-/** The runs of this file in the other engines. */
-export function engineRunsOf (file: string): string[] {
-  const name = shortSet.find(name => file === `test/browser/${name}.test.ts`)
-  return name === undefined ? [] : otherEngines.map(engine => `test/browser/${engine}/${name}.test.ts`)
+/** The tests that are left out in an engine. `test/README.md` has the reasons. */
+const excluded: Record<string, readonly string[]> = {
+  firefox: ['board', 'data-page', 'monitor'],
+  webkit: ['board', 'data-page', 'monitor', 'todos']
+}
+
+/** Named as `nameOf()` names files, such as `browser/firefox/tabs`. */
+export const engineRuns: readonly string[] = otherEngines.flatMap(engine => readdirSync('test/browser').sort()
+  .flatMap(file => /^(.*)\.test\.ts$/.exec(file)?.[1] ?? [])
+  .filter(name => !excluded[engine]?.includes(name))
+  .map(name => `browser/${engine}/${name}`))
+
+/** What `TEST_LEAVE_OUT` may name: all runs in an engine, or one. */
+export const engineNames: readonly string[] = [...otherEngines.map(engine => `browser/${engine}`), ...engineRuns]
+
+/**
+ * The runs whose turn it is not. Unlike slow checks, they do not run when their files have changed, because together
+ * they take longer than CI has. Without a number of the commit, there are none.
+ */
+export function engineRunsToLeaveOut (commitNumber: number | null): string[] {
+  if (commitNumber === null) return []
+  return engineRuns.filter(run => !shortSet.includes(basename(run))).filter((_, i) => i % ENGINE_TURNS !== commitNumber % ENGINE_TURNS)
 }
 
 /** Undefined for an ordinary file. */
@@ -29,11 +51,12 @@ export function sourceOf (file: string): string {
 
 /**
  * The start of a command line that runs a program in a network namespace with nothing but loopback, because these
- * browsers make requests of their own. It installs them first: in the namespace, no package can be fetched.
+ * browsers make requests of their own. It first installs what the files need: in the namespace, no package can be fetched.
  */
-export function isolation (): string[] {
+export function isolation (files: readonly string[]): string[] {
   // Synchronously, so that two jobs never run apt-get at once.
   execFileSync(process.execPath, ['scripts/install-engines.js'])
+  if (files.map(sourceOf).includes('test/browser/deployment.test.ts')) execFileSync(process.execPath, ['scripts/install-traefik.js'])
   const prepare = [
     'ip link set lo up',
     // WebKit resolves no name to an IPv4 address if 127.0.0.1 is the only one of the machine.

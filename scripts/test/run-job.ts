@@ -71,7 +71,7 @@ interface Run {
 
 async function runTape ({ files, tier }: Job): Promise<Run> {
   const [engine] = files.map(engineOf)
-  const wrapper = engine === undefined ? [] : isolation()
+  const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)
   const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun, TEST_ENGINE: engine }
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.

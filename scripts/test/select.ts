@@ -1,5 +1,5 @@
 import { readdirSync } from 'node:fs'
-import { engineRunsOf } from './engines.ts'
+import { engineNames, engineRuns } from './engines.ts'
 import type { SlowCheck } from './slow-checks.ts'
 import { slowChecks } from './slow-checks.ts'
 import { isInQuickTier, isInRest, isNamedBy } from './tiers.ts'
@@ -22,8 +22,8 @@ export interface Selection {
 const noGroups = ['bench', 'fixtures', 'support', 'types']
 
 /**
- * Words that are names of groups choose groups, the others choose files by a part of their path. `leftOut` names groups
- * and slow checks.
+ * Words that are names of groups choose groups, the others choose files by a part of their path. `leftOut` names groups,
+ * slow checks and runs in other engines.
  */
 export function select (args: readonly string[], leftOut: readonly string[] = []): Selection {
   const options = args.filter(arg => arg.startsWith('-'))
@@ -34,7 +34,7 @@ export function select (args: readonly string[], leftOut: readonly string[] = []
   }
 
   const groups = listGroups()
-  const known = [...groups, ...slowChecks.map(({ name }) => name)]
+  const known = [...groups, ...slowChecks.map(({ name }) => name), ...engineNames]
   const unknown = leftOut.find(name => !known.includes(name))
   if (unknown !== undefined) throw new UsageError(`TEST_LEAVE_OUT cannot name ${unknown}, only ${known.join(' ')}`)
 
@@ -69,5 +69,5 @@ function listTests (group: string): string[] {
     .filter(file => file.endsWith('.test.ts'))
     .map(file => `test/${group}/${file.replaceAll('\\', '/')}`)
   if (files.length === 0) throw new UsageError(`test/${group} holds no file that ends in .test.ts`)
-  return [...files, ...files.flatMap(engineRunsOf)].sort()
+  return [...files, ...(group === 'browser' ? engineRuns.map(run => `test/${run}.test.ts`) : [])].sort()
 }

@@ -3,7 +3,7 @@ import test from 'tape'
 import type { BrowserContext, WebSocketRoute } from 'playwright-core'
 import { WebSocket } from 'ws'
 import { Board, names, npmRunBoard, Tab } from './board.ts'
-import { startBrowser } from './chromium.ts'
+import { startBrowser } from './playwright.ts'
 
 const timeout = 180_000
 

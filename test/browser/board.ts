@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline'
 import type { BrowserContext, Page } from 'playwright-core'
 import type { Lifetime } from '../support/cluster/cluster.ts'
 import { programs } from '../support/cluster/programs.ts'
+import { onUncaught } from './playwright.ts'
 
 /** As a user starts it. That compiles each process anew. */
 export const npmRunBoard = ['npm', 'run', '--silent', 'board', '--']
@@ -100,7 +101,7 @@ export class Tab {
 
   static async open (context: BrowserContext, url: string, onError: (error: Error) => void): Promise<Tab> {
     const tab = new Tab(await context.newPage())
-    tab.page.on('pageerror', onError)
+    onUncaught(tab.page, onError)
     await tab.page.goto(url)
     await tab.ready()
     return tab

@@ -13,7 +13,7 @@ import { Prompt } from '../cluster/run-prompt.ts'
 import { serve, startNode, TOKEN } from '../support/admin.ts'
 import { builtPackage } from '../support/built-package.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
-import { startBrowser } from './chromium.ts'
+import { startBrowser } from './playwright.ts'
 
 const timeout = 180_000
 /** Where to put pictures of the page, as `docs/` has one. */

@@ -10,7 +10,8 @@ import type { Test } from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
 import { freeAddresses } from '../support/cluster/in-process.ts'
 import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
-import { openPage, startBrowser } from './chromium.ts'
+import { startEngine } from './engines.ts'
+import { openPage } from './remote.ts'
 
 const timeout = 240_000
 
@@ -90,13 +91,12 @@ test('a page stays open through a redeployment and the expiry of its token', { t
     return response?.ok === true && (text || 'ok')
   })
 
-  const [context] = await Promise.all([startBrowser(t), deploy().then(route)])
+  const [browser] = await Promise.all([startEngine(t), deploy().then(route)])
   await call('PUT', '/login')
   for (const key of ['ann/1', 'ann/2', 'bob/1']) await call('PUT', `/notes/${key}`)
-  const tabs = await Promise.all([0, 1].map(() => openPage(context, origin, error => { t.fail(error.stack) })))
+  const tabs = await Promise.all([0, 1].map(() => openPage(browser, origin, error => { t.fail(error.stack) })))
   for (const tab of tabs) await tab.evaluate('harness.open()')
-  const allReach = (condition: string): Promise<unknown> =>
-    Promise.all(tabs.map(tab => tab.waitForFunction(condition, null, { polling: 20, timeout })))
+  const allReach = (condition: string): Promise<unknown> => Promise.all(tabs.map(tab => tab.waitForFunction(condition)))
   const inAll = (expression: string): Promise<unknown[]> => Promise.all(tabs.map(tab => tab.evaluate(expression)))
   /** Without a call of `sync()`: the copy has to get there by itself. */
   const follow = async (count: number, what: string): Promise<void> => {
@@ -121,9 +121,9 @@ test('a page stays open through a redeployment and the expiry of its token', { t
   await route(ports)
   await follow(2, 'after the deployment they follow again, and were never emptied')
 
-  const renewal = tabs[0]?.waitForResponse(`${origin}/token`, { timeout })
+  await inAll('performance.clearResourceTimings()')
   await call('POST', '/expire')
-  await renewal
+  await eventually(async () => (await inAll(`performance.getEntriesByName('${origin}/token').length > 0`)).includes(true))
   await call('PUT', '/notes/ann/4')
   await follow(3, 'nor when a token expires while its stream is open')
 

@@ -2,7 +2,6 @@
  * Browsers for tests that run in every engine. The runner starts such a file once for each, and names the engine in
  * `TEST_ENGINE`: see `scripts/test/engines.ts`.
  */
-import { networkInterfaces } from 'node:os'
 import type { Lifetime } from '../support/cluster/cluster.ts'
 import type { Driver } from './engines/driver.ts'
 import { Tab } from './engines/tab.ts'
@@ -30,9 +29,6 @@ const drivers: Record<Engine, () => Promise<{ start (lifetime: Lifetime): Promis
 
 /** A browser with storage of its own and with its back/forward cache switched on, until the test is over. */
 export async function startEngine (lifetime: Lifetime, name: Engine = engine): Promise<Browser> {
-  if (name !== 'chromium' && Object.keys(networkInterfaces()).some(device => device !== 'lo')) {
-    throw new Error(`The engine ${name} starts only in a network with nothing but loopback. Run: npm test -- browser ${name}/`)
-  }
   const driver = await (await drivers[name]()).start(lifetime)
   return {
     async open (url, onError) {

@@ -1,14 +1,14 @@
-import type { Page } from 'playwright-core'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
-import { INSECURE_HOST, openMember, openPage, startBrowser } from './chromium.ts'
-import { inPage } from './remote.ts'
+import { INSECURE_HOST, startEngine } from './engines.ts'
+import type { Tab } from './engines.ts'
+import { inPage, openMember, openPage } from './remote.ts'
 import { startServers } from './servers.ts'
 import { serveSite } from './site.ts'
 
 test('a page that is served by plain HTTP has all features', { timeout: 120_000 }, async (t) => {
   const secret = 'known to the page and to the server'
-  const [url, browser, [server]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), startServers(t, ['server'], { secret })])
+  const [url, browser, [server]] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), startServers(t, ['server'], { secret })])
   const page = await openPage(browser, url.replace('127.0.0.1', INSECURE_HOST), (error) => { t.fail(error.stack) })
   const present = await page.evaluate(() => [isSecureContext, 'subtle' in crypto, 'randomUUID' in crypto, 'locks' in navigator])
   t.deepEqual(present, [false, false, false, false], 'it is no secure context')
@@ -27,11 +27,13 @@ test('a page that is served by plain HTTP has all features', { timeout: 120_000 
 })
 
 test('without Web Locks, a second tab is refused until the first has gone', { timeout: 120_000 }, async (t) => {
-  const [url, browser, [port]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), freePorts(1)])
+  const [url, browser, [port]] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), freePorts(1)])
   const address = `${url.replace('127.0.0.1', INSECURE_HOST)}offline.html?port=${port}&secret=sixteen-or-more-bytes`
-  const open = (): Promise<Page> => openPage(browser, address, (error) => { t.fail(error.stack) })
-  const write = async (page: Page): Promise<string> => await (await page.waitForFunction(() => globalThis.harness as any))
-    .evaluate(({ db }) => db.open().then(() => db.put('k', 'v')).then(() => 'written', (error: any) => error.cause?.code))
+  const open = (): Promise<Tab> => openPage(browser, address, (error) => { t.fail(error.stack) })
+  const write = async (page: Tab): Promise<string> => {
+    await page.waitForFunction("'harness' in globalThis")
+    return await page.evaluate("harness.db.open().then(() => harness.db.put('k', 'v')).then(() => 'written', error => error.cause?.code)")
+  }
 
   const first = await open()
   t.deepEqual([await first.evaluate(() => 'locks' in navigator), await write(first)], [false, 'written'])

@@ -8,13 +8,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { build } from 'esbuild'
-import type { Browser, BrowserContext, Page } from 'playwright-core'
 import test from 'tape'
 import type { Test } from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
 import { freeAddresses } from '../support/cluster/in-process.ts'
 import { eventually } from '../support/toolkit.ts'
-import { INSECURE_HOST, openFreezablePage, openPage, startBrowser } from './chromium.ts'
+import { canFreeze, INSECURE_HOST, startEngine } from './engines.ts'
+import type { Browser, Tab } from './engines.ts'
+import { openPage } from './remote.ts'
 
 const timeout = 180_000
 const host = '127.0.0.1'
@@ -56,6 +57,8 @@ interface Site {
   readonly port: number
   /** The node of each open stream. */
   readonly streams: Map<object, number>
+  /** While this is set, no page can open a stream. */
+  isOffline: boolean
   start (node: number): Promise<void>
   kill (node: number): Promise<void>
 }
@@ -83,6 +86,7 @@ async function startSite (t: Test): Promise<Site> {
     const { url: path, method, headers } = incoming
     if (path === '/') return response.setHeader('content-type', 'text/html').end('<script src="/page.js"></script>')
     if (path === '/page.js') return response.setHeader('content-type', 'text/javascript').end(outputFiles[0]?.text)
+    if (path === '/live' && site.isOffline) return response.destroy()
     const [node, port] = [...ports][turn++ % ports.size] as [number, number]
     if (path === '/live') streams.set(response.on('close', () => streams.delete(response)), node)
     const forwarded = request({ host, port, path, method, headers, agent: false }, answer => {
@@ -97,20 +101,21 @@ async function startSite (t: Test): Promise<Site> {
     await rm(directory, { recursive: true, force: true })
   })
   await Promise.all([once(balancer.listen(0, host), 'listening'), ...[0, 1, 2].map(start)])
-  return { port: (balancer.address() as AddressInfo).port, streams, start, kill }
+  const site: Site = { port: (balancer.address() as AddressInfo).port, streams, isOffline: false, start, kill }
+  return site
 }
 
 test('two tenants see only their own notes while nodes are killed', { timeout }, async (t) => {
-  const [site, first] = await Promise.all([startSite(t), startBrowser(t)])
-  const second = await (first.browser() as Browser).newContext()
-  const visit = (context: BrowserContext, at = host): Promise<Page> => openPage(context, `http://${at}:${site.port}/`, error => { t.fail(error.stack) })
-  const call = (page: Page, method: string, path: string): Promise<string> => page.evaluate(`harness.call('${method}', '${path}')`)
-  const open = (page: Page, user: string): Promise<unknown> => page.evaluate(`harness.open('${user}')`)
-  const reaches = (page: Page, condition: string): Promise<unknown> => page.waitForFunction(condition, null, { polling: 20, timeout })
+  const [site, browser] = await Promise.all([startSite(t), startEngine(t)])
+  // Two hosts have separate cookies and storage, as two browsers do.
+  const [first, second] = [host, 'localhost']
+  const visit = (at: string): Promise<Tab> => openPage(browser, `http://${at}:${site.port}/`, error => { t.fail(error.stack) })
+  const call = (page: Tab, method: string, path: string): Promise<string> => page.evaluate(`harness.call('${method}', '${path}')`)
+  const open = (page: Tab, user: string): Promise<unknown> => page.evaluate(`harness.open('${user}')`)
   /** Without a call of `sync()`: the copy has to get there by itself. */
-  const follows = async (page: Page, user: string): Promise<void> => {
+  const follows = async (page: Tab, user: string): Promise<void> => {
     const notes = await call(page, 'GET', '/notes')
-    await reaches(page, `harness.copy.status === 'live' && JSON.stringify(harness.shown) === ${JSON.stringify(notes)}`)
+    await page.waitForFunction(`harness.copy.status === 'live' && JSON.stringify(harness.shown) === ${JSON.stringify(notes)}`)
     t.deepEqual(await page.evaluate('harness.owners()'), [user], `${user} has the ${JSON.parse(notes).length} notes of the server, and never saw others`)
   }
 
@@ -144,39 +149,39 @@ test('two tenants see only their own notes while nodes are killed', { timeout },
 
   const before = await bob.evaluate('harness.shown.length')
   await bob.reload()
-  await second.setOffline(true)
+  site.isOffline = true
   t.deepEqual(await open(bob, 'bob'), [true, before], 'after a reload, the copy is there offline')
-  await second.setOffline(false)
+  site.isOffline = false
   await follows(bob, 'bob')
 
   const next = await visit(first)
   await call(next, 'POST', '/login/bob')
-  await first.setOffline(true)
+  site.isOffline = true
   t.deepEqual(await open(next, 'bob'), [false, 0], 'the next user of a browser starts empty, also offline')
-  await first.setOffline(false)
+  site.isOffline = false
   await follows(next, 'bob')
   t.deepEqual(await annToo.evaluate('[harness.copy.status, harness.owners()]'), ['failed', ['ann']], 'and the tab of the last one has ended')
 
   await call(bob, 'POST', '/logout')
-  await reaches(bob, "harness.copy.error?.code === 'LEVEL_UNAUTHORIZED'")
+  await bob.waitForFunction("harness.copy.error?.code === 'LEVEL_UNAUTHORIZED'")
   t.deepEqual(await bob.evaluate('harness.stored()'), [], 'a logout empties the copy')
   await follows(next, 'bob')
 
-  const insecure = await visit(second, INSECURE_HOST)
+  const insecure = await visit(INSECURE_HOST)
   t.equal(await insecure.evaluate("harness.open('bob').catch(error => error.code)"), 'LEVEL_NOT_SUPPORTED')
 
-  await freezeTabs(t, first.browser() as Browser, `http://${host}:${site.port}/`)
+  if (canFreeze) await freezeTabs(t, browser, `http://${host}:${site.port}/`)
 })
 
 /** The first tab has the connection, and the second is next in line. */
 async function freezeTabs (t: Test, browser: Browser, url: string): Promise<void> {
-  const open = async (): ReturnType<typeof openFreezablePage> => {
-    const tab = await openFreezablePage(browser, url)
+  const open = async (): Promise<Tab> => {
+    const tab = await openPage(browser, url, error => { t.fail(error.stack) })
     await tab.evaluate("harness.call('POST', '/login/ann').then(harness.count)")
     return tab
   }
   const [leader, next, visible] = [await open(), await open(), await open()]
-  const counted = (tab: typeof visible, count: number): Promise<unknown> => eventually(async () => await tab.evaluate(`(async () =>
+  const counted = (tab: Tab, count: number): Promise<unknown> => eventually(async () => await tab.evaluate(`(async () =>
     harness.copy.status === 'live' && (await harness.copy.outbox()).pending.length === 0 && await harness.copy.db.get('count'))()`) === String(count))
 
   // It is frozen within a mutator, and so also has the lock of the outbox.
@@ -186,15 +191,15 @@ async function freezeTabs (t: Test, browser: Browser, url: string): Promise<void
   })`)
   const waitingTabs = () => visible.evaluate("navigator.locks.query().then(({ pending }) => pending.filter(({ name }) => name.endsWith('counts')).length)")
   await eventually(async () => await waitingTabs() === 2)
-  await next.setState('frozen')
+  await next.freeze()
   // That call returns before the tab has frozen. A lock that Chromium grants in between stays with the frozen tab.
   await eventually(async () => await waitingTabs() === 1)
-  await leader.setState('frozen')
+  await leader.freeze()
   await visible.evaluate("harness.copy.mutate('add')")
   await counted(visible, 1)
   t.pass('the visible tab writes while the others are frozen')
 
-  await leader.setState('active')
+  await leader.resume()
   await leader.evaluate('harness.mutated')
   for (const tab of [leader, visible]) await counted(tab, 2)
   t.pass('the mutation that a freeze has interrupted counts once')

@@ -12,7 +12,7 @@ import type { Page } from 'playwright-core'
 import type { ArchiveStats } from '../../lib/add-ons/monitor/index.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
-import { startBrowser } from './chromium.ts'
+import { startBrowser } from './playwright.ts'
 
 const timeout = 180_000
 /** Where to put pictures of the page, as `docs/` has them. */

@@ -1,12 +1,12 @@
 import test from 'tape'
-import { openMember, openPage, startBrowser } from './chromium.ts'
-import { inPage, RemoteError } from './remote.ts'
+import { startEngine } from './engines.ts'
+import { inPage, openMember, openPage, RemoteError } from './remote.ts'
 import { serveSite } from './site.ts'
 
 const timeout = 60_000
 
 test('what a browser does not have is refused, in words that say what to do', { timeout }, async (t) => {
-  const [url, browser] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t)])
+  const [url, browser] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t)])
   const open = async (peers: object[], isOnline = false) => {
     const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
     await openMember(page, { store: 'memory', location: '', options: { peers: peers as [] }, isOnline })

@@ -1,5 +1,7 @@
-import type { Page } from 'playwright-core'
+import type { Browser, Tab } from './engines.ts'
 import type { Failure, Member, MemberMethod, Reply } from './page/member.ts'
+import type { Configuration } from './page/open.ts'
+import type {} from './page/page.ts'
 
 /** What a member elsewhere rejected with. */
 export class RemoteError extends Error {
@@ -36,11 +38,22 @@ export function valueOf (reply: Reply): unknown {
   return reply.value
 }
 
+/** Opens a page of the tests, and waits until its script has defined `harness`. */
+export async function openPage (browser: Browser, url: string, onError: (error: Error) => void): Promise<Tab> {
+  const page = await browser.open(url, onError)
+  await page.waitForFunction("'harness' in globalThis")
+  return page
+}
+
+export async function openMember (page: Tab, configuration: Configuration): Promise<void> {
+  valueOf(await page.evaluate((configuration) => harness.open(configuration), configuration))
+}
+
 /** The member that the page has opened itself. */
-export function inPage (page: Page): Remote {
+export function inPage (page: Tab): Remote {
   return remote((method, args) => page.evaluate(([method, args]) => harness.call(method, args), [method, args] as const))
 }
 
-export function inWorker (page: Page): Remote {
+export function inWorker (page: Tab): Remote {
   return remote((method, args) => page.evaluate(([method, args]) => harness.callWorker(method, args), [method, args] as const))
 }

@@ -1,7 +1,7 @@
 import test from 'tape'
-import { openMember, openPage, startBrowser } from './chromium.ts'
+import { startEngine } from './engines.ts'
 import type { Configuration } from './page/open.ts'
-import { inPage } from './remote.ts'
+import { inPage, openMember, openPage } from './remote.ts'
 import { startServers } from './servers.ts'
 import type { Server } from './servers.ts'
 import { serveSite } from './site.ts'
@@ -15,7 +15,7 @@ function configure (store: Configuration['store'], servers: Server[]): Configura
 }
 
 test('a page is a member beside two servers, in memory, bundled by esbuild', { timeout }, async (t) => {
-  const [url, browser, servers] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), startServers(t, ['s', 't'], shared)])
+  const [url, browser, servers] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), startServers(t, ['s', 't'], shared)])
   const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
   await openMember(page, configure('memory', servers))
   const member = inPage(page)
@@ -42,7 +42,7 @@ test('a page is a member beside two servers, in memory, bundled by esbuild', { t
 })
 
 test('a page with IndexedDB is the same member after a reload, bundled by Vite', { timeout }, async (t) => {
-  const [url, browser, servers] = await Promise.all([serveSite(t, 'vite'), startBrowser(t), startServers(t, ['s', 't'], shared)])
+  const [url, browser, servers] = await Promise.all([serveSite(t, 'vite'), startEngine(t), startServers(t, ['s', 't'], shared)])
   const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
   const configuration = configure('indexeddb', servers)
   const [s, u] = servers.map(({ member }) => member) as [Server['member'], Server['member']]

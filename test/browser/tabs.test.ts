@@ -1,13 +1,13 @@
 import { MemoryLevel } from 'memory-level'
-import type { Page } from 'playwright-core'
 import test from 'tape'
 import type { WebSocketServer } from 'ws'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import type { EventualReplicator } from '../../index.ts'
 import { runBlock } from '../support/eventual-manual.ts'
-import { openMember, openPage, startBrowser } from './chromium.ts'
+import { startEngine } from './engines.ts'
+import type { Tab } from './engines.ts'
 import type { Configuration } from './page/open.ts'
-import { inPage, inWorker } from './remote.ts'
+import { inPage, inWorker, openMember, openPage } from './remote.ts'
 import { startServers } from './servers.ts'
 import { serveSite } from './site.ts'
 
@@ -15,7 +15,7 @@ const timeout = 120_000
 const failureTimeoutMs = 2000
 
 test('a page and its worker are two members over a MessagePort', { timeout }, async (t) => {
-  const [url, browser] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t)])
+  const [url, browser] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t)])
   const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
   const configure = (name: string, peer: string): Configuration => ({
     store: 'memory',
@@ -40,9 +40,9 @@ test('a page and its worker are two members over a MessagePort', { timeout }, as
 })
 
 test('two tabs and a server: one tab may be closed, and come back', { timeout }, async (t) => {
-  const [url, browser, [server]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), startServers(t, ['server'], { failureTimeoutMs })])
+  const [url, browser, [server]] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), startServers(t, ['server'], { failureTimeoutMs })])
   if (server === undefined) throw new Error('There is no server')
-  const open = async (name: string, other: string): Promise<Page> => {
+  const open = async (name: string, other: string): Promise<Tab> => {
     const page = await openPage(browser, url, (error) => { t.fail(error.stack) })
     await page.evaluate((name) => { harness.joinTabs(name) }, name)
     await openMember(page, {
@@ -74,12 +74,12 @@ test('two tabs and a server: one tab may be closed, and come back', { timeout },
 
 test('docs/eventual.md: a page writes offline, is reloaded, and converges; a second tab has to wait', { timeout }, async (t) => {
   type Node = EventualReplicator<MemoryLevel<string, string>>
-  const [url, browser, [port = 0]] = await Promise.all([serveSite(t, 'esbuild'), startBrowser(t), freePorts(1)])
+  const [url, browser, [port = 0]] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), freePorts(1)])
   const secret = 'sixteen-or-more-bytes'
-  const open = (): Promise<Page> => openPage(browser, `${url}offline.html?port=${port}&secret=${secret}`, (error) => { t.fail(error.stack) })
-  const inTab = async <Result>(page: Page, fn: (r: Node) => Promise<Result>): Promise<Result> => {
-    const replicator = await page.waitForFunction(() => globalThis.harness as unknown as Node)
-    return await replicator.evaluate(fn)
+  const open = (): Promise<Tab> => openPage(browser, `${url}offline.html?port=${port}&secret=${secret}`, (error) => { t.fail(error.stack) })
+  const inTab = async <Result>(page: Tab, fn: (r: Node) => Promise<Result>): Promise<Result> => {
+    await page.waitForFunction("'harness' in globalThis")
+    return await page.evaluate<Result>(`(${fn})(harness)`)
   }
 
   const page = await open()

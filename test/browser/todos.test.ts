@@ -1,4 +1,4 @@
-/** The to-do example in Chromium: offline writes with IndexedDB and Web Locks. `SCREENSHOTS` names a folder for pictures. */
+/** The to-do example in a browser: offline writes with IndexedDB and Web Locks. `SCREENSHOTS` names a folder for pictures. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { AddressInfo, Socket } from 'node:net'
@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import test from 'tape'
 import { defer, tempDirectory } from '../support/toolkit.ts'
-import { startBrowser } from './chromium.ts'
+import { startBrowser } from './playwright.ts'
 
 const timeout = 180_000
 

@@ -1,7 +1,8 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { appendFileSync, cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import test from 'tape'
+import { ENGINE_TURNS, engineRuns, engineRunsToLeaveOut, sourceOf } from '../../scripts/test/engines.ts'
 import { select, UsageError } from '../../scripts/test/select.ts'
 import {
   checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, TURNS, withoutVersions
@@ -21,6 +22,17 @@ test('a slow check runs in its turn, and always if it has changed or never passe
     t.same(runs, [1, TURNS, TURNS], name)
   }
   t.same(checksToLeaveOut(null, current, current), [], 'without the history, all run')
+})
+
+test('Firefox and WebKit run the short set on every commit, and each other test in one turn', { timeout }, async (t) => {
+  const turns = Array.from({ length: ENGINE_TURNS }, (_, i) => select(['browser'], engineRunsToLeaveOut(1001 + i)).files)
+  for (const run of engineRuns) {
+    const count = turns.filter(files => files.includes(`test/${run}.test.ts`)).length
+    t.equal(count, /\/(servers|suspension)$/.test(run) ? ENGINE_TURNS : 1, run)
+  }
+  t.same(engineRunsToLeaveOut(null), [], 'without the history, all run')
+  const others = select(['browser'], ['browser/firefox', 'browser/webkit']).files
+  t.same(others, readdirSync('test/browser').filter(name => name.endsWith('.test.ts')).map(name => `test/browser/${name}`).sort())
 })
 
 test('only a whole history gives the number of a commit', { timeout }, async (t) => {
@@ -80,7 +92,7 @@ test('leaving out every slow check keeps the last release, and all stored data a
   t.same([whole.checks, least.checks], [slowChecks, []])
   const recipes = ['kubernetes', 'nextjs', 'recipes', 'reload', 'workers'].map(name => `test/cluster/${name}.test.ts`)
   t.same(whole.files.filter(file => !least.files.includes(file)), recipes)
-  t.same(whole.files.filter(file => /^import .*\/left-out\.ts'/m.test(readFileSync(file, 'utf8'))), mixedClusterTests)
+  t.same(whole.files.filter(file => /^import .*\/left-out\.ts'/m.test(readFileSync(sourceOf(file), 'utf8'))), mixedClusterTests)
   t.same(select(['cluster', 'upgrade']).checks, [], 'a part of a check does not count as the check')
   const last = releases.at(-1)!
   for (const name of [last.name, `${last.name}-pairs`]) t.throws(() => select(['--rest'], [name]), UsageError)

@@ -1,4 +1,5 @@
 /** What each engine supplies. `Tab` builds everything else on it. */
+import { networkInterfaces } from 'node:os'
 
 /** A name for the loopback address. Unlike with that address itself, its pages are no secure context. */
 export const INSECURE_HOST = 'insecure.test'
@@ -17,4 +18,10 @@ export interface TabDriver {
   leave? (expression: string): Promise<unknown>
   setState? (state: 'frozen' | 'active'): Promise<unknown>
   close (): Promise<unknown>
+}
+
+/** Firefox and WebKit make requests of their own, so they must not start where those could leave the machine. */
+export function assertIsolated (engine: string): void {
+  if (Object.keys(networkInterfaces()).every(device => device === 'lo')) return
+  throw new Error(`The engine ${engine} starts only in a network with nothing but loopback. Run: npm test -- browser ${engine}/`)
 }

@@ -2,10 +2,13 @@
  * Debian's Firefox, which Playwright drives through WebDriver BiDi. Playwright stays at 1.64, because 1.65 needs the
  * command `emulation.setMediaFeaturesOverride`, which Firefox ESR 153 does not have.
  */
+import { resolve } from 'node:path'
 import { firefox } from 'playwright-core'
-import type { Browser } from 'playwright-core'
+import type { Browser, BrowserContext, Page } from 'playwright-core'
+import test from 'tape'
 import type { Lifetime } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/folders.ts'
+import { assertIsolated } from './driver.ts'
 import type { Driver } from './driver.ts'
 
 /** Playwright's profile already switches off updates and health reports. */
@@ -20,19 +23,39 @@ const firefoxUserPrefs = {
   'dom.ipc.processPrelaunch.enabled': false
 }
 
-export async function launch (lifetime: Lifetime): Promise<Browser> {
+/** Firefox takes ten seconds of CPU to start, so the tests of a file share one. */
+let launched: Promise<Browser> | undefined
+
+async function launch (): Promise<Browser> {
+  assertIsolated('firefox')
+  const executablePath = resolve('test/browser/engines/firefox.sh')
   const env = { ...process.env, HOME: temporaryFolder('firefox-') }
-  const browser = await firefox.launch({ channel: 'moz-firefox', executablePath: '/usr/bin/firefox-esr', firefoxUserPrefs, env })
-  lifetime.teardown(async () => { await browser.close() })
+  const browser = await firefox.launch({ channel: 'moz-firefox', executablePath, firefoxUserPrefs, env })
+  test.onFinish(() => browser.close())
   return browser
 }
 
+/** A context has storage of its own. All contexts are closed when the test is over. */
+export async function newContext (lifetime: Lifetime): Promise<BrowserContext> {
+  const browser = await (launched ??= launch())
+  lifetime.teardown(async () => { for (const context of browser.contexts()) await context.close() })
+  return await browser.newContext()
+}
+
+/** Firefox reports each failed WebSocket as an error of the page, though the page handles it. */
+const FAILED_WEB_SOCKET = /^(Firefox can’t establish a connection to the server at ws:|The connection to ws:\S+ was interrupted)/
+
+/** Like `page.on('pageerror')`, but only for what the page's scripts have thrown and not caught. */
+export function onUncaught (page: Page, onError: (error: Error) => void): void {
+  page.on('pageerror', error => { if (!FAILED_WEB_SOCKET.test(error.stack ?? '')) onError(error) })
+}
+
 export async function start (lifetime: Lifetime): Promise<Driver> {
-  const context = await (await launch(lifetime)).newContext()
+  const context = await newContext(lifetime)
   return {
     async openTab (onError) {
       const page = await context.newPage()
-      page.on('pageerror', onError)
+      onUncaught(page, onError)
       return {
         run: expression => page.evaluate<string>(expression),
         navigate: url => page.goto(url, { waitUntil: 'commit', timeout: 0 }),

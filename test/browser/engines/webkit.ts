@@ -5,15 +5,20 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
+import { createRequire } from 'node:module'
 import type { Readable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Capabilities, WebDriver } from 'selenium-webdriver'
-import { Executor, HttpClient } from 'selenium-webdriver/http/index.js'
+import type * as Http from 'selenium-webdriver/http.js'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import type { Lifetime } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/folders.ts'
 import { eventually } from '../../support/toolkit.ts'
+import { assertIsolated } from './driver.ts'
 import type { Driver, TabDriver } from './driver.ts'
+
+// The module is a folder and its types are a file, so no `import` finds both.
+const { Executor, HttpClient } = createRequire(import.meta.url)('selenium-webdriver/http') as typeof Http
 
 const POLL_MAX_MS = 100
 const COMMAND_TIMEOUT_MS = 120_000
@@ -37,6 +42,7 @@ const takeErrors = `() => {
 }`
 
 export async function start (lifetime: Lifetime): Promise<Driver> {
+  assertIsolated('webkit')
   const children: ChildProcess[] = []
   const tabs = new Set<TabDriver>()
   let quit = async (): Promise<void> => {}
