@@ -62,6 +62,9 @@ export class ReadTracker {
     this.hashes.add(readHash(key))
   }
 
+  /** The TTL of this key is read, too. A read set needs no more than `onKey()` for that. */
+  onTtl (_key: Uint8Array): void {}
+
   onRange (range: KeyRange, reverse: boolean): RangeRead {
     const read = new RangeRead(range, reverse)
     this.#ranges.push(read)

@@ -47,6 +47,7 @@ export class TransactedKeys {
   /** The TTL of each key; null if it has none, or is absent. */
   async ttls (view: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Ttl | null>> {
     const written = keys.map(key => view.written(key) === undefined ? undefined : view.writes.get(key))
+    for (const key of keys) view.reads.onTtl(key)
     const records = await this.#read(view, keys.filter((_, i) => written[i] === undefined).map(goingKey))
     let at = 0
     return written.map(operation => operation === undefined ? this.#stored(records[at++]) : this.#ttlOf(operation))

@@ -10,6 +10,8 @@ import type { Data, Format } from './private-api.ts'
 import type { RangeRead, ReadTracker } from './read-tracker.ts'
 
 interface StoredSnapshot {
+  /** Only on a client: the error of a read that the node is to blame for. No run that has read here counts then. */
+  readonly failure?: unknown
   ref (): void
   unref (): void
 }
@@ -70,6 +72,11 @@ export class TransactionView {
   /** Of what it has written. */
   get bytes (): number {
     return this.#bytes
+  }
+
+  /** A view on top of this one, with reads and writes of its own. */
+  nested (reads: ReadTracker): TransactionView {
+    return new TransactionView(this.snapshot, reads, this.writes, this.bytesMax, this.#part)
   }
 
   /** The function has returned: nothing more belongs to it. */

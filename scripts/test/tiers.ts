@@ -46,6 +46,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/founding',
   'sim/hidden',
   'sim/probes',
+  'sim/queue-results',
   'sim/queues',
   'sim/readiness',
   'sim/readme',

@@ -1,5 +1,6 @@
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { toHex } from '../../wire/hex.ts'
 import { keysToDie, setAside } from './deaths.ts'
@@ -12,12 +13,16 @@ import { leaseKeys, RETURNED_MAX, returnJobs, runningPrefixes } from './leases.t
 import { loadEndings, putRunning } from './moves.ts'
 import type { SuspectLock } from './neighbours.ts'
 import { RateWindow } from './rate.ts'
+import type { Verdict } from './recorded-run.ts'
+import { RecordedRun } from './recorded-run.ts'
 import type { Operation, OperationSink, Storage } from './storage.ts'
 import { digitsOf, isPlain, parseObject, within } from './storage.ts'
 import type { Results } from './types.ts'
 
 /** What one transaction of a worker has done. */
 export interface BatchResult {
+  /** For each recorded run. */
+  readonly verdicts: readonly Verdict[]
   /** For each ending that had room, whether its claim was still there. */
   readonly ended: boolean[]
   /** The places of the jobs that went back without having begun. */
@@ -83,13 +88,18 @@ export class Claims {
     return true
   }
 
-  /** Ends jobs and claims others, in one transaction. Only `slots` of them start at once. Suspects need a `lock`. */
+  /**
+   * Commits runs, ends jobs and claims others, in one transaction and in that order. Only `slots` of the claimed jobs
+   * start at once, which counts on all runs committing. Suspects need a `lock`.
+   */
   endAndClaim (
-    endings: readonly JobEnding[], places: readonly string[], slots: number, lock?: SuspectLock
+    runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
+    lock?: SuspectLock
   ): Promise<BatchResult> {
-    const commit = (): Promise<BatchResult> => this.#endAndClaim(endings, places, slots, lock)
+    const commit = (): Promise<BatchResult> => this.#endAndClaim(runs, endings, places, slots, lock)
     const [ending] = endings
-    return ending !== undefined && endings.length + places.length === 1 ? this.#makingRoom(ending, commit) : commit()
+    const isAlone = runs.length + endings.length + places.length === 1
+    return ending !== undefined && isAlone ? this.#makingRoom(ending, commit) : commit()
   }
 
   /** A death also moves the previous one of its id. If both are too large for one transaction, they get one each. */
@@ -106,7 +116,8 @@ export class Claims {
   }
 
   async #endAndClaim (
-    endings: readonly JobEnding[], places: readonly string[], slots: number, lock: SuspectLock | undefined
+    runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
+    lock: SuspectLock | undefined
   ): Promise<BatchResult> {
     const storage = this.#storage
     const first = this.#count
@@ -119,8 +130,14 @@ export class Claims {
     for (const id of dying) keys.push(...keysToDie(storage, id))
     try {
       const result = await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
-        const result: BatchResult = { ended: [], returned: [], claims: [], gone: [], wasRace: false, waitMs: 0 }
-        await loadEndings(draft, endings.map(({ job }) => job), keys)
+        const load = (): Promise<void> => loadEndings(draft, endings.map(({ job }) => job), keys)
+        // Both read in the same round trip. After that, `load()` has only the writes of the runs to look up.
+        const [verdicts] =
+          runs.length === 0 ? [[]] : await Promise.all([RecordedRun.adopt(storage, tx, runs, true), load()])
+        if (runs.length > 0) draft.forgetWritten()
+        await load()
+        const result: BatchResult =
+          { verdicts, ended: [], returned: [], claims: [], gone: [], wasRace: false, waitMs: 0 }
         const moving = dying.map(id => storage.deadPrefix + id).filter(key => draft.loaded(key) !== undefined)
         if (moving.length > 1) await Promise.all(moving.map(key => draft.timeLeft(key)))
         for (const ending of endings) {
@@ -131,8 +148,9 @@ export class Claims {
           if (ending.to === 'returned' && typeof place === 'string') result.returned.push(place)
           result.ended.push(isHeld)
         }
+        const hasSlots = verdicts.every(verdict => verdict === 'committed')
         if (draft.loaded(storage.pausedKey) !== undefined) result.waitMs = PAUSED_MS
-        else if (places.length > 0) await this.#claim(draft, result, places, first, slots, lock)
+        else if (places.length > 0 && hasSlots) await this.#claim(draft, result, places, first, slots, lock)
         return result
       }))
       this.hasLease ||= result.claims.length > 0
@@ -160,18 +178,24 @@ export class Claims {
   }
 
   /** Ends one job together with the user's writes. False: the claim was gone, and nothing is written. */
-  async complete (ending: JobEnding, results: Results, signal: AbortSignal): Promise<boolean> {
+  async complete (ending: JobEnding, results: Results, options: TransactionOptions): Promise<boolean> {
     const storage = this.#storage
-    return await this.#makingRoom(ending, () => storage.transaction(async (tx: Transaction) => {
-      const draft = new QueueDraft(storage, tx)
-      const [[isHeld]] = await Promise.all([storage.has(tx, [ending.key]), loadEndings(draft, [ending.job], [])])
-      if (isHeld !== true) return false
-      // First, so that the results can add a job with the same id.
-      await this.#endings.write(draft, ending)
-      await draft.flush()
-      await results(tx)
-      return true
-    }, { signal }))
+    return await this.#makingRoom(ending, () => storage.transaction(tx =>
+      this.endIn(tx, ending, results, storage.has(tx, [ending.key]).then(([isHeld]) => isHeld)), options))
+  }
+
+  /** The reads and writes of `complete()`. */
+  async endIn (
+    tx: Transaction, ending: JobEnding, results: Results, holding: Promise<boolean | undefined>
+  ): Promise<boolean> {
+    const draft = new QueueDraft(this.#storage, tx)
+    const [isHeld] = await Promise.all([holding, loadEndings(draft, [ending.job], [])])
+    if (isHeld !== true) return false
+    // First, so that the results can add a job with the same id.
+    await this.#endings.write(draft, ending)
+    await draft.flush()
+    await results(tx)
+    return true
   }
 
   /** A plain write, which no challenge can make conflict. An idle worker does not register a removed queue again. */

@@ -1,4 +1,5 @@
-import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { keyBytesOf } from '../../database/decoder.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Operation, Storage } from './storage.ts'
 import { BATCH_CHARS } from './storage.ts'
 
@@ -38,6 +39,14 @@ export class QueueDraft {
     const missing = keys.filter(key => !this.#values.has(key))
     const values = await this.storage.get(this.tx, missing)
     missing.forEach((key, i) => this.#values.set(key, values[i]))
+  }
+
+  /** Something else has written in the transaction, so the keys that it has written have to be loaded again. */
+  forgetWritten (): void {
+    const [{ db }, { writes }] = [this.storage.handle, Transaction.viewOf(this.tx)]
+    for (const key of this.#values.keys()) {
+      if (writes.get(keyBytesOf(db, db, key, 'utf8')) !== undefined) this.#values.delete(key)
+    }
   }
 
   /** The value of a key that has been loaded or written. */

@@ -26,7 +26,7 @@ export class PrefetchedClaims {
   /** How many more jobs to claim for each slot. */
   get perSlot (): number { return this.#isWorthwhile ? JOBS_PER_SLOT : 0 }
 
-  /** A job with results keeps its slot for a transaction of its own, so prefetching gains nothing. */
+  /** A job with results keeps its slot until they have committed, so prefetching gains nothing. */
   onHandled (tookMs: number, hasResults = false): void {
     this.#slowestMs = Math.max(this.#slowestMs, tookMs)
     this.#isWorthwhile &&= !hasResults

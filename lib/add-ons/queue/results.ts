@@ -21,11 +21,11 @@ const READ_SHARE = 0.05
 
 /**
  * Resolves with whether the claim was still there. Rejects if the function is to blame, or `signal` has aborted. After
- * an error of the database, it awaits `onRetry`, and tries again.
+ * an error of the database, it awaits `onRetry`, and tries again. `firstTry` replaces `claims.complete()` once.
  */
 export async function commitResults (
   storage: Storage, claims: Claims, ending: JobEnding, results: Results, signal: AbortSignal,
-  onRetry: (error: unknown, failures: number) => Promise<void>
+  onRetry: (error: unknown, failures: number) => Promise<void>, firstTry?: (results: Results) => Promise<boolean>
 ): Promise<boolean> {
   const { env, handle } = storage
   let strikes = 0
@@ -36,16 +36,16 @@ export async function commitResults (
       try {
         await results(tx)
       } catch (error) {
-        // Another database has the same codes. Nothing else reads this key, so no cache can answer.
-        const probeKey = `${storage.indexPrefix}probe/${storage.newKey()}`
-        if (isTransient(error) && await succeeds(storage.has(tx, [probeKey]))) run.ownError = error
+        // Another database has the same codes.
+        if (isTransient(error) && await succeeds(storage.has(tx, [storage.newProbeKey()]))) run.ownError = error
         throw error
       } finally {
         run.ended = env.now()
       }
     }
     try {
-      return await claims.complete(ending, observed, signal)
+      if (failures === 1 && firstTry !== undefined) return await firstTry(observed)
+      return await claims.complete(ending, observed, { signal })
     } catch (error) {
       if (signal.aborted || !isTransient(error)) throw error
       const isOwn = lastRun?.ownError === error

@@ -173,6 +173,9 @@ export class Storage {
     return `${dueKey.slice(0, DUE_KEY_CHARS)}.${this.newKey().slice(TIME_DIGITS + 1)}`
   }
 
+  /** A key that nothing has read, so that no cache can answer for it. */
+  newProbeKey (): string { return `${this.indexPrefix}probe/${this.newKey()}` }
+
   /** The key of the job that waits at this place. */
   keyAt (place: string): string { return (isPlain(place) ? this.duePrefix : this.waitingPrefix) + place }
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }

@@ -3,7 +3,8 @@
  *
  *   prefetched  It is claimed, and waits for a slot. It starts, or is given back (`ending`).
  *   running     Its handler runs. A lost lease or the deadline of `close()` abandons it.
- *   committing  Its results or `onDead` run in a transaction of their own. It keeps its slot.
+ *   committing  Its results or `onDead` run and commit: see `shared-results.ts`. It keeps its slot, so the next
+ *               handler in that slot sees their writes.
  *   ending      It waits for the worker's next transaction, and needs no slot.
  *
  * The states of the worker:
@@ -18,7 +19,7 @@ import { abortError } from '../../base/abort-error.ts'
 import { asyncDispose } from '../../base/async-dispose.ts'
 import type { Environment, Timer } from '../../base/env.ts'
 import { ErrorReporter } from '../../base/error-reporter.ts'
-import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
+import { assert, codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { Conditions, nextTurnOf, onAbort, sleep } from '../../base/wait.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { Claims } from './claims.ts'
@@ -33,8 +34,10 @@ import { RENEWALS } from './leases.ts'
 import type { SuspectLock } from './neighbours.ts'
 import { Neighbours } from './neighbours.ts'
 import { PrefetchedClaims } from './prefetch.ts'
+import type { RecordedRun, Verdict } from './recorded-run.ts'
 import { LeaseRenewer } from './renewer.ts'
 import { commitResults } from './results.ts'
+import { SharedResults } from './shared-results.ts'
 import type { Storage } from './storage.ts'
 import { BATCH_CHARS } from './storage.ts'
 import { Supervisor } from './supervisor.ts'
@@ -62,6 +65,13 @@ interface Attempt {
   mayHaveEnded?: boolean
 }
 
+/** The recorded run of a job's results, on its way into a batch. */
+interface OfferedRun {
+  readonly attempt: Attempt
+  readonly run: RecordedRun
+  readonly resolve: (verdict: Verdict) => void
+}
+
 const BATCH_MAX = 256
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 1000
@@ -82,6 +92,7 @@ export class Worker {
   readonly #policy: Policy
   readonly #endingOf: JobEndings
   readonly #claims: Claims
+  readonly #results: SharedResults
   readonly #lanes: QueueLanes
   readonly #prefetched: PrefetchedClaims
   readonly #renewer: LeaseRenewer
@@ -91,6 +102,8 @@ export class Worker {
   readonly #attempts = new Set<Attempt>()
   /** The attempts that wait for the next transaction, oldest first. */
   readonly #endings = new Map<Attempt, JobEnding>()
+  /** The runs that wait for the next transaction, oldest first. Only one batch gets each. */
+  readonly #offered: OfferedRun[] = []
   /** Aborts when no more jobs are claimed. */
   readonly #closing = new AbortController()
   /** Aborts when running jobs are no longer awaited. */
@@ -114,6 +127,7 @@ export class Worker {
     this.#policy = policy
     this.#endingOf = new JobEndings(storage, policy)
     this.#claims = new Claims(storage, policy, this.#endingOf, () => this.#leaseNotes())
+    this.#results = new SharedResults(storage, this.#claims, this.#stopped.signal)
     this.#lanes = new QueueLanes(storage, settings.concurrency, wake, finder => {
       void this.#repeat(this.#closing.signal, () => finder.run(this.#closing.signal))
     })
@@ -172,6 +186,7 @@ export class Worker {
     this.#stopped.abort()
     this.#prefetched.giveBackAll()
     this.#neighbours.leave()
+    this.#declineRuns()
     for (const attempt of this.#attempts) if (attempt.isRunning) this.#abandon(attempt, 'Its worker has closed')
     this.#wake()
   }
@@ -194,7 +209,7 @@ export class Worker {
     void this.#repeat(closing, () => supervisor.run(closing))
     const renewing = this.#repeat(stopped, () => this.#renewer.run(stopped))
     await this.#repeat(stopped, () => this.#step())
-    while (this.#endings.size > 0) await this.#commit(this.#nextEndings(), [], 0)
+    while (this.#endings.size > 0) await this.#commit([], this.#nextEndings(), [], 0)
     // A renewal that came later would store the lease again.
     await renewing
     await this.#claims.release()
@@ -231,11 +246,12 @@ export class Worker {
     if (isClosing && this.#attempts.size === 0) return this.#stop()
     if (claims.isInDoubt && !isClosing) return await this.#recover()
     const endings = this.#nextEndings()
-    const held = this.#attempts.size + this.#prefetched.claims.length - endings.length
+    const runs = this.#takeRuns()
+    const held = this.#attempts.size + this.#prefetched.claims.length - endings.length - runs.length
     const slots = isClosing ? 0 : this.#settings.concurrency - held
     const { places, waitMs, lock } = this.#choose(endings, slots)
     if (lock !== undefined) this.#neighbours.hold(lock)
-    if (endings.length + places.length > 0) return await this.#commit(endings, places, slots, lock)
+    if (runs.length + endings.length + places.length > 0) return await this.#commit(runs, endings, places, slots, lock)
     if (this.#renewer.isReleaseDue && this.#attempts.size === 0) {
       this.#renewer.isReleaseDue = false
       return await claims.release()
@@ -287,23 +303,62 @@ export class Worker {
     return batch
   }
 
+  #takeRuns (): OfferedRun[] {
+    if (this.#singles > 0) this.#declineRuns()
+    let bytes = 0
+    const end = this.#offered.findIndex(({ run }, i) => i === BATCH_MAX || (bytes += run.bytes) > BATCH_CHARS)
+    assert(end !== 0, 'each offered run fits into a batch')
+    return this.#offered.splice(0, end === -1 ? Infinity : end)
+  }
+
+  #declineRuns (): void {
+    for (const { resolve } of this.#offered.splice(0)) resolve('apart')
+  }
+
+  #offer (attempt: Attempt, run: RecordedRun): Promise<Verdict> {
+    assert(!attempt.isRunning && !this.#endings.has(attempt), 'a job has either results or another ending')
+    if (this.#stopped.signal.aborted) return Promise.resolve('apart')
+    return new Promise(resolve => {
+      this.#offered.push({ attempt, run, resolve })
+      this.#wake()
+    })
+  }
+
   async #commit (
-    endings: Array<[Attempt, JobEnding]>, places: string[], slots: number, lock?: SuspectLock
+    runs: OfferedRun[], endings: Array<[Attempt, JobEnding]>, places: string[], slots: number, lock?: SuspectLock
   ): Promise<void> {
     const began = this.#env.now()
     const onJobsEnded = this.#prefetched.onTransaction()
-    const result = await this.#claims.endAndClaim(endings.map(entry => entry[1]), places, slots, lock).catch(error => {
+    const batch =
+      this.#claims.endAndClaim(runs.map(({ run }) => run), endings.map(entry => entry[1]), places, slots, lock)
+    const result = await batch.catch(error => {
       for (const [attempt] of endings) attempt.mayHaveEnded = true
+      // Any of the runs may be to blame, so each gets its own transaction, and its own error.
+      for (const { attempt, resolve } of runs) {
+        if (error?.outcome !== 'aborted') attempt.mayHaveEnded = true
+        resolve('apart')
+      }
       if (isTransient(error)) throw error
-      this.#onRefused(endings, places, error)
+      if (runs.length > 0) this.#singles = endings.length + places.length
+      else this.#onRefused(endings, places, error)
     })
     if (result === undefined) return await nextTurnOf(this.#env)
-    const { ended, claims } = result
+    const { verdicts, ended, claims } = result
     if (this.#singles > 0) this.#singles--
     if (endings.length > 0) onJobsEnded(this.#env.now() - began)
     this.#lanes.onCommitted(result, this.#env.now() - began)
     endings.slice(0, ended.length).forEach(([attempt], i) => { this.#onEnded(attempt, ended[i] === true) })
+    if (runs.length > 0) await this.#onVerdicts(runs, verdicts)
     await this.#start(claims)
+  }
+
+  /** A slot is free once the events of its job's writes are emitted. */
+  async #onVerdicts (runs: readonly OfferedRun[], verdicts: readonly Verdict[]): Promise<void> {
+    assert(verdicts.length === runs.length, 'a batch decides each of its runs')
+    const committed = runs.filter((_, i) => verdicts[i] === 'committed')
+    await Promise.all(committed.map(({ run }) => run.onCommitted()))
+    for (const { attempt } of committed) this.#onEnded(attempt, true)
+    runs.forEach(({ resolve }, i) => { resolve(verdicts[i] as Verdict) })
   }
 
   /** The database has refused what was written, as for its size. That must hold up only the job that is to blame. */
@@ -383,7 +438,7 @@ export class Worker {
     return isRunning
   }
 
-  /** Results get a transaction of their own, so that their errors and conflicts concern no other job. */
+  /** Commits the results of a job, or the writes of `onDead`, which always get a transaction of their own. */
   async #complete (
     attempt: Attempt, ending: JobEnding, results: Results, onFailure: (error: unknown) => void
   ): Promise<void> {
@@ -393,8 +448,11 @@ export class Worker {
       this.#report(error)
       return this.#pause(failures, signal)
     }
+    const share = ending.to === 'dead'
+      ? undefined
+      : (results: Results) => this.#results.complete(ending, results, run => this.#offer(attempt, run))
     try {
-      this.#onEnded(attempt, await commitResults(this.#storage, this.#claims, ending, results, signal, onRetry))
+      this.#onEnded(attempt, await commitResults(this.#storage, this.#claims, ending, results, signal, onRetry, share))
     } catch (error) {
       if (!signal.aborted) onFailure(error)
     }

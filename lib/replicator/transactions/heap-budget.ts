@@ -26,6 +26,9 @@ export class HeapBudget {
   /** Writes of this estimated size are admitted before the next measurement. */
   #allowance = STEP_BYTES
 
+  /** A budget for another run. Code that also runs in pages cannot import this class. */
+  another (): HeapBudget { return new HeapBudget() }
+
   /** Accounts for one call with this many operations, or throws LEVEL_TOO_LARGE. */
   spend (operations: number): void {
     const bytes = CALL_BYTES + operations * OPERATION_BYTES

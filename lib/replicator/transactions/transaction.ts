@@ -19,6 +19,7 @@ import { optionsOf, sublevelOptions } from '../../base/options.ts'
 import { cheapToSpread } from '../../database/copy-options.ts'
 import { assertWithin, keyBytesOf, namedIn } from '../../database/decoder.ts'
 import { privateApi } from '../../database/private-api.ts'
+import type { ReadTracker } from '../../database/read-tracker.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { TransactionStep } from '../../database/transaction-view.ts'
 import type { TransactionView } from '../../database/transaction-view.ts'
@@ -91,6 +92,11 @@ export class Transaction<KDefault = any, VDefault = any> {
   /** For writes that are in bytes already. */
   static viewOf (tx: Transaction): TransactionView {
     return tx.#view
+  }
+
+  /** @internal The argument for the first run of another function on the state of `tx`, which gets no write of it. */
+  static nestedIn (tx: Transaction, reads: ReadTracker, call: { readonly signal: AbortSignal }): Transaction {
+    return new Transaction(tx.#db, tx.#view.nested(reads), 1, call, tx.#budget?.another())
   }
 
   /** Makes this run reject, as a wrong write does. */

@@ -1,7 +1,7 @@
 /** A process that adds or runs jobs in the scenario `queues`. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { BenchQueue, QueueConfig, WorkOptions } from './queue-systems.ts'
-import { connectQueues } from './queue-systems.ts'
+import { connectQueues, ROWS } from './queue-systems.ts'
 import { measureRate } from './remote.ts'
 import { serve } from './serve.ts'
 
@@ -16,11 +16,13 @@ const queueOf = (name: string): BenchQueue => queues.get(name) ?? queues.set(nam
 const now = (): number => Number(process.hrtime.bigint()) / 1e6
 
 let [done, latencies] = [0, [] as number[]]
+let updates = 0
 let stop: (() => Promise<unknown>) | undefined
 
 const placements = {
   plain: undefined,
   results: undefined,
+  updates: undefined,
   groups: (index: number) => ({ group: `g${index}` }),
   priorities: (index: number) => ({ priority: index % 3 })
 }
@@ -29,8 +31,9 @@ export type JobKind = keyof typeof placements
 
 const methods = {
   async fill (name: string, count: number, kind: JobKind = 'plain'): Promise<void> {
-    const payload = kind === 'results' ? { text, hasResult: true } : { text }
-    for (let left = count; left > 0; left -= BULK) await queueOf(name).addAll(Array(Math.min(BULK, left)).fill(payload), placements[kind])
+    const payloadOf = () => ({ text, ...kind === 'results' && { hasResult: true }, ...kind === 'updates' && { row: updates++ % ROWS } })
+    if (kind === 'updates' && !queues.has(name)) await queueOf(name).createRows!()
+    for (let left = count; left > 0; left -= BULK) await queueOf(name).addAll(Array.from({ length: Math.min(BULK, left) }, payloadOf), placements[kind])
     await queueOf(name).prepare?.()
   },
 

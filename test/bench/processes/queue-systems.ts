@@ -2,9 +2,10 @@
 import { EventEmitter, once } from 'node:events'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { clientSecret } from './remote.ts'
+import { addOnOf, clientSecret } from './remote.ts'
 
-export type QueueConfig = { system: 'quorum-level', port: number } | { system: 'graphile' | 'bullmq', port: number, installed: string }
+/** `library` is the URL of another build's index.js. */
+export type QueueConfig = { system: 'quorum-level', port: number, library?: string } | { system: 'graphile' | 'bullmq', port: number, installed: string }
 
 export interface Payload {
   text: string
@@ -12,7 +13,12 @@ export interface Payload {
   addedAt?: number
   /** The job stores a result. */
   hasResult?: boolean
+  /** The job adds one to the count of this row. Not in BullMQ. */
+  row?: number
 }
+
+/** Of the table that jobs update. */
+export const ROWS = 10_000
 
 /** Only quorum-level and graphile-worker get these. */
 export interface Placement {
@@ -29,6 +35,7 @@ export interface WorkOptions {
 export interface BenchQueue {
   add (payload: Payload): Promise<unknown>
   addAll (payloads: Payload[], placementOf?: (index: number) => Placement): Promise<unknown>
+  createRows? (): Promise<unknown>
   /** Does the maintenance that would otherwise fall into a round. */
   prepare? (): Promise<unknown>
   /** Resolves with a function that closes the worker. */
@@ -44,18 +51,28 @@ function fail (error: Error): never {
 }
 
 export async function connectQueues (config: QueueConfig): Promise<(name: string) => BenchQueue> {
-  if (config.system === 'quorum-level') return await levelQueues(config.port)
+  if (config.system === 'quorum-level') return await levelQueues(config.port, config.library)
   const require = createRequire(join(config.installed, 'package.json'))
   return config.system === 'graphile' ? graphileQueues(config.port, require) : bullQueues(config.port, require)
 }
 
-async function levelQueues (port: number): Promise<(name: string) => BenchQueue> {
-  const { connect } = await import('../../../lib/add-ons/client/index.ts')
-  const { queue } = await import('../../../lib/add-ons/queue/index.ts')
+async function levelQueues (port: number, library: string | undefined): Promise<(name: string) => BenchQueue> {
+  const { connect }: typeof import('../../../lib/add-ons/client/index.ts') = await import(addOnOf('client', library))
+  const { queue }: typeof import('../../../lib/add-ons/queue/index.ts') = await import(addOnOf('queue', library))
+  const { table }: typeof import('../../../lib/add-ons/table/index.ts') = await import(addOnOf('table', library))
   const db = connect({ peers: [{ host, port }], secret: clientSecret, timeoutMs: 60_000, failureTimeoutMs: 30_000 })
   return name => {
     const jobs = queue<Payload>(db, name)
+    const openRows = () => table<{ id: number, count: number }>(db, `${name}-rows`, { key: ['id'] })
+    let rows: ReturnType<typeof openRows> | undefined
     return {
+      async createRows () {
+        const created = rows ??= openRows()
+        // 0.6.0 has no putMany().
+        for (let first = 0; first < ROWS; first += 500) {
+          await db.transaction(tx => Promise.all(Array.from({ length: 500 }, (_, i) => created.put({ id: first + i, count: 0 }, { tx }))))
+        }
+      },
       add: payload => jobs.add(payload),
       addAll: (payloads, placementOf) =>
         db.transaction(tx => Promise.all(payloads.map((payload, i) => jobs.add(payload, { tx, ...placementOf?.(i) })))),
@@ -63,6 +80,8 @@ async function levelQueues (port: number): Promise<(name: string) => BenchQueue>
         const worker = jobs.work(({ id, payload }) => {
           handler(payload)
           if (payload.hasResult === true) return tx => tx.put(`results/${id}`, 'done')
+          const { row } = payload
+          if (row !== undefined) return tx => (rows ??= openRows()).update(row, ({ id, count }) => ({ id, count: count + 1 }), { tx })
         }, { concurrency, onError: fail })
         return () => worker.close()
       },
@@ -81,7 +100,13 @@ function graphileQueues (port: number, require: NodeJS.Require): (name: string) 
     const schema = `queue_${identifier}`
     const utils = makeWorkerUtils({ pgPool, logger, schema })
     const insertResult = { name: `result ${schema}`, text: `insert into ${schema}.results values ($1, 'done') on conflict do nothing` }
+    const updateRow = { name: `update ${schema}`, text: `update ${schema}.counts set count = count + 1 where id = $1` }
     return {
+      async createRows () {
+        await utils
+        await pgPool.query(`create table ${schema}.counts (id integer primary key, count integer)`)
+        await pgPool.query(`insert into ${schema}.counts select generate_series(0, ${ROWS - 1}), 0`)
+      },
       add: async payload => (await utils).addJob(identifier, payload),
       addAll: async (payloads, placementOf) => (await utils).addJobs(payloads.map((payload, i) => {
         const { group, priority } = placementOf?.(i) ?? {}
@@ -96,6 +121,7 @@ function graphileQueues (port: number, require: NodeJS.Require): (name: string) 
         const task = (payload: Payload, { job }: { job: { id: string } }): Promise<unknown> | undefined => {
           handler(payload)
           if (payload.hasResult === true) return pgPool.query({ ...insertResult, values: [job.id] })
+          if (payload.row !== undefined) return pgPool.query({ ...updateRow, values: [payload.row] })
         }
         // A worker of quorum-level also claims up to four times its concurrency.
         const worker = isBatched ? { localQueue: { size: 4 * concurrency }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } : {}

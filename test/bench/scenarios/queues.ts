@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { buildCommit, resolveCommit } from '../build.ts'
 import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
 import type { Program } from '../installed.ts'
@@ -49,31 +50,28 @@ export const queues: Scenario = {
     `on PostgreSQL with two synchronous standbys; and with ${bullmqPackage} on one Redis with appendfsync always. ` +
     '"batched" has a localQueue of four times the concurrency, and completeJobBatchDelay 0. A result is a put that commits with ' +
     'the end of the job; an insert in the handler of graphile-worker, which commits separately; and the return value in BullMQ. ' +
+    'An update adds one to a count in one of 10,000 rows. Both are also measured at each commit of --against. ' +
     'Figures are medians of alternating rounds, and ratios are medians of those of each round. ' +
     'A group is a named queue in graphile-worker. ' +
     'The long queue has --queue-jobs waiting jobs, the used one has finished as many, and the many processes are --queue-processes.',
-  parts: ['jobs-done', 'jobs-results', 'jobs-groups', 'jobs-priorities', 'jobs-concurrency', 'jobs-latency', 'jobs-added', 'queue-scale', 'queue-finished'],
+  parts: ['jobs-done', 'jobs-results', 'jobs-updates', 'jobs-groups', 'jobs-priorities', 'jobs-concurrency', 'jobs-latency', 'jobs-added', 'queue-scale', 'queue-finished'],
   columns: [
     { key: 'over', title: 'first', digits: 1 },
     { key: 'under', title: 'second', digits: 1 },
     { key: 'ratio', title: 'ratio', digits: 2, range: true }
   ],
   async measure (bench) {
-    return await Cluster.use(bench, { replicator: { secret: 'the secret of the members' } }, async cluster => {
-      const { coordinator } = cluster
-      // Only the coordinator serves, so the clients stay with it.
-      await coordinator.call('serveClients')
-      await cluster.untilAllLive()
-      return await withSystem({ system: 'quorum-level', port: coordinator.config.port }, async ours => [
-        ...await withGraphile(bench, graphile => withBull(bench, bull => measurePeers(bench, ours, graphile, bull))),
-        ...bench.parts.includes('queue-scale') ? await measureScale(bench, ours) : [],
-        ...bench.parts.includes('queue-finished') ? await measureFinished(bench, ours) : []
-      ])
-    })
+    const commits = bench.parts.some(part => ['jobs-results', 'jobs-updates'].includes(part)) ? bench.lineup.against : []
+    return await withLevel(bench, {}, async ours => [
+      ...await withCommits(bench, commits, earlier =>
+        withGraphile(bench, graphile => withBull(bench, bull => measurePeers(bench, ours, earlier, graphile, bull)))),
+      ...bench.parts.includes('queue-scale') ? await measureScale(bench, ours) : [],
+      ...bench.parts.includes('queue-finished') ? await measureFinished(bench, ours) : []
+    ])
   }
 }
 
-async function measurePeers (bench: Bench, ours: System, graphile?: System, bull?: System): Promise<Row[]> {
+async function measurePeers (bench: Bench, ours: System, earlier: Record<string, System>, graphile?: System, bull?: System): Promise<Row[]> {
   const unbatched = { 'graphile-worker': graphile, BullMQ: bull }
   const batched = { 'graphile-worker, batched': graphile && { ...graphile, work: { concurrency, isBatched: true } }, BullMQ: bull }
   const all = { 'graphile-worker': graphile, ...batched }
@@ -91,7 +89,11 @@ async function measurePeers (bench: Bench, ours: System, graphile?: System, bull
 
   if (parts.includes('jobs-done')) await compare('jobs done a second', all, (system, name) => workRounds(bench, system, name))
   if (parts.includes('jobs-results')) {
-    await compare('jobs with results done a second', all, (system, name) => workRounds(bench, system, name, { kind: 'results' }))
+    await compare('jobs with results done a second', { ...all, ...earlier }, (system, name) => workRounds(bench, system, name, { kind: 'results' }))
+  }
+  if (parts.includes('jobs-updates')) {
+    const peers = { 'graphile-worker, batched': batched['graphile-worker, batched'], ...earlier }
+    await compare('jobs that update a row done a second', peers, (system, name) => workRounds(bench, system, name, { kind: 'updates' }))
   }
   for (const [kind, title] of [['groups', 'in 1,000 groups'], ['priorities', 'with three priorities']] as const) {
     if (!parts.includes(`jobs-${kind}`)) continue
@@ -223,6 +225,23 @@ async function withProcesses<T> (config: QueueConfig, count: number, use: (proce
 
 function withSystem<T> (config: QueueConfig, use: (system: System) => Promise<T>): Promise<T> {
   return withProcesses(config, 3, ([adder, ...workers]) => use({ config, adder: adder!, workers, work: { concurrency } }))
+}
+
+function withLevel<T> (bench: Bench, build: { library?: string }, use: (system: System) => Promise<T>): Promise<T> {
+  return Cluster.use(bench, { replicator: { secret: 'the secret of the members' }, ...build }, async cluster => {
+    const { coordinator } = cluster
+    // Only the coordinator serves, so the clients stay with it.
+    await coordinator.call('serveClients')
+    await cluster.untilAllLive()
+    return await withSystem({ system: 'quorum-level', port: coordinator.config.port, ...build }, use)
+  })
+}
+
+/** Each commit has its own cluster. */
+async function withCommits<T> (bench: Bench, [commit, ...others]: readonly string[], use: (systems: Record<string, System>) => Promise<T>): Promise<T> {
+  if (commit === undefined) return await use({})
+  const library = await buildCommit(resolveCommit(commit))
+  return await withLevel(bench, { library }, system => withCommits(bench, others, systems => use({ [commit]: system, ...systems })))
 }
 
 /** A peer is left out if its server is not installed. */

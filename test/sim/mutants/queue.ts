@@ -6,6 +6,9 @@ const inQueue = (name: string, file: string, find: string, replace: string): Mut
 const inRepeats = (...mutant: Parameters<typeof inQueue>): Mutant =>
   ({ ...inQueue(...mutant), test: 'test/unit/add-ons/queue/repeats.test.ts' })
 
+const inResults = (name: string, file: string, find: string, replace: string): Mutant =>
+  ({ ...inQueue(`shared results: ${name}`, file, find, replace), test: 'test/sim/queue-results.test.ts' })
+
 export const queueMutants: readonly Mutant[] = [
   inQueue('the second job of a group does not wait', 'moves', 'sequence === undefined || sequence === 0', 'sequence === undefined || sequence <= 1'),
   inQueue('a successor is forgotten', 'moves', '  draft.put(storage.successorKey(id), place)\n', ''),
@@ -14,5 +17,24 @@ export const queueMutants: readonly Mutant[] = [
   inQueue('claims do not count for the rate', 'claims', 'window?.record(claims.length)', 'window?.record(0)'),
   inQueue('the lowest priority is first', 'lanes', '(a, b) => b - a', '(a, b) => a - b'),
   inRepeats('a revival uncovers a death that 0.7.0 has stored', 'deaths', 'if (previous !== undefined) draft.put(', 'if (previous === null) draft.put('),
-  inRepeats('a last attempt runs beside other suspects', 'job', ' || job.attempts >= attempts)', ')')
+  inRepeats('a last attempt runs beside other suspects', 'job', ' || job.attempts >= attempts)', ')'),
+  inResults('a run commits without its claim', 'recorded-run', "if (areHeld[i] !== true) return 'lost'", ''),
+  inResults('changed values are overlooked', 'recorded-run', '!areSame(observed, now) || ', ''),
+  inResults('a changed TTL is overlooked', 'recorded-run', '...deadlines[i] ?? [], ', ''),
+  inResults('a changed range is overlooked', 'recorded-run', ', ...entries[i]])', '])'),
+  inResults('the writes of a neighbour are overlooked', 'recorded-run', ' || [...run.#reads.keys.values()].some(isWritten)', ''),
+  inResults('two writes of a key are merged', 'recorded-run', "isWritten(key))) return 'apart'", "false)) return 'apart'"),
+  inResults('a batch loses to plain writes for ever', 'recorded-run', 'tx.attempt <= BATCH_RUNS_MAX', 'true'),
+  inResults('a swallowed error of a write is lost', 'recorded-run', 'if (finishing !== null) await finishing', 'finishing?.catch(() => {})'),
+  inResults('a function that hangs keeps its signal', 'recorded-run', ').abort(error)', ')'),
+  inResults('finished runs wait for a slow one', 'run-group', 'if (this.#running > 0) this.#releaseEarly(tx)', ''),
+  inResults('a swallowed error of the node is lost', 'run-group', ' && Transaction.viewOf(tx).snapshot?.failure == null', ''),
+  inResults('each node is taken to have snapshots', 'run-group', 'if (!isClient) return', 'return'),
+  inResults('the reads of a repeated transaction count', 'run-group', '!this.#hasBegun && await', 'this.#hasBegun || await'),
+  inResults('a function runs in the context of another', 'run-group', 'context: captureContext()', 'context: fn => fn()'),
+  inResults('a second run counts as the first', 'shared-results', 'attempt: tx.attempt + 1', 'attempt: tx.attempt'),
+  inResults('large runs go on being shared', 'shared-results', 'if (!run.isSmall) this.#pauseFor(PAUSE_AFTER_LARGE)', ''),
+  inResults('a failed batch repeats its functions', 'worker', "true\n        resolve('apart')", "true\n        resolve('conflict')"),
+  inResults('claims do not see the results', 'claims', 'if (runs.length > 0) draft.forgetWritten()', ''),
+  inResults('a job that has left the batch loses its slot', 'claims', ' && hasSlots', '')
 ]

@@ -1,0 +1,218 @@
+/**
+ * A recorded run is one run of a function whose writes a later transaction commits. That transaction reads again what
+ * the run has read, and takes the writes only if it finds the same. So the run takes effect as if it had happened
+ * there, and the function need not run again when that transaction does. See `spec/queues.md`, "Results".
+ */
+import { joined, splitLike } from '../../base/batcher.ts'
+import { assert, codes, ReplicatorError } from '../../base/errors.ts'
+import { joinRanges } from '../../core/model/read-set.ts'
+import { mapKeyOf, Overlay } from '../../database/overlay.ts'
+import { ReadTracker } from '../../database/read-tracker.ts'
+import { transactedKeysOf } from '../../database/transacted-keys.ts'
+import type { TransactionView } from '../../database/transaction-view.ts'
+import type { CallResult } from '../../replicator/transactions/run.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { compareBytes } from '../../wire/bytes.ts'
+import type { Storage } from './storage.ts'
+
+/**
+ * What a transaction has done with a run:
+ *
+ *   committed  It has taken the writes.
+ *   lost       The job's claim is gone.
+ *   conflict   What the run has read has changed, so the function has to run again.
+ *   apart      The run may still hold, and needs a transaction of its own.
+ */
+export type Verdict = 'committed' | 'lost' | 'conflict' | 'apart'
+
+/** The values, the deadlines of TTLs, and the entries of ranges that a run has read, in a fixed order. */
+type Observation = ReadonlyArray<Uint8Array | number | null | undefined>
+
+/** A run that reads more keys than this, or ranges with more entries or bytes, is not recorded. */
+const RECORDED_ITEMS_MAX = 10_000
+const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
+/** A run shares a commit only within these limits. */
+const SMALL_KEYS_MAX = 64
+const SMALL_BYTES_MAX = 16 * 1024
+/** A batch that needs more runs than this may be losing to writes that leave a value as it was. */
+const BATCH_RUNS_MAX = 4
+
+/** Keeps the keys that were read, where a transaction keeps only their hashes. */
+class KeyRecorder extends ReadTracker {
+  readonly keys = new Map<string, Uint8Array>()
+  readonly ttlKeys = new Map<string, Uint8Array>()
+
+  override onKey (key: Uint8Array): void {
+    super.onKey(key)
+    // The caller may change its buffer.
+    if (this.keys.size <= RECORDED_ITEMS_MAX) this.keys.set(mapKeyOf(key), new Uint8Array(key))
+  }
+
+  override onTtl (key: Uint8Array): void {
+    if (this.keys.size <= RECORDED_ITEMS_MAX) this.ttlKeys.set(mapKeyOf(key), new Uint8Array(key))
+  }
+}
+
+/** Whether a function has read no range, and has read and written little. */
+export function isSmall ({ reads, bytes }: TransactionView): boolean {
+  return reads.size === reads.hashes.size && reads.size <= SMALL_KEYS_MAX && bytes <= SMALL_BYTES_MAX
+}
+
+export class RecordedRun {
+  /** The key of the claim that this run ends. */
+  readonly key: string
+  /** Null until the function has returned or thrown. */
+  result: CallResult | null = null
+  readonly #reads = new KeyRecorder()
+  readonly #tx: Transaction
+  readonly #view: TransactionView
+  #observed: Observation | null = null
+  #observedBytes = 0
+  #hasConflicted = false
+  #isSettled = false
+  #controller: AbortController | null = null
+
+  /** The run reads the state of `reading`, and writes nothing there. */
+  constructor (key: string, reading: Transaction) {
+    this.key = key
+    this.#tx = Transaction.nestedIn(reading, this.#reads, this)
+    this.#view = Transaction.viewOf(this.#tx)
+  }
+
+  /** That of `tx`. Most functions do not ask for it. */
+  get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
+
+  /** Whether a later transaction can check its reads. */
+  get isRecorded (): boolean { return this.#observed !== null }
+
+  /** What it adds to the reads and writes of a transaction. */
+  get bytes (): number { return this.#view.bytes + this.#observedBytes }
+
+  get isSmall (): boolean { return isSmall(this.#view) && this.bytes <= SMALL_BYTES_MAX }
+
+  /** Runs the function, and records what `reading` has under the keys that it has read. */
+  async execute (storage: Storage, reading: Transaction, fn: (tx: Transaction) => Promise<unknown>): Promise<void> {
+    try {
+      const value = await fn(this.#tx)
+      const finishing = this.#tx.finish()
+      if (finishing !== null) await finishing
+      this.result = { value }
+    } catch (error) {
+      this.result = { error }
+    }
+    this.#view.end()
+    const closing = this.#tx.close()
+    if (closing !== null) await closing
+    if (this.#reads.size === 0) this.#observed = []
+    else if ('value' in this.result && this.#reads.keys.size <= RECORDED_ITEMS_MAX) {
+      // After a failed read, the function runs in a transaction of its own, which reports an error that persists.
+      const [observed] = await Promise.allSettled([observe(storage, reading, [this.#reads])])
+      if (observed.status === 'fulfilled') this.#observed = observed.value[0] ?? null
+      for (const item of this.#observed ?? []) if (isBytes(item)) this.#observedBytes += item.length
+    }
+  }
+
+  /** Nobody waits for the function any more. */
+  interrupt (error: unknown): void {
+    this.#view.end()
+    this.discard(error)
+    ;(this.#controller ??= new AbortController()).abort(error)
+  }
+
+  /** Its writes emit no events. It does nothing after the first call, or after `onCommitted()`. */
+  discard (error?: unknown): void {
+    if (this.#isSettled) return
+    this.#isSettled = true
+    this.#view.settle({
+      error: error ?? new ReplicatorError(codes.conflict, 'The transaction runs again', { outcome: 'aborted' })
+    })
+  }
+
+  /** Resolves when the events of its writes are emitted. */
+  onCommitted (): Promise<void> {
+    this.#isSettled = true
+    this.#view.settle({ value: undefined })
+    return this.#tx.settled()
+  }
+
+  /** Adds the writes of the runs that still hold to `tx`, in their order. The verdicts count if `tx` commits. */
+  static async adopt (
+    storage: Storage, tx: Transaction, runs: readonly RecordedRun[], isBatch: boolean
+  ): Promise<Verdict[]> {
+    const view = Transaction.viewOf(tx)
+    assert(view.writes.size === 0, 'runs are checked before their transaction writes')
+    const mayRead = !isBatch || tx.attempt <= BATCH_RUNS_MAX
+    // The keys of a run that has left must not make the others conflict.
+    const checked = runs.filter(run => !run.#hasConflicted && (mayRead || run.#reads.size === 0))
+    const [areHeld, observations] = await Promise.all([
+      storage.has(tx, runs.map(({ key }) => key)), observe(storage, tx, checked.map(run => run.#reads))
+    ])
+    const found = new Map(checked.map((run, i) => [run, observations[i] ?? null]))
+    const writes = new Overlay()
+    const isWritten = (key: Uint8Array): boolean => writes.get(key) !== undefined
+    const verdicts = runs.map((run, i): Verdict => {
+      const observed = run.#observed
+      assert(observed !== null && !run.#isSettled, 'only a recorded run commits, and at most once')
+      assert(run.result !== null && 'value' in run.result, 'only a function that has returned commits')
+      assert(isBatch ? run.isSmall : runs.length === 1, 'a run that is large or has read a range commits alone')
+      if (areHeld[i] !== true) return 'lost'
+      const now = found.get(run)
+      if (now === undefined) return run.#hasConflicted ? 'conflict' : 'apart'
+      run.#hasConflicted = now === null || !areSame(observed, now) || [...run.#reads.keys.values()].some(isWritten)
+      if (run.#hasConflicted) return 'conflict'
+      // A commit has one value for each key, and a feed has to show both.
+      if ([...run.#view.writes.operations].some(({ key }) => isWritten(key))) return 'apart'
+      writes.take(run.#view.writes)
+      return 'committed'
+    })
+    view.write(writes.operations, 0, false)
+    // The events of these writes come before those of the transaction's later ones. If it fails, its caller is told.
+    view.settled.then(() => {
+      runs.forEach((run, i) => { if (verdicts[i] === 'committed') void run.onCommitted() })
+    }, () => {})
+    return verdicts
+  }
+}
+
+/** What `tx` finds for each of these reads; null if that is too much. */
+async function observe (
+  storage: Storage, tx: Transaction, reads: readonly KeyRecorder[]
+): Promise<Array<Observation | null>> {
+  if (reads.every(({ size }) => size === 0)) return reads.map(() => [])
+  const [stored, view] = [transactedKeysOf(storage.handle.db), Transaction.viewOf(tx)]
+  const keys = reads.map(({ keys }) => [...keys.values()])
+  const ttlKeys = reads.map(({ ttlKeys }) => [...ttlKeys.values()])
+  const [values, ttls, ...entries] = await Promise.all([
+    stored.values(view, joined(keys)),
+    stored.ttls(view, joined(ttlKeys)),
+    ...reads.map(read => read.size === read.hashes.size ? [] : observeRanges(storage, tx, read))
+  ])
+  // A TTL that starts with a pending commit has no deadline yet, and equals none.
+  const deadlines = splitLike(ttlKeys, ttls.map(ttl => ttl === null ? null : ttl.deadline ?? NaN))
+  return splitLike(keys, values).map((values, i) =>
+    entries[i] == null ? null : [...values, ...deadlines[i] ?? [], ...entries[i]])
+}
+
+async function observeRanges (storage: Storage, tx: Transaction, reads: KeyRecorder): Promise<Observation | null> {
+  const items: Uint8Array[] = []
+  let bytes = 0
+  for (const [gte, lt] of joinRanges(reads.ranges)) {
+    const options = { db: storage.handle.db, gte, lt, keyEncoding: 'view', valueEncoding: 'view' }
+    for await (const [key, value] of tx.iterator<Uint8Array, Uint8Array>(options)) {
+      bytes += key.length + value.length
+      if (items.push(key, value) > 2 * RECORDED_ITEMS_MAX || bytes > RECORDED_RANGE_BYTES_MAX) return null
+    }
+  }
+  return items
+}
+
+function areSame (a: Observation, b: Observation): boolean {
+  return a.length === b.length && a.every((item, i) => {
+    const other = b[i]
+    return isBytes(item) && isBytes(other) ? compareBytes(item, other) === 0 : item === other
+  })
+}
+
+function isBytes (item: Observation[number]): item is Uint8Array {
+  return typeof item === 'object' && item !== null
+}

@@ -1,0 +1,132 @@
+import type { Context } from '../../base/context.ts'
+import { captureContext } from '../../base/context.ts'
+import type { Timer } from '../../base/env.ts'
+import { assert } from '../../base/errors.ts'
+import { onAbort } from '../../base/wait.ts'
+import { UNTRACED } from '../../replicator/transactions/call.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
+import { RecordedRun } from './recorded-run.ts'
+import type { Storage } from './storage.ts'
+
+/** Ends a job in `tx`. `isHeld` tells whether its claim is stored. */
+type Body = (tx: Transaction, isHeld: Promise<boolean | undefined>) => Promise<boolean>
+
+interface Member {
+  readonly key: string
+  readonly body: Body
+  readonly context: Context
+  readonly resolve: (run: RecordedRun | null) => void
+  readonly reject: (error: unknown) => void
+  run?: RecordedRun
+  isFinished?: boolean
+}
+
+/** Finished runs wait this long for the others of their group, so that they reach the same batch. */
+const WAIT_MS = 10
+
+/**
+ * Runs the results of several jobs side by side, in one transaction that only reads. No run sees the writes of another.
+ * A slow function keeps that transaction for its whole timeout, and the finished runs go on without it.
+ */
+export class RunGroup {
+  readonly #storage: Storage
+  /** Those that have no answer yet. */
+  readonly #members = new Set<Member>()
+  #hasBegun = false
+  #running = 0
+  #timer: Timer | undefined
+  /** Whether the state that the runs read is a snapshot. It is known only once a slow function has made it matter. */
+  #isSnapshot: boolean | undefined
+
+  constructor (storage: Storage) {
+    this.#storage = storage
+  }
+
+  get size (): number { return this.#members.size }
+
+  /**
+   * Resolves with the finished run, or with null if it may not have read one state. Rejects with the error of the
+   * group's transaction, if that fails first.
+   */
+  add (key: string, body: Body): Promise<RecordedRun | null> {
+    assert(!this.#hasBegun, 'no run reads a state from before its handler has returned')
+    return new Promise((resolve, reject) => {
+      this.#members.add({ key, body, context: captureContext(), resolve, reject })
+    })
+  }
+
+  /** Never rejects. */
+  async run (signal: AbortSignal): Promise<void> {
+    const options = { signal, [UNTRACED]: true }
+    try {
+      // If the transaction runs again, the reads of its first run do not count.
+      this.#release(await this.#storage.transaction(async tx => !this.#hasBegun && await this.#runAll(tx), options))
+      assert(this.#members.size === 0, 'the transaction of a group outlasts its functions')
+    } catch (error) {
+      for (const { run, reject } of this.#members) {
+        run?.interrupt(error)
+        reject(error)
+      }
+      this.#members.clear()
+    }
+    this.#timer?.cancel()
+  }
+
+  async #runAll (tx: Transaction): Promise<true> {
+    const storage = this.#storage
+    const members = [...this.#members]
+    this.#hasBegun = true
+    this.#running = members.length
+    const areHeld = storage.has(tx, members.map(({ key }) => key))
+    const unlisten = onAbort(tx.signal, () => { for (const { run } of this.#members) run?.interrupt(tx.signal.reason) })
+    await Promise.all(members.map((member, i) => member.context(async () => {
+      member.run = new RecordedRun(member.key, tx)
+      await member.run.execute(storage, tx, own => member.body(own, areHeld.then(all => all[i])))
+      member.isFinished = true
+      if (--this.#running === 0) this.#timer?.cancel()
+      else if (this.#isSnapshot !== undefined) this.#releaseEarly(tx)
+      else this.#timer ??= storage.env.setTimer(() => { void this.#stopWaiting(tx) }, WAIT_MS)
+    })))
+    unlisten()
+    assert(Transaction.viewOf(tx).writes.size === 0, 'the transaction of a group writes nothing')
+    return true
+  }
+
+  async #stopWaiting (tx: Transaction): Promise<void> {
+    const [probe] = await Promise.allSettled([assertSnapshot(this.#storage, tx)])
+    this.#isSnapshot = probe.status === 'fulfilled'
+    if (this.#running > 0) this.#releaseEarly(tx)
+  }
+
+  /** A function may have caught the error of a read that the node is to blame for. */
+  #releaseEarly (tx: Transaction): void {
+    if (tx.signal.aborted) return
+    this.#release(this.#isSnapshot === true && Transaction.viewOf(tx).snapshot?.failure == null)
+  }
+
+  #release (hasReadOneState: boolean): void {
+    for (const member of this.#members) {
+      const { run, isFinished, resolve } = member
+      if (run === undefined || isFinished !== true) continue
+      this.#members.delete(member)
+      if (!hasReadOneState) run.discard()
+      resolve(hasReadOneState ? run : null)
+    }
+  }
+}
+
+/** Rejects unless `tx` reads a snapshot. A client has to ask its node, whose store may have none. */
+async function assertSnapshot (storage: Storage, tx: Transaction): Promise<void> {
+  const { db, isClient } = storage.handle
+  assert(Transaction.viewOf(tx).snapshot !== null, 'a replicator without snapshots shares no results')
+  if (!isClient) return
+  const key = storage.newProbeKey()
+  const snapshot = db.snapshot()
+  try {
+    await db.has(key, { snapshot, keyEncoding: 'utf8' })
+  } finally {
+    await snapshot.close()
+  }
+  // This fails if the client has moved to another node, whose answer says nothing about `tx`.
+  await storage.has(tx, [key])
+}
