@@ -63,7 +63,7 @@ async function levelQueues (port: number, library: string | undefined): Promise<
   const db = connect({ peers: [{ host, port }], secret: clientSecret, timeoutMs: 60_000, failureTimeoutMs: 30_000 })
   return name => {
     const jobs = queue<Payload>(db, name)
-    const openRows = () => table<{ id: number, count: number }>(db, `${name}-rows`, { key: ['id'] })
+    const openRows = () => table(db, `${name}-rows`, { key: ['id'] })
     let rows: ReturnType<typeof openRows> | undefined
     return {
       async createRows () {
@@ -81,7 +81,7 @@ async function levelQueues (port: number, library: string | undefined): Promise<
           handler(payload)
           if (payload.hasResult === true) return tx => tx.put(`results/${id}`, 'done')
           const { row } = payload
-          if (row !== undefined) return tx => (rows ??= openRows()).update(row, ({ id, count }) => ({ id, count: count + 1 }), { tx })
+          if (row !== undefined) return tx => (rows ??= openRows()).update(row, ({ id, count }: any) => ({ id, count: count + 1 }), { tx })
         }, { concurrency, onError: fail })
         return () => worker.close()
       },
