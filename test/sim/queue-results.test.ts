@@ -156,6 +156,13 @@ for (const kind of ['client', 'replicator']) {
     t.ok(entries > 8, 'after a range, results are not shared for a while')
   })
 
+  test(`on a ${kind}, of two functions that read what the other writes, one sees the other`, { timeout }, async (t) => {
+    const { run, stored } = await setUp(kind)
+    const copy = (from: string, to: string): Results => async tx => tx.put(to, String(await tx.has(from)))
+    await run({ one: copy('left', 'right'), two: copy('right', 'left') })
+    t.deepEqual((await stored('left', 'right')).sort(), ['false', 'true'])
+  })
+
   test(`on a ${kind}, a feed shows each job's write of a key`, { timeout }, async (t) => {
     const { owner, seen, run } = await setUp(kind)
     const [values, controller] = [[] as string[], new AbortController()]
