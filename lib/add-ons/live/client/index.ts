@@ -231,7 +231,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         await leader.run(urls)
         // After the loss of the lock, it asks for the lock again.
         term.throwIfAborted()
-      }, signal)
+      }, signal, () => this.#checking)
     } catch (error) {
       this.#end('failed', withStoreCode(error) as Error)
     }
@@ -244,7 +244,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   /** A suspended page may have missed the message that ends its mirror. Leading would delete the new owner's outbox. */
   async #checkOwner (): Promise<void> {
     try {
-      if (this.#isOpen && ((await this.#store.read())?.owner ?? this.#owner) !== this.#owner) throw replacedError()
+      if (this.#isOpen && await this.#store.isTaken(this.#owner)) throw replacedError()
     } catch (error) {
       this.#end('failed', withStoreCode(error) as Error)
     }

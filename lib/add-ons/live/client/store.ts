@@ -87,6 +87,12 @@ export class Store {
 
   read (): Promise<State | undefined> { return this.#meta.get(STATE) }
 
+  /** Whether the copy is another owner's, or purged. One that is only being emptied still has its leader's token. */
+  async isTaken (owner: string): Promise<boolean> {
+    const state = await this.read()
+    return state ? state.owner !== owner : !await this.#meta.get(LEADER, raw)
+  }
+
   /**
    * Keeps only the outbox of `owner`, with or without mutators. The state and the head go first: if the page dies in
    * between, nobody resumes or trusts what is left.

@@ -1,27 +1,43 @@
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { errorOf } from '../../../base/page/error.ts'
+import type { PageLock } from '../../../base/page/lock.ts'
 import { acquirePageLock, requestWebLock } from '../../../base/page/lock.ts'
 import type { BrowserStore } from '../../../base/page/shared-store.ts'
 import { browserStoreOf, guardStore } from '../../../base/page/shared-store.ts'
+import { abortable } from '../../../base/wait.ts'
 
 /** The mirrors that share a database: one at a time writes, and they can tell each other things. */
 export interface Tabs<Message> {
   /**
    * Runs `fn` when those that asked before have finished. Rejects if `signal` aborts before that. `fn` must not write
    * once `held` has aborted: with `signal`, or because the lock was lost. If it rejects after a loss, it runs again.
+   * A fencing token is stored only after `prepare()`.
    */
-  lead<Result> (fn: (held: AbortSignal) => Promise<Result>, signal?: AbortSignal): Promise<Result>
+  lead<Result> (
+    fn: (held: AbortSignal) => Promise<Result>, signal?: AbortSignal, prepare?: () => unknown
+  ): Promise<Result>
   /** To all others. */
   post (message: Message): void
   close (): void
 }
 
-interface Local {
-  readonly listeners: Set<(message: any) => void>
+interface Queue {
   last: Promise<unknown>
 }
 
+interface Local extends Queue {
+  readonly listeners: Set<(message: any) => void>
+}
+
 const locals = new WeakMap<object, Map<string, Local>>()
+
+/** Runs `fn` when the earlier calls of the queue have finished. Rejects if `signal` aborts before that. */
+function enqueue<Result> (queue: Queue, signal: AbortSignal | undefined, fn: () => Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const { last } = queue
+    queue.last = abortable(last, signal).then(fn).then(resolve, reject).then(() => last)
+  })
+}
 
 /** The IndexedDB of a page or worker, which all tabs and workers of its site share. */
 export function sharedStoreOf (db: AnyLevel): BrowserStore | undefined {
@@ -46,20 +62,34 @@ export function tabsOf<Message> (
     const key = new TextEncoder().encode(tokenKey)
     const channel = new BroadcastChannel(name)
     channel.onmessage = ({ data }) => { onMessage(data) }
+    /** One call at a time asks for the lock. So calls keep their order after a loss, and other tabs get their turn. */
+    const queue = { last: Promise.resolve() }
+    /** Why the lock could not be had, the last time. The calls that were waiting then have waited for the same. */
+    let refusal: unknown
     return {
-      async lead (fn, signal) {
-        for (;;) {
-          const lock = await acquirePageLock(requestWebLock, name, signal, waitMs)
-          try {
-            await lock.claim(store, key, waitMs)
-            lock.held.throwIfAborted()
-            return await fn(lock.held)
-          } catch (error) {
-            if (!lock.isLost) throw error
-          } finally {
-            lock.release()
+      lead (fn, signal, prepare) {
+        const known = refusal
+        return enqueue(queue, signal, async () => {
+          if (refusal !== known) throw refusal
+          for (;;) {
+            let lock: PageLock | undefined
+            let isRunning = false
+            try {
+              lock = await acquirePageLock(requestWebLock, name, signal, waitMs)
+              await prepare?.()
+              await lock.claim(store, key, waitMs)
+              lock.held.throwIfAborted()
+              isRunning = true
+              return await fn(lock.held)
+            } catch (error) {
+              if (lock?.isLost) continue
+              if (!isRunning && !signal?.aborted) refusal = error
+              throw error
+            } finally {
+              lock?.release()
+            }
           }
-        }
+        })
       },
       post: message => { channel.postMessage(message) },
       close: () => { channel.close() }
@@ -71,15 +101,9 @@ export function tabsOf<Message> (
   locals.set(root, byPrefix.set(prefix, local))
   local.listeners.add(onMessage)
   return {
-    lead: (fn, signal) => new Promise((resolve, reject) => {
-      const giveUp = (): void => { reject(signal?.reason) }
-      if (signal?.aborted) return giveUp()
-      signal?.addEventListener('abort', giveUp)
-      local.last = local.last.then(() => {
-        signal?.removeEventListener('abort', giveUp)
-        signal?.throwIfAborted()
-        return fn(signal ?? new AbortController().signal)
-      }).then(resolve, reject)
+    lead: (fn, signal) => enqueue(local, signal, () => {
+      signal?.throwIfAborted()
+      return fn(signal ?? new AbortController().signal)
     }),
     post (message) {
       for (const listener of local.listeners) if (listener !== onMessage) queueMicrotask(() => { listener(message) })
