@@ -41,6 +41,8 @@ export class TransactionView {
   readonly settled: Promise<void>
   settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly bytesMax: number
+  /** On a node: what the log calls the state that it reads. */
+  mark: { readonly line: string, readonly position: number } | undefined
   readonly #part: Part | null
   /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
   #told: Map<string, Ttl> | null = null

@@ -10,6 +10,10 @@ import { isInDoubt, withOutcome } from './errors.ts'
 /** The slots of plain writes and of renewals, which must not wait for transactions. */
 export const [PLAIN_SLOT, RENEWAL_SLOT] = [0, 1]
 
+/** Why a transaction may be late while all slots are taken. */
+export const SLOTS_TAKEN = `this client runs ${SLOTS_MAX - 2} transactions at a time, and others wait for them. ` +
+  "If a transaction's function writes without its tx, that write waits for its own caller: pass tx to it"
+
 /** A ticket can be settled for most of a receipt's life, counted from its age. So that age must not be stale. */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
@@ -26,6 +30,8 @@ export class Tickets {
   readonly #free: number[] = []
   readonly #freed: Conditions
   #slots = 2
+  /** When a caller has last stopped waiting for a slot. */
+  #waitedAt = -Infinity
   #number = 0
   /** The client has heard the age of the log since this time. The wall clock also counts a suspension. */
   #heardSince: { readonly at: number, readonly wall: number }
@@ -36,6 +42,12 @@ export class Tickets {
     this.#heardSince = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
+  /** How many slots transactions have. */
+  get taken (): number { return this.#slots - 2 - this.#free.length }
+
+  /** Whether a caller has had to wait for a slot since this time. */
+  wasFullSince (time: number): boolean { return this.#freed.size > 0 || this.#waitedAt >= time }
+
   /** Resolves with a slot that nobody else uses until `free()`. Callers get one in the order of their calls. */
   async take (deadline: number, signal?: () => AbortSignal): Promise<number> {
     let slot: number | undefined
@@ -43,9 +55,13 @@ export class Tickets {
       slot = this.#free.pop() ?? (this.#slots < SLOTS_MAX ? this.#slots++ : undefined)
       return slot !== undefined
     }
-    if (!takes()) await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
+    if (!takes()) {
+      await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
+        .finally(() => { this.#waitedAt = this.#connector.env.now() })
+    }
     if (slot !== undefined) return slot
-    const message = `The transaction timed out behind ${SLOTS_MAX - 2} others of this client: run fewer at a time`
+    const message = `The transaction timed out behind ${SLOTS_MAX - 2} others of this client: run fewer at a time, ` +
+      "and in a transaction's function, write through its tx"
     throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
   }
 

@@ -1,7 +1,7 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
-import { onAbort } from '../../base/wait.ts'
+import { nextTurnOf, onAbort } from '../../base/wait.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
@@ -17,20 +17,29 @@ import { Caller, ClientLane, DEADLINE_SHARE_MAX } from './lanes.ts'
 import type { Pipeline } from './pipeline.ts'
 import { Prefetcher } from './prefetcher.ts'
 import type { Session } from './session.ts'
+import { SLOTS_TAKEN } from './tickets.ts'
+import type { FirstCall } from './shared-commit.ts'
+import { SharedSnapshot } from './shared-snapshot.ts'
+
+/** The revision of the protocol that has `open` and `submit`. */
+const SHARING_REVISION = 3
 
 /**
- * Runs the functions of transactions in this process. Each call begins in a lane of its own, and a lane runs one chain
- * after the other until it is empty. See `spec/client.md`, "Transactions".
+ * Runs the functions of transactions in this process. Calls that begin together have their first run on a shared
+ * snapshot. Any other run is part of a chain, and a lane runs one chain after the other until it is empty.
+ * See `spec/client.md`, "Transactions".
  */
 export class RemoteTransactions implements ChainHost {
   readonly session: Session
   readonly prefetcher = new Prefetcher()
+  readonly owners = new Map<number, ClientLane>()
   readonly runHost: ChainHost['runHost']
   readonly verdicts: Silence
   readonly begins: Silence
   readonly #pipeline: Pipeline
   readonly #backlog: Backlog
-  readonly #owners = new Map<number, ClientLane>()
+  /** The calls of this turn that have their slot, and have not run yet. */
+  #beginning: FirstCall[] = []
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.session = session
@@ -44,13 +53,13 @@ export class RemoteTransactions implements ChainHost {
 
   async run (fn: (tx: Transaction) => unknown, options: TransactionOptions): Promise<unknown> {
     const { env, connector, closing } = this.session
-    const call = new Call(env, fn, options, connector.settings.timeoutMs, () => connector.waitingFor)
+    const call: Call = new Call(env, fn, options, connector.settings.timeoutMs, () => this.#waitingFor(call))
     const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
     try {
       const earlier = this.#pipeline.settled()
       const ending = await this.#backlog.run(call, async () => {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
-        return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve)) })
+        return await new Promise<CallResult>(resolve => { void this.#begin(new Caller(call, resolve)) })
       })
       if ('value' in ending) return ending.value
       throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
@@ -61,7 +70,7 @@ export class RemoteTransactions implements ChainHost {
   }
 
   start (caller: Caller): void {
-    const lane = new ClientLane(this.#owners)
+    const lane = new ClientLane(this.owners)
     lane.unshift([caller])
     this.serve(lane)
   }
@@ -77,6 +86,46 @@ export class RemoteTransactions implements ChainHost {
       connection.isOpen && connection.views === views && !this.verdicts.covers(call) && !this.begins.covers(call)
   }
 
+  /** A call that waits for a slot may be one that the holders of all slots await. Nothing tells whether it is. */
+  #waitingFor (call: Call): string {
+    const { connector, tickets } = this.session
+    const lacksSlots = !call.hasConflicted && tickets.wasFullSince(call.calledAt)
+    return connector.waitingFor || (lacksSlots ? SLOTS_TAKEN : '')
+  }
+
+  async #begin (caller: Caller): Promise<void> {
+    const { env, tickets } = this.session
+    const { call } = caller
+    if (!call.joins) return this.start(caller)
+    caller.wait()
+    const isAlone = tickets.taken === 0
+    try {
+      const slot = await tickets.take(call.deadline, () => call.signal)
+      if (this.#beginning.push({ caller, slot }) > 1) return
+    } catch (error) {
+      return caller.end({ error: withOutcome(error, 'aborted') })
+    }
+    // Beside other calls, it waits for the rest of this turn. Alone, it waits only for those of its own microtask.
+    await (isAlone ? null : nextTurnOf(env))
+    this.#runFirst(this.#beginning.splice(0))
+  }
+
+  #runFirst (all: readonly FirstCall[]): void {
+    const { connector: { connection }, tickets } = this.session
+    for (const { caller, slot } of all) if (caller.isEnded) tickets.free(slot)
+    const calls = all.filter(({ caller }) => !caller.isEnded)
+    const { revision = 0, hasSnapshots = false } = connection?.isOpen === true ? connection.admission : {}
+    if (calls.length > 1 && revision >= SHARING_REVISION && hasSnapshots) {
+      new SharedSnapshot(this, calls, connection as Connection).start()
+    } else {
+      for (const { caller, slot } of calls) {
+        const lane = new ClientLane(this.owners)
+        lane.unshift([caller])
+        void this.#runChain(lane, lane.take(this.session.env.now()), slot)
+      }
+    }
+  }
+
   /**
    * The error of a call that has conflicted, and is over. A long queue on the node is as silent as an outage, until the
    * node answers at the deadline. And the node knows only of the conflicts that the call has had there.
@@ -90,13 +139,12 @@ export class RemoteTransactions implements ChainHost {
   }
 
   /** Waits for a slot and a node for as long as the first call may. */
-  async #runChain (lane: ClientLane, callers: Caller[]): Promise<void> {
+  async #runChain (lane: ClientLane, callers: Caller[], slot?: number): Promise<void> {
     const { connector, tickets } = this.session
     const first = callers[0] as Caller
     const { call } = first
-    let slot: number | undefined
     try {
-      slot = await tickets.take(call.deadline, () => call.signal)
+      slot ??= await tickets.take(call.deadline, () => call.signal)
       const connection = connector.connection?.isOpen === true
         ? connector.connection
         : await connector.connected(call.deadline, call.signal)

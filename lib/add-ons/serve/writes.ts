@@ -1,8 +1,9 @@
 import { codes, notWritten, ReplicatorError } from '../../base/errors.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
+import { readsAt, ReadTracker } from '../../database/read-tracker.ts'
 import { tooLarge, tooManyOperations } from '../../database/too-large.ts'
-import type { TransactionView } from '../../database/transaction-view.ts'
+import { TransactionView } from '../../database/transaction-view.ts'
 import type { Mark } from '../../replicator/kernel/serving.ts'
 import { incrementing } from '../../replicator/transactions/increment.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -108,6 +109,33 @@ export class Writes {
     return this.#transact(timeoutMs, async (view, tx) => await holds(tx)
       ? { is: 'done', yielded: await this.enter(view, write, false) }
       : { is: 'again', yielded: nothingYielded })
+  }
+
+  /**
+   * Commits runs that have read the state `mark`, unless what they have read was written since. The client had that mark
+   * before it made the ticket.
+   */
+  async submit ({ timeoutMs, mark, keys, ranges, lockRanges, write }: ArgsOf<'submit'>): Promise<RunVerdict> {
+    const { kernel: { env, settings }, serving } = this.#host
+    const rights = this.#rights
+    const deadline = env.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
+    if (!/^[0-9a-f]{16}$/.test(mark.line)) throw new WireError('no name of a log')
+    const preparing = this.prepare()
+    if (preparing !== null) await preparing
+    const view = new TransactionView(null, new ReadTracker(), null, settings.writeBytesMax, null)
+    for (const key of keys) view.reads.onKey(rights.key(key))
+    const stored = [...ranges.map(range => rights.range(range)), ...lockRanges.map(range => rights.lockRange(range))]
+    for (const range of stored) view.reads.onRange(range, false).end()
+    const yielded = await this.enter(view, write, true)
+    // After a restart of this node, or a `recover()`, its log may end before that state.
+    if (mark.position > serving.applied) return { is: 'again', yielded: nothingYielded }
+    try {
+      await serving.submit([...view.writes.operations], readsAt([view.reads], mark, 0), deadline)
+      return { is: 'done', yielded }
+    } catch (error) {
+      if ((error as ReplicatorError).code !== codes.conflict) throw error
+      return { is: 'again', yielded: nothingYielded }
+    }
   }
 
   async renew (args: ArgsOf<'renew'>): Promise<Yielded> {

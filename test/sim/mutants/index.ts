@@ -18,6 +18,7 @@ import { observerMutants } from './observer.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
 import { scrubMutants } from './scrub.ts'
+import { sharingMutants } from './sharing.ts'
 import { tableMutants } from './table.ts'
 import type { Focus } from '../harness/settings.ts'
 import { transactionMutants } from './transaction.ts'
@@ -67,6 +68,7 @@ export const mutants: readonly Mutant[] = [
   ...logMutants,
   ...observerMutants,
   ...scrubMutants,
+  ...sharingMutants,
   ...tableMutants,
   ...transactionMutants,
   ...wearMutants,
