@@ -23,7 +23,7 @@ export interface RateRow extends Load {
 
 /** The lone caller comes last: by then V8 has optimised what it runs. */
 const loads = [
-  { name: '32', title: '32 callers', callers: 32, isHot: false, poolSizes: [8, 32], atLeast: { sequential: 0.9, concurrent: 1.1 } },
+  { name: '32', title: '32 callers', callers: 32, isHot: false, poolSizes: [8, 32], atLeast: { sequential: 1, concurrent: 1.1 } },
   { name: 'hot', title: '32 callers, one product', callers: 32, isHot: true, poolSizes: [4, 32], atLeast: { sequential: 2, concurrent: 2 } },
   { name: '1', title: 'one caller', callers: 1, isHot: false, poolSizes: [1], atLeast: { sequential: 0.6, concurrent: 0.75 } }
 ]
