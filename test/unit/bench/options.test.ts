@@ -22,7 +22,7 @@ test('what is said counts more than the defaults', { timeout }, async (t) => {
 
 test('the lineup of the comparison', { timeout }, async (t) => {
   const lineup = (args: string): unknown => parseOptions(args.split(' ')).lineup
-  t.same(lineup('--only compare'), { rows: [], with: null, against: ['612c77a'] })
+  t.same(lineup('--only compare'), { rows: [], with: null, against: ['6b4f04a'] })
   t.same(lineup('--against a --against b,c'), { rows: [], with: null, against: ['a', 'b', 'c'] })
   t.same(lineup('--rows put-1,idle --with etcd'), { rows: ['put-1', 'idle'], with: ['etcd'], against: [] })
   const { scenarios, runs, out } = parseOptions(['--rows', 'idle'])
