@@ -1,6 +1,7 @@
 /** Concurrent transactions of a client share a snapshot and a commit. `CLIENT_SEEDS=1-500` runs other seeds. */
 import tape from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
+import { readyCluster } from './harness/client-sockets.ts'
 import { distantClient, times } from './harness/distant-client.ts'
 import { runClients } from './harness/run-clients.ts'
 import { SharingWorkload } from './harness/sharing-workload.ts'
@@ -71,6 +72,20 @@ tape('sharing: a commit whose answer is lost takes effect once, and no call says
   sockets.cutOff(client, 5000)
   t.deepEqual(await cluster.until(outcomes), ['unknown', 'unknown', 'unknown'])
   t.deepEqual(await cluster.until(node.db.getMany(['key 0', 'key 1', 'key 2'])), ['1', '1', '1'])
+})
+
+tape('sharing: on a store without snapshots, a function may abort a call that began with it', timeout, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, disk: { snapshots: false } })
+  const { db } = sockets.connect('client')
+  await cluster.until(db.put('n', '0'))
+  // Together they take all slots, so none would be left if an aborted call kept its own.
+  const controller = new AbortController()
+  const { signal } = controller
+  const first = db.transaction(() => { controller.abort() })
+  const codes = times(253, () => db.transaction(() => 'ran', { signal }).catch(error => error.code))
+  const [, ...endings] = await cluster.until(Promise.all([first, ...codes]))
+  t.deepEqual([...new Set(endings)], ['LEVEL_ABORTED'])
+  t.equal(await cluster.until(db.transaction(() => db.transaction(() => 'two slots'))), 'two slots')
 })
 
 tape('a write without tx that waits behind its own caller is named', timeout, async (t) => {

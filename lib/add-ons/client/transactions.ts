@@ -121,7 +121,10 @@ export class RemoteTransactions implements ChainHost {
       for (const { caller, slot } of calls) {
         const lane = new ClientLane(this.owners)
         lane.unshift([caller])
-        void this.#runChain(lane, lane.take(this.session.env.now()), slot)
+        const callers = lane.take(this.session.env.now())
+        // The function of an earlier call has begun by now, and may have ended this one.
+        if (callers.length === 0) tickets.free(slot)
+        else void this.#runChain(lane, callers, slot)
       }
     }
   }
