@@ -74,6 +74,19 @@ tape('sharing: a commit whose answer is lost takes effect once, and no call says
   t.deepEqual(await cluster.until(node.db.getMany(['key 0', 'key 1', 'key 2'])), ['1', '1', '1'])
 })
 
+tape('sharing: a write that a neighbour overwrites is checked, and feeds show it', timeout, async (t) => {
+  const { cluster, db, node, settle, sleep } = await scene({ valueBytesMax: 1000 })
+  const write = (value: string, options = {}) => db.transaction(tx => tx.put('k', value, options))
+  const feed = db.changes({ gte: 'k', lte: 'k' })[Symbol.asyncIterator]()
+  await cluster.until(feed.next())
+  await settle([write('a', { ttlMs: 500 }), db.transaction(tx => tx.del('k')), write('b')])
+  const { value: { changes } } = await cluster.until(feed.next())
+  t.deepEqual(changes.map(({ value }: { value?: string }) => value), ['a', undefined, 'b'])
+  await cluster.until(sleep(2000))
+  t.equal(await cluster.until(node.db.get('k')), 'b', 'the last write has no TTL')
+  t.deepEqual((await settle([write('x'.repeat(2000)), write('c')])).codes, { LEVEL_TOO_LARGE: 1, ok: 1 })
+})
+
 tape('sharing: on a store without snapshots, a function may abort a call that began with it', timeout, async (t) => {
   const { cluster, sockets } = await readyCluster({ seed: 1, disk: { snapshots: false } })
   const { db } = sockets.connect('client')

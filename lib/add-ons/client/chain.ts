@@ -299,7 +299,8 @@ export class Chain implements CacheSource {
   async #write (writers: ReadonlyArray<readonly [Caller, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
-    const { operations, body, deadlines } = encodeRuns(writers.map(([, run]) => run))
+    const operations = TransactionRun.operationsOf(writers.map(([, run]) => run))
+    const { body, deadlines } = encodeWrite(operations)
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
     if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
@@ -406,12 +407,10 @@ function writtenKeysOf (callers: readonly Caller[]): Uint8Array[] {
   return [...keys.values()]
 }
 
-/** The writes of these runs, in their order, as one. */
-export function encodeRuns (runs: readonly TransactionRun[]): Omit<RunWrite, 'ticket'> & { operations: Operation[] } {
-  const operations = TransactionRun.operationsOf(runs)
+export function encodeWrite (operations: readonly Operation[]): Omit<RunWrite, 'ticket'> {
   const deadlines = operations.flatMap((operation, index) =>
     operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
-  return { operations, deadlines, body: encodeOperations(operations) }
+  return { deadlines, body: encodeOperations(operations) }
 }
 
 export function isEphemeral (operation: Operation): boolean {

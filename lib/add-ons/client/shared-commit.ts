@@ -13,7 +13,7 @@ import type { CallResult, TransactionRun } from '../../replicator/transactions/r
 import type { Mark } from '../../wire/client-messages.ts'
 import { SUBMIT_READS_MAX } from '../../wire/client-messages.ts'
 import type { ChainHost } from './chain.ts'
-import { CHAIN_BYTES, encodeRuns, isEphemeral } from './chain.ts'
+import { CHAIN_BYTES, encodeWrite, isEphemeral } from './chain.ts'
 import type { Connection } from './connection.ts'
 import { withOutcome } from './errors.ts'
 import type { Caller } from './lanes.ts'
@@ -174,7 +174,8 @@ class SharedCommit {
     const { host: { session: { connector, tickets, leases }, verdicts }, connection, mark } = this.#scope
     assert(runs.every(({ caller, run }) => !caller.isEnded && run.writes), 'only the writes of waiting calls are sent')
     const deadline = deadlineOf(runs)
-    const { body, deadlines } = encodeRuns(runs.map(({ run }) => run))
+    // A write that a later run overwrites is sent, too: feeds show it, and the node may refuse it.
+    const { body, deadlines } = encodeWrite(runs.flatMap(({ run }) => [...run.view.writes.operations]))
     const keys = new Map<string, Uint8Array>()
     for (const each of runs) for (const [name, key] of each.keys.keys) keys.set(name, key)
     const reads = {

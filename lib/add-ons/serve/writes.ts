@@ -126,11 +126,14 @@ export class Writes {
     for (const key of keys) view.reads.onKey(rights.key(key))
     const stored = [...ranges.map(range => rights.range(range)), ...lockRanges.map(range => rights.lockRange(range))]
     for (const range of stored) view.reads.onRange(range, false).end()
-    const yielded = await this.enter(view, write, true)
+    // They bypass the view, which keeps one operation for each key: feeds show those of every run.
+    const operations = this.#operationsOf(write)
+    const yielded = await this.leases.grant(operations)
+    await this.#receipts.sign(view, write.ticket, yielded, true)
     // After a restart of this node, or a `recover()`, its log may end before that state.
     if (mark.position > serving.applied) return { is: 'again', yielded: nothingYielded }
     try {
-      await serving.submit([...view.writes.operations], readsAt([view.reads], mark, 0), deadline)
+      await serving.submit([...operations, ...view.writes.operations], readsAt([view.reads], mark, 0), deadline)
       return { is: 'done', yielded }
     } catch (error) {
       if ((error as ReplicatorError).code !== codes.conflict) throw error
@@ -149,9 +152,15 @@ export class Writes {
   }
 
   /** Adds what a client's function has written to the node's transaction. `precedesTicket`: see `sign()`. */
-  async enter (
-    view: TransactionView, { ticket, body, deadlines }: RunWrite, precedesTicket: boolean
-  ): Promise<Yielded> {
+  async enter (view: TransactionView, write: RunWrite, precedesTicket: boolean): Promise<Yielded> {
+    const operations = this.#operationsOf(write)
+    const yielded = await this.leases.grant(operations)
+    view.write(operations, 0, false)
+    await this.#receipts.sign(view, write.ticket, yielded, precedesTicket)
+    return yielded
+  }
+
+  #operationsOf ({ body, deadlines }: RunWrite): Operation[] {
     const operations = this.#rights.operations(body)
     for (const { index, age } of deadlines) {
       const operation = operations[index]
@@ -160,10 +169,7 @@ export class Writes {
       if (!isValid) throw new WireError('a deadline of no TTL')
       operation.deadline = age
     }
-    const yielded = await this.leases.grant(operations)
-    view.write(operations, 0, false)
-    await this.#receipts.sign(view, ticket, yielded, precedesTicket)
-    return yielded
+    return operations
   }
 
   /** Reads the receipt, and resolves with a mark at which the ticket is valid. */
