@@ -2,7 +2,7 @@
 import tape from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { readyCluster } from './harness/client-sockets.ts'
-import { distantClient, times } from './harness/distant-client.ts'
+import { addOne, distantClient, times } from './harness/distant-client.ts'
 import { runClients } from './harness/run-clients.ts'
 import { SharingWorkload } from './harness/sharing-workload.ts'
 
@@ -99,6 +99,18 @@ tape('sharing: on a store without snapshots, a function may abort a call that be
   const [, ...endings] = await cluster.until(Promise.all([first, ...codes]))
   t.deepEqual([...new Set(endings)], ['LEVEL_ABORTED'])
   t.equal(await cluster.until(db.transaction(() => db.transaction(() => 'two slots'))), 'two slots')
+})
+
+tape('sharing: a slow function with an ephemeral key has its turn in its second run', timeout, async (t) => {
+  const { db, settle, sleep } = await scene()
+  let runsMax = 0
+  const { codes } = await settle(times(4, i => db.transaction(async tx => {
+    runsMax = Math.max(runsMax, tx.attempt)
+    await addOne(tx)
+    await sleep(100)
+    void tx.put(`own ${i}`, '', { ephemeral: true })
+  })))
+  t.deepEqual([codes, runsMax], [{ ok: 4 }, 2])
 })
 
 tape('a write without tx that waits behind its own caller is named', timeout, async (t) => {

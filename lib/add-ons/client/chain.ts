@@ -155,7 +155,11 @@ export class Chain implements CacheSource {
   /** A slow function that has conflicted runs again only in its turn, which the first run on the node does not have. */
   get #needsTurn (): boolean {
     return this.#conflicts === 0 && this.connection.admission.revision >= REQUEUE_REVISION &&
-      this.#callers.some(caller => caller.call.hasConflicted && caller.call.joins && caller.isSlow(this.#tripMs))
+      this.#callers.some(caller => {
+        const { hasConflicted, joins, attempts } = caller.call
+        // A call that joins no chain comes here after a shared first run, or after it has had its turn.
+        return hasConflicted && (joins || attempts === 1) && caller.isSlow(this.#tripMs)
+      })
   }
 
   get #sliceMs (): number {
