@@ -10,8 +10,8 @@ import type { Data, Format } from './private-api.ts'
 import type { RangeRead, ReadTracker } from './read-tracker.ts'
 
 interface StoredSnapshot {
-  /** Only on a client: the error of a read that the node is to blame for. No run that has read here counts then. */
-  readonly failure?: unknown
+  /** Only on a client. False if its node has no snapshots, or is to blame for a failed read. */
+  readonly isOneState?: boolean
   ref (): void
   unref (): void
 }

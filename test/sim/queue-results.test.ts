@@ -28,8 +28,6 @@ async function startCluster (seed: number, limits = {}, snapshots = true) {
 async function setUp (kind: string, { concurrency = 16, snapshots = true } = {}) {
   const { cluster, sockets, sleep } = await startCluster(1, { valueBytesMax: 4000 }, snapshots)
   const node = cluster.machine('a')
-  // A simulated store makes snapshots even where it declares none. Real ones inherit this refusal.
-  if (!snapshots) node.db.snapshot = () => { throw Object.assign(new Error('No snapshots'), { code: 'LEVEL_NOT_SUPPORTED' }) }
   const owner: any = kind === 'client' ? sockets.connect('x', { timeoutMs: 1000, peers: [{ host: 'a', port: 1 }] }).db : node.replicator
   const db = kind === 'client' ? owner : node.db
   const jobs = queue(owner, 'jobs', { attempts: 1 })

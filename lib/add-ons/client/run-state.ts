@@ -38,6 +38,7 @@ export class RunState implements HeldState, ReadConnection {
     this.#listener = listener
   }
 
+  get isOneState (): boolean { return this.failure === null && this.#cache.source.connection.admission.hasSnapshots }
   get isOpen (): boolean { return this.#cache.source.connection.isOpen }
   nextId (): number { return this.#cache.source.connection.nextId() }
   hold (handle: number): void { this.#cache.source.connection.hold(handle) }
