@@ -136,7 +136,7 @@ class SharedCommit {
     if (caller.call.joins) this.#lane.onSubmit(operations)
   }
 
-  /** The coordinator does not look into a write. Its runs take effect in their order, so none may miss an earlier one. */
+  /** The coordinator does not look into a write. So no run in it may have missed an earlier one's write. */
   #hasWrittenWhatWasReadBy ({ run, keys }: FirstRun): boolean {
     for (const name of keys.keys.keys()) if (this.#written.has(name)) return true
     const ranges = [...run.view.reads.ranges, ...keys.lockRanges]

@@ -1,6 +1,6 @@
 /**
- * The first runs of calls that began together. They run side by side on one snapshot of the node, and their reads of one
- * turn share a call. Each has its own writes and read set, and leaves as soon as it can: with its result if it has
+ * The first runs of calls that began together. They run side by side on one snapshot of the node, and their reads of
+ * one turn share a call. Each has its own writes and read set, and leaves as soon as it can: with its result if it has
  * written nothing, else to a shared commit. See `spec/client.md`, "Transactions".
  *
  * The calls are fixed before `open` is sent, so each reads a state from after it was made.

@@ -112,8 +112,8 @@ export class Writes {
   }
 
   /**
-   * Commits runs that have read the state `mark`, unless what they have read was written since. The client had that mark
-   * before it made the ticket.
+   * Commits runs that have read the state `mark`, unless what they have read was written since. The client had that
+   * mark before it made the ticket.
    */
   async submit ({ timeoutMs, mark, keys, ranges, lockRanges, write }: ArgsOf<'submit'>): Promise<RunVerdict> {
     const { kernel: { env, settings }, serving } = this.#host
