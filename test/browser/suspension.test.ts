@@ -26,7 +26,7 @@ const locks = [
 async function startSite (t: Test) {
   const db = new MemoryLevel()
   const streams = live(Replicator(db), { secret: 'made up for the positions', devices: db.sublevel('devices') })
-  const rows = { ann: db.sublevel('ann', json), bob: db.sublevel('bob', json) }
+  const rows = { ann: db.sublevel<string, number>('ann', json), bob: db.sublevel<string, number>('bob', json) }
   const site = { refusesPushes: false, rows }
   const [browser, folder] = await Promise.all([startEngine(t), bundledSite('esbuild')])
   const script = await readFile(join(folder, 'suspension.js'))

@@ -7,7 +7,7 @@ import { isMutators } from '../format.ts'
 import type { Fetch, Settings } from './connection.ts'
 import type { CopyError } from '../../../base/page/error.ts'
 import { errorOf, withStoreCode } from '../../../base/page/error.ts'
-import { onPageResume, PAGE_WAIT_MS, unlessBlocked } from '../../../base/page/suspension.ts'
+import { onPageResume, PAGE_WAIT_MS, pageRunning, unlessBlocked } from '../../../base/page/suspension.ts'
 import type { Report } from './leader.ts'
 import { Leader } from './leader.ts'
 import type { OutboxContents } from './outbox.ts'
@@ -336,7 +336,14 @@ export async function purge (db: AnyLevel): Promise<void> {
   const tabs = mirrorsOf<Message>(db, () => {})
   const store = new Store(db)
   tabs.post({ owner: '', asks: [] })
-  const purging = tabs.lead(held => store.clear('', held))
+  const running = pageRunning()
+  // A head that cannot be read is no reason to keep the copy.
+  const before = store.lastMutation().catch(() => undefined)
+  const purging = tabs.lead(async held => {
+    // While this page was suspended, somebody may have logged in, and written.
+    const last = running.aborted && await store.lastMutation()
+    if (!last || last === await before) await store.clear('', held)
+  })
     .catch((error: unknown) => { throw withStoreCode(error) })
     .finally(() => {
       tabs.close()

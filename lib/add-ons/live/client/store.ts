@@ -87,6 +87,12 @@ export class Store {
 
   read (): Promise<State | undefined> { return this.#meta.get(STATE) }
 
+  /** The owner of the outbox, and the number of its last mutation; undefined if it has had none. */
+  async lastMutation (): Promise<string | undefined> {
+    const head: Head | undefined = await this.outbox.get(HEAD)
+    return head && head.owner + head.last
+  }
+
   /** Whether the copy is another owner's, or purged. One that is only being emptied still has its leader's token. */
   async isTaken (owner: string): Promise<boolean> {
     const state = await this.read()

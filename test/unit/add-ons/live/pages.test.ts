@@ -5,7 +5,7 @@ import { BrowserLevel } from 'browser-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { Mutators } from '../../../../lib/add-ons/live/client/index.ts'
-import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
+import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { createSite, fetchOf, url } from './support.ts'
 
@@ -81,4 +81,26 @@ test('a cached page that has missed a purge ends its mirror', { timeout }, async
   await whileCached(() => other.clear())
   t.deepEqual([copy.status, copy.error?.code], ['failed', 'LEVEL_REPLICATOR_CLOSED'])
   t.equal(await state.get('leader'), undefined, 'the next cached page can tell, too')
+})
+
+test('a purge that was suspended spares the outbox of a later login', { timeout }, async (t) => {
+  for (const hasLoggedIn of [false, true]) {
+    const location = `logout ${hasLoggedIn}`
+    const { local, open } = await start(t, location)
+    await (await open()).mutate('append', 'a')
+    const other = new BrowserLevel(location)
+    t.teardown(async () => { await other.close() })
+    const outbox = other.sublevel<string, object>('live-outbox', { valueEncoding: 'json' })
+    const release = await new Promise<(value: void) => void>(resolve => {
+      void navigator.locks.request(`quorum-level/live level-js-${location}!live-outbox!`, {}, () => new Promise(resolve))
+    })
+    const purging = purge(local)
+    await turns(50)
+    hidePage()
+    release()
+    if (hasLoggedIn) await outbox.put('head', { owner: 'bob', last: 1 })
+    showPage()
+    await purging
+    t.equal(await outbox.has('head'), hasLoggedIn)
+  }
 })
