@@ -7,6 +7,7 @@ import type { Transacting } from './harness/distant-client.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
 import { runClients } from './harness/run-clients.ts'
 
+const SEEDS_MAX = 40
 const themes = ['nodes', 'connections', 'nodes', 'connections', 'replacement'] as const
 const paths = [
   'chained writer ok', 'chained writer aborted', 'chained writer unknown', 'chained reader ok', 'chained thrower ok',
@@ -82,11 +83,12 @@ tape('chains: steady calls with a short timeout share enough commits to keep up'
 tape('chains: under faults, transactions are strictly serializable, and take effect once', { timeout: 3_600_000 }, async (t) => {
   const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, 6]
   const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }
-  const all = new Set<string>()
-  for (let seed = first; seed <= last; seed++) {
+  const missing = new Set(process.env.CLIENT_SEEDS === undefined ? paths : [])
+  // A change of timing moves the rare paths to other seeds, so the run goes on until it has reached them all.
+  for (let seed = first; seed <= last || (missing.size > 0 && seed <= SEEDS_MAX); seed++) {
     const { theme, problems, reached } = await runClients(seed, onLine, themes[seed % themes.length], ChainWorkload)
     t.deepEqual(problems.slice(0, 3), [], `seed ${seed}, ${theme}: ${problems[0]?.split('\n')[0] ?? `${reached.size} paths`}`)
-    for (const path of reached) all.add(path)
+    for (const path of reached) missing.delete(path)
   }
-  if (process.env.CLIENT_SEEDS === undefined) t.deepEqual(paths.filter(path => !all.has(path)), [], 'all paths are reached')
+  if (process.env.CLIENT_SEEDS === undefined) t.deepEqual([...missing], [], 'all paths are reached')
 })
