@@ -150,6 +150,8 @@ for (const kind of ['client', 'replicator']) {
     t.deepEqual([[...one, ...two].sort(), seen.errors], [[1, 1, 2], {}])
     t.deepEqual(await stored('value', 'range', 'quietRange', 'pair', 'good'), ['other x', 'r/1', '', 'xx', 'x'])
     t.equal(await cluster.until(owner.transaction((tx: any) => tx.timeLeft('ttl'))), null)
+    // A client lets any concurrent transactions share a commit, so its log does not show the pause.
+    if (kind === 'client') return
     const entries = await run(Object.fromEntries(times(8, i => [`later${i}`, append(`later${i}`)])))
     t.ok(entries > 8, 'after a range, results are not shared for a while')
   })
