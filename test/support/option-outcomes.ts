@@ -133,7 +133,11 @@ export async function optionCalls (
       run: options => new api.SessionStore(replicator, options)
     },
     RateLimitStore: { names: 'name timeoutMs failFastAfterMs', run: options => new api.RateLimitStore(replicator, options) },
-    webSocketTransport: { names: 'url WebSocket', required: { WebSocket: class {} }, run: api.webSocketTransport }
+    webSocketTransport: {
+      names: 'url WebSocket',
+      required: { WebSocket: class {} },
+      run: options => withoutGlobalWebSocket(() => api.webSocketTransport(options))
+    }
   }
   if (api.connect !== undefined) {
     const secret = 'the secret of a client'
@@ -157,6 +161,17 @@ export async function optionCalls (
       await replicator.close()
       rmSync(directory, { recursive: true })
     }
+  }
+}
+
+/** Node.js has a global `WebSocket` from version 22 on, and the outcomes must not depend on the version. */
+function withoutGlobalWebSocket<T> (fn: () => T): T {
+  const descriptor = Object.getOwnPropertyDescriptor(globalThis, 'WebSocket')
+  Reflect.deleteProperty(globalThis, 'WebSocket')
+  try {
+    return fn()
+  } finally {
+    if (descriptor !== undefined) Object.defineProperty(globalThis, 'WebSocket', descriptor)
   }
 }
 
