@@ -10,8 +10,8 @@ import type { Data, Format } from './private-api.ts'
 import type { RangeRead, ReadTracker } from './read-tracker.ts'
 
 interface StoredSnapshot {
-  /** Only on a client. False if its node has no snapshots, or is to blame for a failed read. */
-  readonly isOneState?: boolean
+  /** Only on a client: the error of a read that the node is to blame for. No run that has read here counts then. */
+  readonly failure?: unknown
   ref (): void
   unref (): void
 }
@@ -41,8 +41,6 @@ export class TransactionView {
   readonly settled: Promise<void>
   settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly bytesMax: number
-  /** On a node: what the log calls the state that it reads. */
-  mark: { readonly line: string, readonly position: number } | undefined
   readonly #part: Part | null
   /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
   #told: Map<string, Ttl> | null = null

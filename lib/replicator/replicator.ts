@@ -100,8 +100,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
       internals,
       exchanges: this.#exchanges,
       feeds: () => this.#changeFeeds(),
-      transaction: fn => this.transaction(fn),
-      submit: (operations, reads, deadline) => this.#transactions.host.submit(operations, '', reads, deadline)
+      transaction: fn => this.transaction(fn)
     }
     this.#runner.eraser = internals.eraser?.(parts)
     kernelParts.set(this, parts).set(db, parts)

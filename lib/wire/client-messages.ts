@@ -14,8 +14,6 @@ export const CALL_KEYS_MAX = 4096
 export const STEP_KEYS = 64
 /** The most entries of one `lookup`, and the most bytes of each text that it is given. */
 export const [LOOKUP_ENTRIES_MAX, LOOKUP_TEXT_BYTES] = [1024, 2048]
-/** The most keys, and the most ranges, that the runs of one `submit` have read. */
-export const SUBMIT_READS_MAX = 65_536
 /** The most amounts of one `increment`. */
 export const INCREMENTS_MAX = 256
 /** Slots are numbered below this. Plain writes use slot 0. */
@@ -95,10 +93,6 @@ export type RunVerdict = ValueOf<typeof verdict>
 /** What the function of a transaction has written. */
 const runWrite = struct({ ticket, body: bytes, deadlines: list(struct({ index: uint, age: uint })) })
 export type RunWrite = ValueOf<typeof runWrite>
-
-/** A state of the database: a position of the log, and the name that the log has there. */
-const mark = struct({ line: name, position: uint })
-export type Mark = ValueOf<typeof mark>
 
 const piece = struct({ entries: list(struct({ key: bytes, value: bytes }), CALL_KEYS_MAX), isEnd: flag })
 export type EntriesPiece = ValueOf<typeof piece>
@@ -184,16 +178,7 @@ export const calls = {
     timeoutMs: uint, expected: list(struct({ key: bytes, value: optional(bytes) }), STEP_KEYS), write: runWrite
   }), verdict),
   followKeys: call(struct({ handle: uint, range, since: optional(text(4 << 20)), live: flag }), nothing),
-  requeue: call(struct({ handle: uint, runMs: uint, keys }), verdict),
-  open: call(struct({ handle: uint, timeoutMs: uint }), mark),
-  submit: call(struct({
-    timeoutMs: uint,
-    mark,
-    keys: list(bytes, SUBMIT_READS_MAX),
-    ranges: list(range, SUBMIT_READS_MAX),
-    lockRanges: list(range, SUBMIT_READS_MAX),
-    write: runWrite
-  }), verdict)
+  requeue: call(struct({ handle: uint, runMs: uint, keys }), verdict)
 }
 
 export type CallName = keyof typeof calls

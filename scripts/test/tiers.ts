@@ -35,7 +35,6 @@ export const fullTierOnly: readonly string[] = [
   'sim/backlog',
   'sim/client-chains',
   'sim/client-leases',
-  'sim/client-sharing',
   'sim/clones',
   'sim/cluster',
   'sim/contention',

@@ -78,15 +78,6 @@ export class ClientMessages {
         write: random.chance(0.2) ? undefined : { ticket: ticket(), body: body(), deadlines: random.chance(0.2) ? [{ index: 0, age: generator.integer() }] : [] }
       }),
       requeue: () => ({ handle: use('conversation'), runMs: this.#usually(100), keys: keys() }),
-      open: () => ({ handle: open('state', 'conversation'), timeoutMs }),
-      submit: () => ({
-        timeoutMs,
-        mark: { line: random.chance(0.95) ? generator.hex(8) : generator.text(20), position: generator.integer() },
-        keys: keys(),
-        ranges: generator.list(range, 2),
-        lockRanges: random.chance(0.2) ? [range()] : [],
-        write: { ticket: ticket(), body: body(), deadlines: [] }
-      }),
       settle: () => ({ ticket: ticket(), timeoutMs }),
       lookup: () => ({ gte: random.pick(['', text()]), lt: random.pick(['\u{10ffff}', text()]), reverse: generator.flag(), size: this.#usually(random.pick([0, 1, 100])), first: text(), prefix: random.pick(['', text()]) }),
       writeIf: () => ({ timeoutMs, expected: keys().map(key => ({ key, value: random.chance(0.2) ? utf8('1') : undefined })), write: { ticket: ticket(), body: body(), deadlines: [] } })
@@ -131,8 +122,6 @@ export class ClientMessages {
       beginOnce: verdict,
       end: verdict,
       requeue: verdict,
-      open: () => ({ line: generator.hex(8), position: generator.integer() }),
-      submit: verdict,
       writeIf: verdict,
       settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded }),
       lookup: () => Array.from({ length: 1 + 3 * random.below(4) }, () => maybe(generator.text(20)))

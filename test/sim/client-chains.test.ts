@@ -80,6 +80,16 @@ tape('chains: steady calls with a short timeout share enough commits to keep up'
   t.deepEqual((await settle(calls)).codes, { ok: 200 })
 })
 
+tape('a write without tx that waits behind its own caller is named', { timeout: 600_000 }, async (t) => {
+  const { cluster, db } = await distantClient(20)
+  const audit = table(db, 'audit', { key: ['id'] })
+  await cluster.until(audit.ready())
+  const calls = times(300, id => db.transaction(() => audit.put({ id })).then(() => [], error => [error.message]))
+  const messages = (await cluster.until(Promise.all(calls))).flat()
+  t.ok(messages.length > 0, 'calls time out')
+  t.deepEqual(messages.filter(message => !/\btx\b/.test(message)).slice(0, 1), [])
+})
+
 tape('chains: under faults, transactions are strictly serializable, and take effect once', { timeout: 3_600_000 }, async (t) => {
   const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, 6]
   const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }

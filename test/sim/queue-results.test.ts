@@ -28,6 +28,8 @@ async function startCluster (seed: number, limits = {}, snapshots = true) {
 async function setUp (kind: string, { concurrency = 16, snapshots = true } = {}) {
   const { cluster, sockets, sleep } = await startCluster(1, { valueBytesMax: 4000 }, snapshots)
   const node = cluster.machine('a')
+  // A simulated store makes snapshots even where it declares none. Real ones inherit this refusal.
+  if (!snapshots) node.db.snapshot = () => { throw Object.assign(new Error('No snapshots'), { code: 'LEVEL_NOT_SUPPORTED' }) }
   const owner: any = kind === 'client' ? sockets.connect('x', { timeoutMs: 1000, peers: [{ host: 'a', port: 1 }] }).db : node.replicator
   const db = kind === 'client' ? owner : node.db
   const jobs = queue(owner, 'jobs', { attempts: 1 })
@@ -150,8 +152,6 @@ for (const kind of ['client', 'replicator']) {
     t.deepEqual([[...one, ...two].sort(), seen.errors], [[1, 1, 2], {}])
     t.deepEqual(await stored('value', 'range', 'quietRange', 'pair', 'good'), ['other x', 'r/1', '', 'xx', 'x'])
     t.equal(await cluster.until(owner.transaction((tx: any) => tx.timeLeft('ttl'))), null)
-    // A client lets any concurrent transactions share a commit, so its log does not show the pause.
-    if (kind === 'client') return
     const entries = await run(Object.fromEntries(times(8, i => [`later${i}`, append(`later${i}`)])))
     t.ok(entries > 8, 'after a range, results are not shared for a while')
   })

@@ -33,17 +33,17 @@ import type { Session } from './session.ts'
 /** A function that reads a new key needs a round trip, so on a slow link a chain takes calls for this many. */
 const SLICE_TRIPS = 32
 /** A chain that has written this much takes no further call. */
-export const CHAIN_BYTES = 256 * 1024
+const CHAIN_BYTES = 256 * 1024
 /** After so many conflicts, a chain has had its turn: plain writes may keep changing what one of its calls reads. */
 const CONFLICTS_MAX = 5
+/** A function is slow if it works for longer than a round trip and than this, which a busy event loop adds to any. */
+const SLOW_MS_MIN = 10
 /** The revision of the protocol that has `requeue`. */
 const REQUEUE_REVISION = 3
 
 export interface ChainHost {
   readonly session: Session
   readonly prefetcher: Prefetcher
-  /** The lane that owns a key, by its hash. */
-  readonly owners: Map<number, ClientLane>
   readonly runHost: ConstructorParameters<typeof TransactionRun>[1]
   /** Of the calls that the node answers when the coordinator has decided. */
   readonly verdicts: Silence
@@ -155,12 +155,10 @@ export class Chain implements CacheSource {
   /** A slow function that has conflicted runs again only in its turn, which the first run on the node does not have. */
   get #needsTurn (): boolean {
     return this.#conflicts === 0 && this.connection.admission.revision >= REQUEUE_REVISION &&
-      this.#callers.some(caller => {
-        const { hasConflicted, joins, attempts } = caller.call
-        // A call that joins no chain comes here after a shared first run, or after it has had its turn.
-        return hasConflicted && (joins || attempts === 1) && caller.isSlow(this.#tripMs)
-      })
+      this.#callers.some(caller => caller.call.hasConflicted && caller.call.joins && this.#isSlow(caller))
   }
+
+  #isSlow ({ workMs }: Caller): boolean { return workMs > Math.max(this.#tripMs, SLOW_MS_MIN) }
 
   get #sliceMs (): number {
     return Math.max(SLICE_MS, Math.min(SLICE_TRIPS * this.#tripMs, this.#host.session.connector.settings.timeoutMs / 4))
@@ -243,7 +241,8 @@ export class Chain implements CacheSource {
     const reading = caller.isEnded ? null : state.settled()
     if (reading !== null) await reading
     if (caller.isEnded) return run.discard()
-    caller.onRun(run, state, this.#tripMs)
+    caller.workMs = call.ranMs - state.readingMs
+    caller.writtenKeys = this.#isSlow(caller) ? [...run.view.writes.operations].map(({ key }) => key) : []
     if (state.failure === null) return run
     run.discard()
     throw state.failure
@@ -282,7 +281,7 @@ export class Chain implements CacheSource {
     if (call.attempts === 1) call.joins &&= ![...run.view.writes.operations].some(isEphemeral)
     if (call.attempts > 1 || !call.joins) return false
     // Without `requeue`, the second run would have no turn. A call without time for a third queues on the node.
-    const isUrgent = caller.isSlow(this.#tripMs) && this.env.now() + 3 * call.ranMs > call.deadline
+    const isUrgent = this.#isSlow(caller) && this.env.now() + 3 * call.ranMs > call.deadline
     if (isUrgent && this.connection.admission.revision < REQUEUE_REVISION) return false
     if (this.#lane?.divert(caller, run) !== true) return false
     call.onConflict(this.#host.healthCheck(this.connection))
@@ -304,7 +303,9 @@ export class Chain implements CacheSource {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
     const operations = TransactionRun.operationsOf(writers.map(([, run]) => run))
-    const { body, deadlines } = encodeWrite(operations)
+    const deadlines = operations.flatMap((operation, index) =>
+      operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
+    const body = encodeOperations(operations)
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
     if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
@@ -411,12 +412,6 @@ function writtenKeysOf (callers: readonly Caller[]): Uint8Array[] {
   return [...keys.values()]
 }
 
-export function encodeWrite (operations: readonly Operation[]): Omit<RunWrite, 'ticket'> {
-  const deadlines = operations.flatMap((operation, index) =>
-    operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
-  return { deadlines, body: encodeOperations(operations) }
-}
-
-export function isEphemeral (operation: Operation): boolean {
+function isEphemeral (operation: Operation): boolean {
   return operation.type === 'put' && operation.lasts === 'owned'
 }

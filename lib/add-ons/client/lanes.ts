@@ -6,7 +6,6 @@ import type { CallResult, TransactionRun } from '../../replicator/transactions/r
 import type { Operation } from '../../wire/operations.ts'
 import type { ReadList } from './read-cache.ts'
 import { CACHE_BYTES_MAX } from './read-cache.ts'
-import type { RunState } from './run-state.ts'
 
 /** The most calls of one chain. */
 const CHAIN_MAX = 256
@@ -14,8 +13,6 @@ const CHAIN_MAX = 256
 export const DEADLINE_SHARE_MAX = 0.25
 /** A commit of more keys than this draws no calls into its lane. */
 const OWNED_KEYS_MAX = 4096
-/** A function is slow if it works for longer than a round trip and than this, which a busy event loop adds to any. */
-const SLOW_MS_MIN = 10
 
 /** A call of `transaction()` on a client, until it has its ending. */
 export class Caller {
@@ -23,7 +20,7 @@ export class Caller {
   /** What its last run has read. */
   reads: ReadList | null = null
   /** How long its last run has taken, without the waits for reads. */
-  #workMs = 0
+  workMs = 0
   /** What its last run has written, if that was slow. */
   writtenKeys: readonly Uint8Array[] = []
   /** The hash of the key for which it has entered a lane. */
@@ -43,14 +40,6 @@ export class Caller {
   deadlineMax (wantedMs: number): number {
     const { deadline, timeoutMs } = this.call
     return deadline + Math.max(DEADLINE_SHARE * timeoutMs, Math.min(wantedMs, DEADLINE_SHARE_MAX * timeoutMs))
-  }
-
-  isSlow (tripMs: number): boolean { return this.#workMs > Math.max(tripMs, SLOW_MS_MIN) }
-
-  /** Its function has returned or thrown. */
-  onRun (run: TransactionRun, state: RunState, tripMs: number): void {
-    this.#workMs = this.call.ranMs - state.readingMs
-    this.writtenKeys = this.isSlow(tripMs) ? [...run.view.writes.operations].map(({ key }) => key) : []
   }
 
   end (ending: CallResult): void {

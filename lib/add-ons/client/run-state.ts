@@ -1,7 +1,6 @@
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
-import type { KeyRange } from '../../core/model/read-set.ts'
 import { mapKeyOf } from '../../database/overlay.ts'
 import { overlayPacer } from '../../database/unapplied.ts'
 import type { ArgsOf, CallName, EntriesPiece, ResultOf } from '../../wire/client-messages.ts'
@@ -9,12 +8,6 @@ import { isOfNode } from './errors.ts'
 import type { PointCall, PointItem, RangeQuery, ReadCache } from './read-cache.ts'
 import { bytesOf, CACHE_BYTES_MAX, emptyReadList, ITEM_BYTES, nameOfRange, pointCalls } from './read-cache.ts'
 import type { HeldState, ReadConnection, StateRead } from './state.ts'
-
-/** Hears of all keys, and all ranges of locks, that a run reads. */
-export interface ReadListener {
-  onKey (name: string, key: Uint8Array): void
-  onLockRange (range: KeyRange): void
-}
 
 /**
  * The state of one run of a client's function. It stands where a node's transaction has the snapshot of its store. The
@@ -29,26 +22,19 @@ export class RunState implements HeldState, ReadConnection {
   /** Keeps a function that polls cached data from blocking the event loop. */
   readonly #pace = overlayPacer(() => nextTurnOf(this.#cache.source.env))
   readonly #cache: ReadCache
-  readonly #listener: ReadListener | undefined
   readonly #pending = new Set<Promise<unknown>>()
   #readingSince = 0
 
-  constructor (cache: ReadCache, listener?: ReadListener) {
+  constructor (cache: ReadCache) {
     this.#cache = cache
-    this.#listener = listener
   }
 
-  get isOneState (): boolean { return this.failure === null && this.#cache.source.connection.admission.hasSnapshots }
   get isOpen (): boolean { return this.#cache.source.connection.isOpen }
   nextId (): number { return this.#cache.source.connection.nextId() }
   hold (handle: number): void { this.#cache.source.connection.hold(handle) }
   release (handle: number): void { this.#cache.source.connection.release(handle) }
 
   call<Name extends CallName> (name: Name, args: ArgsOf<Name>): Promise<ResultOf<Name>> {
-    if (name === 'lastLock') {
-      const { gte, lt } = (args as ArgsOf<'lastLock'>).range
-      this.#listener?.onLockRange([gte, lt])
-    }
     if (!pointCalls.includes(name as PointCall)) return this.#cache.call(name, args)
     return this.#readKeys(name as PointCall, (args as ArgsOf<PointCall>).keys) as Promise<ResultOf<Name>>
   }
@@ -98,7 +84,6 @@ export class RunState implements HeldState, ReadConnection {
     const listed = this.reads[kind]
     names.forEach((name, i) => {
       const key = keys[i] as Uint8Array
-      this.#listener?.onKey(name, key)
       if (!listed.has(name) && this.#admits(bytesOf(key, items[i]))) listed.set(name, key)
     })
     return await this.#pace(items)

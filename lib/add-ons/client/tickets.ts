@@ -42,9 +42,6 @@ export class Tickets {
     this.#heardSince = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
-  /** How many slots transactions have. */
-  get taken (): number { return this.#slots - 2 - this.#free.length }
-
   /** Whether a caller has had to wait for a slot since this time. */
   wasFullSince (time: number): boolean { return this.#freed.size > 0 || this.#waitedAt >= time }
 

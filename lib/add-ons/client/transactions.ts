@@ -1,7 +1,7 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
-import { nextTurnOf, onAbort } from '../../base/wait.ts'
+import { onAbort } from '../../base/wait.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
@@ -18,28 +18,20 @@ import type { Pipeline } from './pipeline.ts'
 import { Prefetcher } from './prefetcher.ts'
 import type { Session } from './session.ts'
 import { SLOTS_TAKEN } from './tickets.ts'
-import type { FirstCall } from './shared-commit.ts'
-import { SharedSnapshot } from './shared-snapshot.ts'
-
-/** The revision of the protocol that has `open` and `submit`. */
-const SHARING_REVISION = 3
 
 /**
- * Runs the functions of transactions in this process. Calls that begin together have their first run on a shared
- * snapshot. Any other run is part of a chain, and a lane runs one chain after the other until it is empty.
- * See `spec/client.md`, "Transactions".
+ * Runs the functions of transactions in this process. Each call begins in a lane of its own, and a lane runs one chain
+ * after the other until it is empty. See `spec/client.md`, "Transactions".
  */
 export class RemoteTransactions implements ChainHost {
   readonly session: Session
   readonly prefetcher = new Prefetcher()
-  readonly owners = new Map<number, ClientLane>()
   readonly runHost: ChainHost['runHost']
   readonly verdicts: Silence
   readonly begins: Silence
   readonly #pipeline: Pipeline
   readonly #backlog: Backlog
-  /** The calls of this turn that have their slot, and have not run yet. */
-  #beginning: FirstCall[] = []
+  readonly #owners = new Map<number, ClientLane>()
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.session = session
@@ -59,7 +51,7 @@ export class RemoteTransactions implements ChainHost {
       const earlier = this.#pipeline.settled()
       const ending = await this.#backlog.run(call, async () => {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
-        return await new Promise<CallResult>(resolve => { void this.#begin(new Caller(call, resolve)) })
+        return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve)) })
       })
       if ('value' in ending) return ending.value
       throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
@@ -70,7 +62,7 @@ export class RemoteTransactions implements ChainHost {
   }
 
   start (caller: Caller): void {
-    const lane = new ClientLane(this.owners)
+    const lane = new ClientLane(this.#owners)
     lane.unshift([caller])
     this.serve(lane)
   }
@@ -93,42 +85,6 @@ export class RemoteTransactions implements ChainHost {
     return connector.waitingFor || (lacksSlots ? SLOTS_TAKEN : '')
   }
 
-  async #begin (caller: Caller): Promise<void> {
-    const { env, tickets } = this.session
-    const { call } = caller
-    if (!call.joins) return this.start(caller)
-    caller.wait()
-    const isAlone = tickets.taken === 0
-    try {
-      const slot = await tickets.take(call.deadline, () => call.signal)
-      if (this.#beginning.push({ caller, slot }) > 1) return
-    } catch (error) {
-      return caller.end({ error: withOutcome(error, 'aborted') })
-    }
-    // Beside other calls, it waits for the rest of this turn. Alone, it waits only for those of its own microtask.
-    await (isAlone ? null : nextTurnOf(env))
-    this.#runFirst(this.#beginning.splice(0))
-  }
-
-  #runFirst (all: readonly FirstCall[]): void {
-    const { connector: { connection }, tickets } = this.session
-    for (const { caller, slot } of all) if (caller.isEnded) tickets.free(slot)
-    const calls = all.filter(({ caller }) => !caller.isEnded)
-    const { revision = 0, hasSnapshots = false } = connection?.isOpen === true ? connection.admission : {}
-    if (calls.length > 1 && revision >= SHARING_REVISION && hasSnapshots) {
-      new SharedSnapshot(this, calls, connection as Connection).start()
-    } else {
-      for (const { caller, slot } of calls) {
-        const lane = new ClientLane(this.owners)
-        lane.unshift([caller])
-        const callers = lane.take(this.session.env.now())
-        // The function of an earlier call has begun by now, and may have ended this one.
-        if (callers.length === 0) tickets.free(slot)
-        else void this.#runChain(lane, callers, slot)
-      }
-    }
-  }
-
   /**
    * The error of a call that has conflicted, and is over. A long queue on the node is as silent as an outage, until the
    * node answers at the deadline. And the node knows only of the conflicts that the call has had there.
@@ -142,12 +98,13 @@ export class RemoteTransactions implements ChainHost {
   }
 
   /** Waits for a slot and a node for as long as the first call may. */
-  async #runChain (lane: ClientLane, callers: Caller[], slot?: number): Promise<void> {
+  async #runChain (lane: ClientLane, callers: Caller[]): Promise<void> {
     const { connector, tickets } = this.session
     const first = callers[0] as Caller
     const { call } = first
+    let slot: number | undefined
     try {
-      slot ??= await tickets.take(call.deadline, () => call.signal)
+      slot = await tickets.take(call.deadline, () => call.signal)
       const connection = connector.connection?.isOpen === true
         ? connector.connection
         : await connector.connected(call.deadline, call.signal)

@@ -35,8 +35,8 @@ export class RunGroup {
   #hasBegun = false
   #running = 0
   #timer: Timer | undefined
-  /** Finished runs have waited for a slow function once, so later ones go on at once. */
-  #hasWaited = false
+  /** Whether the state that the runs read is a snapshot. It is known only once a slow function has made it matter. */
+  #isSnapshot: boolean | undefined
 
   constructor (storage: Storage) {
     this.#storage = storage
@@ -84,20 +84,24 @@ export class RunGroup {
       await member.run.execute(storage, tx, own => member.body(own, areHeld.then(all => all[i])))
       member.isFinished = true
       if (--this.#running === 0) this.#timer?.cancel()
-      else if (this.#hasWaited) this.#releaseEarly(tx)
-      else this.#timer ??= storage.env.setTimer(() => { this.#releaseEarly(tx) }, WAIT_MS)
+      else if (this.#isSnapshot !== undefined) this.#releaseEarly(tx)
+      else this.#timer ??= storage.env.setTimer(() => { void this.#stopWaiting(tx) }, WAIT_MS)
     })))
     unlisten()
     assert(Transaction.viewOf(tx).writes.size === 0, 'the transaction of a group writes nothing')
     return true
   }
 
-  /** A client's node may have no snapshots, and a function may have caught the error of a read that the node caused. */
+  async #stopWaiting (tx: Transaction): Promise<void> {
+    const [probe] = await Promise.allSettled([assertSnapshot(this.#storage, tx)])
+    this.#isSnapshot = probe.status === 'fulfilled'
+    if (this.#running > 0) this.#releaseEarly(tx)
+  }
+
+  /** A function may have caught the error of a read that the node is to blame for. */
   #releaseEarly (tx: Transaction): void {
-    const { snapshot } = Transaction.viewOf(tx)
-    assert(snapshot !== null, 'a replicator without snapshots shares no results')
-    this.#hasWaited = true
-    if (!tx.signal.aborted) this.#release(snapshot.isOneState !== false)
+    if (tx.signal.aborted) return
+    this.#release(this.#isSnapshot === true && Transaction.viewOf(tx).snapshot?.failure == null)
   }
 
   #release (hasReadOneState: boolean): void {
@@ -109,4 +113,20 @@ export class RunGroup {
       resolve(hasReadOneState ? run : null)
     }
   }
+}
+
+/** Rejects unless `tx` reads a snapshot. A client has to ask its node, whose store may have none. */
+async function assertSnapshot (storage: Storage, tx: Transaction): Promise<void> {
+  const { db, isClient } = storage.handle
+  assert(Transaction.viewOf(tx).snapshot !== null, 'a replicator without snapshots shares no results')
+  if (!isClient) return
+  const key = storage.newProbeKey()
+  const snapshot = db.snapshot()
+  try {
+    await db.has(key, { snapshot, keyEncoding: 'utf8' })
+  } finally {
+    await snapshot.close()
+  }
+  // This fails if the client has moved to another node, whose answer says nothing about `tx`.
+  await storage.has(tx, [key])
 }

@@ -1,6 +1,5 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { assert } from '../../base/errors.ts'
 import { toBytes } from '../../database/formats.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { equalBytes } from '../../net/equal-bytes.ts'
@@ -244,16 +243,6 @@ export class Calls implements Methods {
   }
 
   beginOnce (args: ArgsOf<'beginOnce'>): Promise<RunVerdict> { return this.begin(args, true) }
-
-  /** A transaction that only reads: its client submits the writes apart from it. */
-  async open (args: ArgsOf<'open'>): Promise<ResultOf<'open'>> {
-    await this.begin({ ...args, idempotencyKey: '' })
-    const { mark } = Transaction.viewOf(await this.handles.get(args.handle, Conversation).transaction())
-    assert(mark !== undefined, "a node's transaction knows its state")
-    return mark
-  }
-
-  submit (args: ArgsOf<'submit'>): Promise<RunVerdict> { return this.#writes.submit(args) }
 
   end (args: ArgsOf<'end'>): Promise<RunVerdict> {
     return this.#endRun(args.handle, conversation => conversation.end(args))

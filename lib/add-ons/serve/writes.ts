@@ -1,9 +1,8 @@
 import { codes, notWritten, ReplicatorError } from '../../base/errors.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Deadline } from '../../core/model/read-set.ts'
-import { readsAt, ReadTracker } from '../../database/read-tracker.ts'
 import { tooLarge, tooManyOperations } from '../../database/too-large.ts'
-import { TransactionView } from '../../database/transaction-view.ts'
+import type { TransactionView } from '../../database/transaction-view.ts'
 import type { Mark } from '../../replicator/kernel/serving.ts'
 import { incrementing } from '../../replicator/transactions/increment.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -111,36 +110,6 @@ export class Writes {
       : { is: 'again', yielded: nothingYielded })
   }
 
-  /**
-   * Commits runs that have read the state `mark`, unless what they have read was written since. The client had that
-   * mark before it made the ticket.
-   */
-  async submit ({ timeoutMs, mark, keys, ranges, lockRanges, write }: ArgsOf<'submit'>): Promise<RunVerdict> {
-    const { kernel: { env, settings }, serving } = this.#host
-    const rights = this.#rights
-    const deadline = env.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
-    if (!/^[0-9a-f]{16}$/.test(mark.line)) throw new WireError('no name of a log')
-    const preparing = this.prepare()
-    if (preparing !== null) await preparing
-    const view = new TransactionView(null, new ReadTracker(), null, settings.writeBytesMax, null)
-    for (const key of keys) view.reads.onKey(rights.key(key))
-    const stored = [...ranges.map(range => rights.range(range)), ...lockRanges.map(range => rights.lockRange(range))]
-    for (const range of stored) view.reads.onRange(range, false).end()
-    // They bypass the view, which keeps one operation for each key: feeds show those of every run.
-    const operations = this.#operationsOf(write)
-    const yielded = await this.leases.grant(operations)
-    await this.#receipts.sign(view, write.ticket, yielded, true)
-    // After a restart of this node, or a `recover()`, its log may end before that state.
-    if (mark.position > serving.applied) return { is: 'again', yielded: nothingYielded }
-    try {
-      await serving.submit([...operations, ...view.writes.operations], readsAt([view.reads], mark, 0), deadline)
-      return { is: 'done', yielded }
-    } catch (error) {
-      if ((error as ReplicatorError).code !== codes.conflict) throw error
-      return { is: 'again', yielded: nothingYielded }
-    }
-  }
-
   async renew (args: ArgsOf<'renew'>): Promise<Yielded> {
     const deadline = this.#host.kernel.env.now() + Math.min(args.timeoutMs, TIMEOUT_MS_MAX)
     await this.prepare()
@@ -152,15 +121,9 @@ export class Writes {
   }
 
   /** Adds what a client's function has written to the node's transaction. `precedesTicket`: see `sign()`. */
-  async enter (view: TransactionView, write: RunWrite, precedesTicket: boolean): Promise<Yielded> {
-    const operations = this.#operationsOf(write)
-    const yielded = await this.leases.grant(operations)
-    view.write(operations, 0, false)
-    await this.#receipts.sign(view, write.ticket, yielded, precedesTicket)
-    return yielded
-  }
-
-  #operationsOf ({ body, deadlines }: RunWrite): Operation[] {
+  async enter (
+    view: TransactionView, { ticket, body, deadlines }: RunWrite, precedesTicket: boolean
+  ): Promise<Yielded> {
     const operations = this.#rights.operations(body)
     for (const { index, age } of deadlines) {
       const operation = operations[index]
@@ -169,7 +132,10 @@ export class Writes {
       if (!isValid) throw new WireError('a deadline of no TTL')
       operation.deadline = age
     }
-    return operations
+    const yielded = await this.leases.grant(operations)
+    view.write(operations, 0, false)
+    await this.#receipts.sign(view, ticket, yielded, precedesTicket)
+    return yielded
   }
 
   /** Reads the receipt, and resolves with a mark at which the ticket is valid. */

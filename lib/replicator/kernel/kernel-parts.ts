@@ -1,5 +1,3 @@
-import type { ReadSet } from '../../core/model/read-set.ts'
-import type { Operation } from '../../wire/operations.ts'
 import type { ExchangeStats } from '../exchange-stats.ts'
 import type { Changes } from '../feeds/changes.ts'
 import type { Internals } from '../internals.ts'
@@ -15,7 +13,6 @@ export interface KernelParts {
   readonly exchanges: Map<string, { stats (): ExchangeStats }>
   feeds (): Changes
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result>
-  readonly submit: (operations: readonly Operation[], reads: ReadSet, deadline: number) => Promise<unknown>
 }
 
 /** By replicator, and by database for as long as that is wrapped. */

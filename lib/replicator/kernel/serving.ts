@@ -24,8 +24,6 @@ export interface Mark {
 export class Serving {
   readonly #runner: KernelParts['runner']
   readonly feeds: () => Changes
-  /** Submits the writes of a transaction that has run elsewhere. Rejects like one of this node. */
-  readonly submit: KernelParts['submit']
 
   /** `db` must be wrapped by a replicator. */
   constructor (db: object) {
@@ -33,7 +31,6 @@ export class Serving {
     if (parts === undefined) throw new ReplicatorError(codes.closed, 'The database was released')
     this.#runner = parts.runner
     this.feeds = () => parts.feeds()
-    this.submit = parts.submit
   }
 
   /** `listener` hears of each value that this node stores from now on. It replaces the previous one. */

@@ -94,7 +94,7 @@ export class TransactionRun {
   constructor (
     call: Call,
     host: Pick<TransactionsHost, 'db' | 'env' | 'writeBytesMax' | 'part' | 'hasKey' | 'heapBudget'>,
-    state: Moment | Pick<TransactionView, 'snapshot'>,
+    { snapshot }: Pick<TransactionView, 'snapshot'>,
     below: Overlay | null
   ) {
     const { db, env, writeBytesMax, part } = host
@@ -102,8 +102,7 @@ export class TransactionRun {
     this.#env = env
     // What it would read now has what it wrote then: its conditions may not hold any more.
     call.isRepeated = call.idempotencyKey !== '' && host.hasKey(call.idempotencyKey)
-    this.view = new TransactionView(state.snapshot, new ReadTracker(), below, writeBytesMax, part)
-    if ('line' in state) this.view.mark = state
+    this.view = new TransactionView(snapshot, new ReadTracker(), below, writeBytesMax, part)
     this.#tx = new Transaction(db, this.view, ++call.attempts, call, host.heapBudget?.())
     this.done = this.#complete(env)
   }

@@ -18,7 +18,6 @@ import { observerMutants } from './observer.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
 import { scrubMutants } from './scrub.ts'
-import { sharingMutants } from './sharing.ts'
 import { tableMutants } from './table.ts'
 import type { Focus } from '../harness/settings.ts'
 import { transactionMutants } from './transaction.ts'
@@ -68,7 +67,6 @@ export const mutants: readonly Mutant[] = [
   ...logMutants,
   ...observerMutants,
   ...scrubMutants,
-  ...sharingMutants,
   ...tableMutants,
   ...transactionMutants,
   ...wearMutants,
