@@ -6,6 +6,8 @@ import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { handleOf } from '../handle/index.ts'
 import type { Declaration } from './definitions.ts'
 import { parseDefinitions, PRIMARY } from './definitions.ts'
+import type { Description } from './description.ts'
+import { readDescription } from './description.ts'
 import { invalidKey, TableError } from './errors.ts'
 import type { Index } from './keys.ts'
 import { isRowKey, parseRow } from './keys.ts'
@@ -20,10 +22,12 @@ export interface StoredTable extends Declaration {
   /** For messages. */
   readonly name: string
   readonly indexes: readonly Index[]
+  /** Of its rows. Only a strict table has one. */
+  readonly description: Description | undefined
 }
 
-/** `text`: the stored definitions. */
-export function storedTable (prefix: string, text: string | undefined): StoredTable {
+/** `text` is the value at `definitionsKeyOf(prefix)`, and `described` the one at `descriptionKeyOf(prefix)`. */
+export function storedTable (prefix: string, text: string | undefined, described: string | undefined): StoredTable {
   const name = quoted(sublevelNames(prefix).at(-1) as string)
   if (text === undefined) throw new TableError(codes.notSupported, `There is no table ${name}`)
   const declared = { schema: undefined, defaults: false, key: parseRow(text)?.key as string[] | null, indexes: [] }
@@ -32,7 +36,7 @@ export function storedTable (prefix: string, text: string | undefined): StoredTa
   if ((key !== null && !isPaths(key)) || !Array.isArray(indexes) || !indexes.every(index => isPaths(index?.fields))) {
     throw new TableError(codes.tableMismatch, `The definitions of the table ${name} are damaged`)
   }
-  return { ...declared, prefix, name, indexes }
+  return { ...declared, prefix, name, indexes, description: readDescription(described) }
 }
 
 export function assertIndex (table: StoredTable, index: string): void {

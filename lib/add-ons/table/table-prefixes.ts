@@ -10,6 +10,7 @@ const NAMED_MAX = 20
 
 export const metaPrefixOf = (prefix: string): string => prefix.slice(0, -1) + META_SUFFIX
 export const definitionsKeyOf = (prefix: string): string => `${metaPrefixOf(prefix)}definitions`
+export const descriptionKeyOf = (prefix: string): string => `${metaPrefixOf(prefix)}description`
 export const rowsPrefixOf = (prefix: string): string => prefix.replace(/(?<!!)\.table!$/, '!')
 
 /** The prefix of the innermost sublevel that a key is in; empty if it is in none. */

@@ -12,7 +12,9 @@ import { EntryMatcher } from '../../table/row-entries.ts'
 import { progressAt } from '../../table/storage.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
 import { storedTable } from '../../table/stored-table.ts'
-import { definitionsKeyOf, metaPrefixOf, prefixOfKey, rowsPrefixOf } from '../../table/table-prefixes.ts'
+import {
+  definitionsKeyOf, descriptionKeyOf, metaPrefixOf, prefixOfKey, rowsPrefixOf
+} from '../../table/table-prefixes.ts'
 import type { IndexStatus } from '../../table/types.ts'
 import { RangeReader } from './range-reader.ts'
 import type { Reads } from './read-limiter.ts'
@@ -50,7 +52,7 @@ export class TableSnapshot {
   }
 
   async table (prefix: string): Promise<StoredTable> {
-    return storedTable(prefix, await this.get(definitionsKeyOf(prefix)))
+    return storedTable(prefix, await this.get(definitionsKeyOf(prefix)), await this.get(descriptionKeyOf(prefix)))
   }
 
   async indexes (table: StoredTable): Promise<IndexStatus[]> {

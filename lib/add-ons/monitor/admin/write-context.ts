@@ -4,7 +4,7 @@ import { Queue } from '../../queue/queue.ts'
 import { TEXT } from '../../queue/storage.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
 import { storedTable, TemporaryStorage } from '../../table/stored-table.ts'
-import { definitionsKeyOf } from '../../table/table-prefixes.ts'
+import { definitionsKeyOf, descriptionKeyOf } from '../../table/table-prefixes.ts'
 import { Table } from '../../table/table.ts'
 import type { Scope } from './scope.ts'
 
@@ -54,7 +54,8 @@ export class WriteContext {
   async table (prefix: string): Promise<OpenTable> {
     const known = this.#tables.get(prefix)
     if (known !== undefined) return known
-    const stored = storedTable(prefix, await this.get(definitionsKeyOf(prefix)))
+    const definitions = await this.get(definitionsKeyOf(prefix))
+    const stored = storedTable(prefix, definitions, await this.get(descriptionKeyOf(prefix)))
     // A transaction that times out does not wait for its function.
     if (this.#isClosed) throw new Error('The transaction has ended')
     const storage = new TemporaryStorage(this.replicator, stored)
