@@ -9,6 +9,7 @@ export const FROZEN_LOCK = 'quorum-level frozen'
 /** How long a page waits for another one by default. */
 export const PAGE_WAIT_MS = 15_000
 
+let isListening = false
 let running: AbortController | undefined
 let resumed: Promise<void> | undefined
 let resume: (() => void) | undefined
@@ -16,7 +17,8 @@ const resumeListeners = new Set<() => void>()
 
 /** Aborts when the page is suspended. After that, a new signal begins when the page resumes. */
 export function pageRunning (): AbortSignal {
-  if (running === undefined && globalThis.document !== undefined) {
+  if (!isListening && globalThis.document !== undefined) {
+    isListening = true
     // The listeners capture, so that they run before those of the application.
     addEventListener('pagehide', event => { if (event.persisted) onSuspend() }, true)
     addEventListener('pageshow', onResume, true)

@@ -6,6 +6,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Mutators } from '../../../../lib/add-ons/live/client/index.ts'
 import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
+import { pageRunning } from '../../../../lib/base/page/suspension.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { createSite, fetchOf, url } from './support.ts'
 
@@ -28,6 +29,16 @@ async function start (t: Test, location: string, own: Mutators = mutators) {
   })
   return { local, open }
 }
+
+test('a process that gets its document late, as under jsdom, hears of suspensions', (t) => {
+  pageRunning()
+  t.teardown(becomePage())
+  const running = pageRunning()
+  hidePage()
+  showPage()
+  t.true(running.aborted)
+  t.end()
+})
 
 test('mutations keep the order of their calls, wherever the page is suspended', { timeout }, async (t) => {
   const copy = await (await start(t, 'order')).open()
