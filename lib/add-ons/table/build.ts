@@ -4,6 +4,7 @@ import { quoted } from '../../base/quoted.ts'
 import { sleep } from '../../base/wait.ts'
 import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { Backfilled } from './backfill.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
 import { indexNamed } from './definitions.ts'
 import { describeKey, TableError } from './errors.ts'
@@ -25,6 +26,10 @@ interface StoredProgress {
   /** The most rows of the builder's last step, and how long the step before it took. */
   readonly limit?: number
   readonly stepMs?: number
+  /** When a builder wrote this record, by its own clock. */
+  readonly at?: number
+  /** Why the step after `after` has failed. It has keys but no values, which would outlast their rows here. */
+  readonly failure?: { readonly cause: 'duplicates' | 'size', readonly keys: readonly string[] }
 }
 
 export function parseProgress (text: string | undefined): StoredProgress {
@@ -33,9 +38,11 @@ export function parseProgress (text: string | undefined): StoredProgress {
 
 interface Outcome {
   /** `'watching'`: another process has made the last step. */
-  readonly state: 'ready' | 'building' | 'watching' | 'duplicates'
+  readonly state: 'ready' | 'building' | 'watching' | 'failed'
   readonly progress: StoredProgress
   readonly size: number
+  /** The error for a row whose entries are too large, which ends the build. */
+  readonly tooLarge?: TableError | undefined
 }
 
 /** The caller has read the definition of `index`, so each write from now on maintains it. */
@@ -51,8 +58,9 @@ export async function build (storage: TableStorage, index: Index, { signal, onPr
   steps.continueWith(seen.limit)
   for (;;) {
     const step = { index, until, seen, stepMs: steps.lastMs, isWatching: env.now() < changedAt + takeoverMs(seen) }
-    const { state, progress } = await steps.run((tx, limit) => buildStep(storage, tx, { ...step, limit }))
-    if (state === 'duplicates') {
+    const { state, progress, tooLarge } = await steps.run((tx, limit) => buildStep(storage, tx, { ...step, limit }))
+    if (tooLarge !== undefined) throw tooLarge
+    if (state === 'failed') {
       const duplicates = await findDuplicates(storage, steps, index, progress.after, until)
       if (duplicates.length > 0) throw duplicatesError(storage, index, duplicates)
     }
@@ -91,9 +99,14 @@ async function buildStep (storage: TableStorage, tx: Transaction, step: BuildSte
 
   const job = { indexes: [index], stored: definitions.indexes, after: before.after, until, limit }
   const done = await backfill(storage, tx, { ...job, mode: 'build' })
-  if (done.tooLarge !== undefined) throw done.tooLarge
-  if (done.duplicates.length > 0) return { state: 'duplicates', progress: before, size: done.size }
-  const progress = { after: done.last, rows: before.rows + done.rows, limit, stepMs }
+  const at = Math.floor(storage.handle.env.wall())
+  const failure = failureOf(done)
+  if (failure !== undefined) {
+    const isKnown = JSON.stringify(failure) === JSON.stringify(before.failure)
+    if (!isKnown) await storage.put(tx, progressAt(index.id), JSON.stringify({ ...before, at, failure }))
+    return { state: 'failed', progress: before, size: done.size, tooLarge: done.tooLarge }
+  }
+  const progress = { after: done.last, rows: before.rows + done.rows, limit, stepMs, at }
   if (done.last !== undefined) {
     await storage.put(tx, progressAt(index.id), JSON.stringify(progress))
     return { state: 'building', progress, size: done.size }
@@ -101,6 +114,11 @@ async function buildStep (storage: TableStorage, tx: Transaction, step: BuildSte
   const indexes = definitions.indexes.map(other => other === stored ? { ...stored, ready: true } : other)
   await Promise.all([storage.del(tx, progressAt(index.id)), storage.putDefinitions(tx, { ...definitions, indexes })])
   return { state: 'ready', progress, size: done.size }
+}
+
+function failureOf ({ tooLarge, duplicates: [duplicate] }: Backfilled): StoredProgress['failure'] {
+  if (tooLarge !== undefined) return { cause: 'size', keys: [tooLarge.key as string] }
+  return duplicate && { cause: 'duplicates', keys: duplicate.keys }
 }
 
 /** Goes on through the table to name more than the first duplicates. The stored progress stays before those. */

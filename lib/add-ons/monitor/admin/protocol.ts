@@ -101,12 +101,24 @@ export interface HeldLock {
   readonly waiting: number
 }
 
+export interface IndexReport extends IndexStatus {
+  /** When its build last advanced or began to fail, in milliseconds since 1970 by the builder's clock. */
+  readonly lastStepAt?: number | undefined
+  /** Why its build has stopped. It stays until a later `ready()` gets past these rows. */
+  readonly failure?: {
+    readonly cause: 'duplicates' | 'size'
+    readonly keys: ReadonlyArray<FoundRow['key']>
+    /** For people, such as `the rows 200 and 250 have duplicate values`. */
+    readonly message: string
+  }
+}
+
 export interface TableReport {
   readonly name: string
   readonly sublevel?: readonly string[]
   /** Null if callers give the keys. */
   readonly key?: readonly string[] | null
-  readonly indexes?: readonly IndexStatus[]
+  readonly indexes?: readonly IndexReport[]
   /** Why it has neither `key` nor `indexes`. */
   readonly unreadable?: string
 }

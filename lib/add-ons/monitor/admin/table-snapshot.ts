@@ -2,7 +2,6 @@
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { codes } from '../../../base/errors.ts'
 import { quoted } from '../../../base/quoted.ts'
-import { parseProgress } from '../../table/build.ts'
 import { TableError } from '../../table/errors.ts'
 import type { Index } from '../../table/keys.ts'
 import { entryPrefix, isRowKey, parseRow, rangeOf } from '../../table/keys.ts'
@@ -15,7 +14,8 @@ import { storedTable } from '../../table/stored-table.ts'
 import {
   definitionsKeyOf, descriptionKeyOf, metaPrefixOf, prefixOfKey, rowsPrefixOf
 } from '../../table/table-prefixes.ts'
-import type { IndexStatus } from '../../table/types.ts'
+import { buildReport } from './build-report.ts'
+import type { IndexReport } from './protocol.ts'
 import { RangeReader } from './range-reader.ts'
 import type { Reads } from './read-limiter.ts'
 import { readOne } from './read-limiter.ts'
@@ -55,11 +55,11 @@ export class TableSnapshot {
     return storedTable(prefix, await this.get(definitionsKeyOf(prefix)), await this.get(descriptionKeyOf(prefix)))
   }
 
-  async indexes (table: StoredTable): Promise<IndexStatus[]> {
-    const all: IndexStatus[] = []
+  async indexes (table: StoredTable): Promise<IndexReport[]> {
+    const all: IndexReport[] = []
     for (const { id, each, ...index } of table.indexes) {
       const progress = metaPrefixOf(table.prefix) + progressAt(id)[1]
-      all.push({ ...index, each, rows: index.ready ? undefined : parseProgress(await this.get(progress)).rows })
+      all.push({ ...index, each, rows: undefined, ...!index.ready && buildReport(table, await this.get(progress)) })
     }
     return all
   }

@@ -1,6 +1,6 @@
-import type { TableReport } from '../../../add-ons/monitor/admin/protocol.ts'
+import type { IndexReport, TableReport } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
-import type { CheckReport, IndexStatus } from '../../../add-ons/table/types.ts'
+import type { CheckReport } from '../../../add-ons/table/types.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
@@ -42,6 +42,7 @@ export const tables = command({
       const reports = await listTables(await AdminClient.of(node, options, 'data'), address)
       const rows = reports.flatMap(report => format === 'json' ? { ...report } : indexRows(report))
       if (await printRows(output, format, [rows]) === 0) output.note('There is no table')
+      for (const advice of reports.flatMap(adviceOnFailures)) output.note(advice)
       return true
     }
     if (table === undefined) throw new UsageError('Give the table to check or repair')
@@ -80,14 +81,30 @@ function indexRows ({ name, sublevel = [], key, indexes = [], unreadable }: Tabl
   ]
 }
 
-function describeIndex ({ name, fields, unique, each, lower, where, ready, rows = 0 }: IndexStatus): Row {
+function describeIndex (index: IndexReport): Row {
+  const { name, fields, unique, each, lower, where } = index
   const options = [unique && 'unique', each && `each ${each}`, where && `where ${JSON.stringify(where)}`]
   return {
     index: name,
     fields: fields.map(field => lower?.includes(field) === true ? `lower(${field})` : field).join(', '),
     options: options.filter(Boolean).join(', '),
-    state: ready ? 'ready' : `not built: ${counted(rows, 'row')} so far`
+    state: stateOf(index)
   }
+}
+
+/** A builder that was killed records nothing, so only the time of its last step tells that from a running one. */
+function stateOf ({ ready, rows = 0, lastStepAt, failure }: IndexReport): string {
+  if (ready) return 'ready'
+  if (failure !== undefined) return `failed: ${failure.message}`
+  const when = lastStepAt === undefined ? '' : `, last step at ${new Date(lastStepAt).toISOString()}`
+  return `not built: ${counted(rows, 'row')} so far${when}`
+}
+
+function adviceOnFailures ({ name, sublevel = [], indexes = [] }: TableReport): string[] {
+  return indexes.filter(({ failure }) => failure !== undefined).map(index => printableInLine(
+    `The build of the index ${index.name} of ${[...sublevel, name].join(' > ')} has stopped: ` +
+    `${index.failure?.message}. Correct that, and let the application call ready() again; or drop the index` +
+    (index.unique ? '. Until then, it refuses writes of the values that it already has' : '')))
 }
 
 /** Resolves with whether no fault is left. */

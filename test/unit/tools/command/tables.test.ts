@@ -1,0 +1,41 @@
+import test from 'tape'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { deskOf, startNode, valuesOf } from '../../../support/admin.ts'
+import { errorCode } from '../../../support/toolkit.ts'
+
+const timeout = 30_000
+
+test('tables tells a failed build from an unfinished one', { timeout }, async (t) => {
+  const { replicator, db, node } = await startNode(t)
+  const { run } = await deskOf(t)
+  const old = table(replicator, 'users', { key: ['id'] })
+  const next = table(replicator, 'users', { key: ['id'], indexes: { byMail: { fields: ['mail'], unique: true } } })
+  await old.putMany(Array.from({ length: 60 }, (_, id) => ({ id, mail: `mail${id}` })))
+  const state = async () => /^users +byMail +mail +unique +(.*)$/m.exec((await run(`tables ${node}`)).stdout)![1]!
+  const failure = async () => valuesOf(await run(`tables ${node} --json`))[0].indexes[0].failure
+  async function oneStep (): Promise<void> {
+    const stop = new AbortController()
+    t.equal(await errorCode(next.ready({ signal: stop.signal, onProgress: () => { stop.abort() } })), 'LEVEL_ABORTED')
+  }
+
+  await old.put({ id: 3, mail: 'mail2' })
+  await old.put({ id: 50, mail: 'x'.repeat(20_000) })
+  t.equal(await errorCode(next.ready()), 'LEVEL_CONDITION_FAILED')
+  t.equal(await state(), 'failed: the rows 2 and 3 have duplicate values', 'in the first step')
+  t.deepEqual(await failure(), { cause: 'duplicates', keys: [[2], [3]], message: 'the rows 2 and 3 have duplicate values' })
+  const { code, stderr } = await run(`tables ${node}`)
+  t.ok(code === 0 && /byMail of users has stopped.*call ready\(\) again/.test(stderr), stderr)
+  t.doesNotMatch(String(await db.get('!users.table!build/1')), /mail/, 'the record has no value of a row')
+
+  await old.put({ id: 3, mail: 'mail3' })
+  await oneStep()
+  t.match(await state(), /^not built: \d+ rows so far, last step at 2\d{3}-.*Z$/)
+  t.equal(await failure(), undefined)
+
+  t.equal(await errorCode(next.ready()), 'LEVEL_TOO_LARGE')
+  t.equal(await state(), 'failed: the entries of the row 50 are too large')
+  await old.del(50)
+  await next.ready()
+  t.equal(await state(), 'ready')
+  t.deepEqual(await next.check({ repair: false }), { rows: 59, missing: 0, stale: 0, duplicates: [], invalid: [] })
+})
