@@ -7,7 +7,9 @@
 import { putDeath, takeDeath } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
-import { dueKeyOf, encodeWaiting, groupPrefix, isDying, laneOf, lanePrefix, parseJob, PLAIN } from './job.ts'
+import {
+  dueKeyOf, encodeWaiting, groupPrefix, isDying, laneOf, lanePrefix, parseJob, parseWaiting, PLAIN
+} from './job.ts'
 import type { Placed } from './lookup.ts'
 import { findHolder, findSuccessor } from './lookup.ts'
 import type { Storage } from './storage.ts'
@@ -87,12 +89,15 @@ async function replaceWaiting (draft: QueueDraft, old: Placed, job: StoredJob): 
   }
   const placed = { ...job, sequence: old.job.sequence }
   if (dueKey === undefined) return putHolder(draft, old.place, placed)
-  const isDue = timingOf(dueKey) === 'immediate' || timeOf(dueKey) <= storage.clock.now()
-  const keepsTurn = isDue && job.dueAt === undefined
+  const keepsTurn = isDue(storage, dueKey) && job.dueAt === undefined
   // Workers claim the keys that they have seen, so they would never catch a job whose key changes with each payload.
   if (keepsTurn && old.place === lanePrefix(laneOf(job)) + dueKey) return putHolder(draft, old.place, placed)
   storage.delWaiting(draft, old.place)
   await putInLane(draft, placed, keepsTurn ? storage.keyBeside(dueKey) : undefined)
+}
+
+function isDue ({ clock }: Storage, dueKey: string): boolean {
+  return timingOf(dueKey) === 'immediate' || timeOf(dueKey) <= clock.now()
 }
 
 /** Makes a job whose id is free wait: at the end of its group, or in its lane. */
@@ -225,5 +230,32 @@ export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
   storage.delWaiting(draft, holder.place)
   if (dueKeyOf(holder.place) === undefined) draft.del(storage.idKey(id))
   else await release(draft, { ...holder.job, dueKey: holder.place })
+  return true
+}
+
+/** Ends the delay or backoff of the jobs that wait with this id. False if there are none. */
+export async function runNow (draft: QueueDraft, id: string): Promise<boolean> {
+  const found = [await findHolder(draft, id), await findSuccessor(draft, id)]
+  const waiting = found.filter((each): each is Placed => each?.state === 'waiting')
+  for (const { place } of waiting) await runNowAt(draft, place)
+  return waiting.length > 0
+}
+
+/**
+ * Ends the delay or backoff of the job at this place, which is its `cursor`. It keeps its number in its group, and a
+ * job that is due keeps its turn. False if no job waits there.
+ */
+export async function runNowAt (draft: QueueDraft, place: string): Promise<boolean> {
+  const { storage } = draft
+  const text = await draft.get(storage.keyAt(place))
+  if (text === undefined) return false
+  const { dueAt, ...job } = parseWaiting(place, text)
+  const dueKey = dueKeyOf(place)
+  if (dueKey === undefined) {
+    if (dueAt !== undefined) storage.putWaiting(draft, place, JSON.stringify(job))
+  } else if (!isDue(storage, dueKey)) {
+    storage.delWaiting(draft, place)
+    await putInLane(draft, job)
+  }
   return true
 }

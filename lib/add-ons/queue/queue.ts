@@ -14,7 +14,7 @@ import { DELAY_MS_MAX, invalidJob, stackOf, textOf } from './errors.ts'
 import { countJobs, removeQueue } from './inspect.ts'
 import type { StoredJob } from './job.ts'
 import { findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
-import { addJob, cancel, keysToAdd } from './moves.ts'
+import { addJob, cancel, keysToAdd, runNow } from './moves.ts'
 import { listSchedules, putSchedule, ticksOf } from './schedules.ts'
 import type { Operation, OperationSink } from './storage.ts'
 import { Storage, TEXT } from './storage.ts'
@@ -254,6 +254,18 @@ export class Queue<Payload = any, Input = Payload> {
     assertName(id, 'An id')
     return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
       this.#move(tx, turn, draft => findHolder(draft, id), draft => cancel(draft, id)))
+  }
+
+  /**
+   * Ends the delay or backoff of a waiting job. It still waits for the earlier jobs of its group, a pause and the rate.
+   * False if no job waits with this id, as when it is running.
+   * @example
+   * await reminders.runNow('order/17')
+   */
+  async runNow (id: string, options: ChangeOptions = {}): Promise<boolean> {
+    assertName(id, 'An id')
+    return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
+      this.#move(tx, turn, draft => findHolder(draft, id), draft => runNow(draft, id)))
   }
 
   /** Calls on other ids change no death of this one, so `change` can search without waiting for them. */

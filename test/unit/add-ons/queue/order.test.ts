@@ -164,3 +164,25 @@ test('the example of the manual runs, and bad options are refused', { timeout },
   await until(manual('docs/queues.md').run('order', { db, queue, hooks: jobs, index: jobs, mails: jobs }))
   t.equal((await until(jobs.counts())).waiting, 3)
 })
+
+test('runNow() ends a delay or a backoff, and the job keeps its place in its group', { timeout }, async (t) => {
+  const { open, jobs, until, pass } = await simulatedQueue({ backoffMs: 3_600_000 })
+  const runs: string[] = []
+  const run = async (id: string) => {
+    const isFound = await until(jobs.runNow(id))
+    await pass(300)
+    return [isFound, runs.splice(0)]
+  }
+  const { id } = await until(jobs.add('plain', { delayMs: 3_600_000 }))
+  for (const id of ['first', 'second']) await until(jobs.add(id, { id, group: 'g', delayMs: 3_600_000 }))
+  open().jobs.work(({ payload, attempts }) => {
+    runs.push(`${payload} ${attempts}`)
+    if (payload === 'first' && attempts === 1) throw new Error('once')
+  }, quiet)
+
+  t.deepEqual(await run(id), [true, ['plain 1']])
+  t.deepEqual(await run(id), [false, []], 'it has ended')
+  t.deepEqual(await run('second'), [true, []], 'it waits for the first of its group')
+  t.deepEqual(await run('first'), [true, ['first 1']])
+  t.deepEqual(await run('first'), [true, ['first 2', 'second 1']])
+})
