@@ -1,22 +1,72 @@
-/** CSV for spreadsheets: RFC 4180, in UTF-8. */
+/** CSV for the commands and the data page: RFC 4180, in UTF-8. */
 
-/** The first line of a file. It begins with a byte order mark, without which Excel does not read UTF-8. */
-export function csvHeader (columns: readonly string[]): string {
-  return `\ufeff${csvLine(columns)}`
+export interface CsvOptions {
+  /** @defaultValue `','` */
+  readonly separator?: ',' | ';' | '\t' | undefined
+  /** Applies to numbers, but not to those within JSON or text. @defaultValue `'.'` */
+  readonly decimalMark?: '.' | ',' | undefined
+  /** Leaves text as it is, for an import. A spreadsheet would run the formulas of such a file. @defaultValue `false` */
+  readonly verbatim?: boolean | undefined
 }
 
-/** One record, with its line break. Null and undefined are empty fields; objects and arrays are JSON. */
-export function csvLine (values: readonly unknown[]): string {
-  // Many readers skip an empty line.
-  return `${values.map(csvField).join(',') || '""'}\r\n`
+const NUMBER = /^-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?$/
+const NEEDS_QUOTES = /^$|^\s|\s$|[",;\t\r\n]/
+const SIGN = '[=+\\-@\uff1d\uff0b\uff0d\uff20]'
+const LEADING_FORMULA = new RegExp(`^(?:[\\t\\r]|\\s*${SIGN})`)
+/**
+ * A sign after any usual separator or a line break. A spreadsheet that expects another separator does not see the
+ * quotes of the field, and begins a cell there. A negative number that would fill that cell is no formula.
+ */
+const INNER_FORMULA = new RegExp(
+  `${SIGN}(?<=([,;\\t\\r\\n])[\\s"]*?.)(?!(?<=-)\\d+(?:[.,]\\d+)?(?:[eE][+-]?\\d+)?(?:$|[\\]}\\r\\n]|\\1))`, 'g'
+)
+
+export class CsvWriter {
+  readonly separator: string
+  readonly #decimalMark: string
+  readonly #isVerbatim: boolean
+
+  constructor ({ separator = ',', decimalMark = '.', verbatim = false }: CsvOptions = {}) {
+    this.separator = separator
+    this.#decimalMark = decimalMark
+    this.#isVerbatim = verbatim
+  }
+
+  /** The first line of a file. It begins with a byte order mark, without which Excel does not read UTF-8. */
+  header (columns: readonly string[]): string {
+    return `\ufeff${this.line(columns)}`
+  }
+
+  /** One record, with its line break. `isNumeric` tells the columns whose strings are numbers. */
+  line (values: readonly unknown[], isNumeric?: readonly boolean[]): string {
+    return this.join(values.map((value, at) => this.field(value, isNumeric?.[at])))
+  }
+
+  /** The record of these results of `field()`. */
+  join (fields: readonly string[]): string {
+    // Many readers skip an empty line.
+    return `${fields.join(this.separator) || '""'}\r\n`
+  }
+
+  /** Null and undefined are empty; objects and arrays are JSON. */
+  field (value: unknown, isNumeric = false): string {
+    if (value === null || value === undefined) return ''
+    const isJson = typeof value === 'object'
+    const text = isJson ? JSON.stringify(value) : String(value)
+    if (NUMBER.test(text)) {
+      const number = isNumeric || typeof value !== 'string' ? text.replace('.', this.#decimalMark) : text
+      return number.includes(this.separator) ? `"${number}"` : number
+    }
+    const field = this.#isVerbatim ? text : isJson ? jsonWithoutFormulas(text) : textWithoutFormulas(text)
+    return NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field
+  }
 }
 
-/** Text that a spreadsheet would run as a formula gets an apostrophe in front. A negative number does not. */
-export function csvField (value: unknown): string {
-  if (value === null || value === undefined) return ''
-  const text = typeof value === 'object' ? JSON.stringify(value) : String(value)
-  const isFormula = /^(?:[\t\r]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])/.test(text) &&
-    !/^-\d+(?:\.\d+)?(?:e[+-]?\d+)?$/.test(text)
-  const field = isFormula ? `'${text}` : text
-  return /^$|^\s|\s$|[",;\t\r\n]/.test(field) ? `"${field.replaceAll('"', '""')}"` : field
+function textWithoutFormulas (text: string): string {
+  return (LEADING_FORMULA.test(text) ? "'" : '') + text.replace(INNER_FORMULA, "'$&")
+}
+
+/** Only the strings of JSON can have such a sign, so an escape keeps the value. */
+function jsonWithoutFormulas (json: string): string {
+  return json.replace(INNER_FORMULA, sign => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

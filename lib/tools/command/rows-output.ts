@@ -1,7 +1,11 @@
-import { csvHeader, csvLine } from '../../base/csv.ts'
+import type { CsvOptions } from '../../base/csv.ts'
+import { CsvWriter } from '../../base/csv.ts'
+import { quoted } from '../../base/quoted.ts'
+import type { Given } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Output } from './output.ts'
 import { printable, printableInLine, printableJson } from './printable.ts'
+import { Spool } from './spool.ts'
 import type { Cell } from './table.ts'
 import { fitTable } from './table.ts'
 
@@ -9,20 +13,39 @@ import { fitTable } from './table.ts'
 export type Row = Readonly<Record<string, unknown>>
 /** Rows, some at a time. */
 export type Pages = AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>
-export type RowFormat = 'table' | 'json' | 'csv'
+export type RowFormat = 'table' | 'json' | CsvWriter
+
+type Write = (text: string) => Promise<void>
 
 /** The columns and their widths are chosen from a block of at most this many rows, and characters. */
 const BLOCK_ROWS = 1000
 const BLOCK_LENGTH = 2 ** 22
 /** A table for people shows this many characters of a value. */
 const CELL_LENGTH = 1000
-const OTHER_FIELDS = '(other fields)'
+const SEPARATORS = new Map<string, CsvOptions['separator']>([[',', ','], [';', ';'], ['tab', '\t'], ['\t', '\t']])
 
-export const csvOption = { csv: { what: 'CSV, for a spreadsheet' } } as const
+export const csvOption = {
+  csv: { what: 'CSV, for a spreadsheet' },
+  separator: { value: 'CHAR', what: "between the fields of CSV: ',' (default), ';' or tab" },
+  'decimal-mark': { value: 'CHAR', what: "in the numbers of CSV: '.' (default) or ','" },
+  verbatim: { what: 'CSV for an import: text that looks like a formula stays as it is' }
+} as const
 
-export function rowFormatOf ({ csv }: { readonly csv: boolean }, output: Output): RowFormat {
+/** `isCsvFile`: the rows go to a CSV file, and `--json` is for the report about it. */
+export function rowFormatOf (options: Given<typeof csvOption>, output: Output, isCsvFile = false): RowFormat {
+  const { csv, separator, 'decimal-mark': decimalMark, verbatim } = options
   if (csv && output.isJson) throw new UsageError('Give --csv or --json, not both')
-  return csv ? 'csv' : output.isJson ? 'json' : 'table'
+  if (!csv && !isCsvFile) {
+    if (separator === undefined && decimalMark === undefined && !verbatim) return output.isJson ? 'json' : 'table'
+    throw new UsageError('--separator, --decimal-mark and --verbatim are for CSV: add --csv')
+  }
+  if (separator !== undefined && !SEPARATORS.has(separator)) {
+    throw new UsageError(`--separator takes ',', ';' or tab, not ${quoted(separator)}`)
+  }
+  if (decimalMark !== undefined && decimalMark !== '.' && decimalMark !== ',') {
+    throw new UsageError(`--decimal-mark takes '.' or ',', not ${quoted(decimalMark)}`)
+  }
+  return new CsvWriter({ separator: SEPARATORS.get(separator ?? ','), decimalMark, verbatim })
 }
 
 /**
@@ -32,10 +55,10 @@ export function rowFormatOf ({ csv }: { readonly csv: boolean }, output: Output)
 export async function printRows (
   output: Output, format: RowFormat, pages: Pages, columns?: readonly string[], isNumeric?: readonly boolean[]
 ): Promise<number> {
-  if (format === 'csv') {
-    return await writeCsv(async text => {
-      await output.write(output.isTerminal ? printable(text.replace(/^\ufeff|\r(?=\n)/g, '')) : text)
-    }, pages, columns)
+  if (format instanceof CsvWriter) {
+    const forTerminal = (text: string): string => printable(text.replace(/^\ufeff|\r(?=\n)/g, ''))
+    const write: Write = text => output.write(output.isTerminal ? forTerminal(text) : text)
+    return await writeCsv(write, format, pages, columns, isNumeric)
   }
   let count = 0
   if (format === 'json') {
@@ -45,7 +68,7 @@ export async function printRows (
     }
     return count
   }
-  for await (const { rows } of blocksOf(pages)) {
+  for await (const rows of blocksOf(pages)) {
     if (rows.length === 0) continue
     const head = columns ?? fieldsOf(rows)
     const cells = rows.map(row => valuesOf(row, head).map(cellOf))
@@ -57,38 +80,58 @@ export async function printRows (
   return count
 }
 
-/**
- * Writes rows as CSV, and resolves with their number. Without `columns`, the header has the fields of the first block;
- * if more rows follow, a last column holds any other fields, as JSON.
- */
+/** Writes rows as CSV, and resolves with their number. Without `columns`, each field of any row gets a column. */
 export async function writeCsv (
-  write: (text: string) => Promise<void>, pages: Pages, columns?: readonly string[]
+  write: Write, csv: CsvWriter, pages: Pages, columns?: readonly string[], isNumeric?: readonly boolean[]
 ): Promise<number> {
+  if (columns === undefined) return await writeAllFields(write, csv, pages)
   let count = 0
-  let head: readonly string[] = []
-  let hasOthers = false
-  for await (const { rows, isLast } of blocksOf(pages)) {
-    if (count === 0) {
-      head = columns ?? fieldsOf(rows)
-      hasOthers = columns === undefined && !isLast
-      if (head.length > 0 || hasOthers) await write(csvHeader(hasOthers ? [...head, OTHER_FIELDS] : head))
-    }
-    const known = new Set(head)
-    const lines = rows.map(row => csvLine([...valuesOf(row, head), ...hasOthers ? [otherFields(row, known)] : []]))
-    await write(lines.join(''))
+  // The header waits for the first rows, so that a query that fails at once writes nothing.
+  let header = csv.header(columns)
+  for await (const rows of blocksOf(pages)) {
+    await write(header + rows.map(row => csv.line(valuesOf(row, columns), isNumeric)).join(''))
+    header = ''
     count += rows.length
   }
   return count
 }
 
+/** The last row can add a column, so all rows wait in a spool until the header is known. */
+async function writeAllFields (write: Write, csv: CsvWriter, pages: Pages): Promise<number> {
+  const positions = new Map<string, number>()
+  const spool = new Spool()
+  let count = 0
+  try {
+    for await (const rows of blocksOf(pages)) {
+      for (const field of fieldsOf(rows)) if (!positions.has(field)) positions.set(field, positions.size)
+      const records = rows.map(row => Object.keys(row).map(name => [positions.get(name), csv.field(row[name])]))
+      await spool.add(JSON.stringify(records))
+      count += rows.length
+    }
+    if (positions.size > 0) await write(csv.header([...positions.keys()]))
+    for await (const text of spool.texts()) {
+      let lines = ''
+      for (const record of JSON.parse(text) as Array<Array<[position: number, field: string]>>) {
+        const fields = new Array<string>(positions.size).fill('')
+        for (const [position, field] of record) fields[position] = field
+        lines += csv.join(fields)
+      }
+      await write(lines)
+    }
+    return count
+  } finally {
+    await spool.close()
+  }
+}
+
 /** At least one block, which is empty only if there are no rows. */
-async function * blocksOf (pages: Pages): AsyncGenerator<{ rows: Row[], isLast: boolean }> {
+async function * blocksOf (pages: Pages): AsyncGenerator<Row[]> {
   let rows: Row[] = []
   let length = 0
   for await (const page of pages) {
     for (const row of page) {
       if (rows.length === BLOCK_ROWS || length >= BLOCK_LENGTH) {
-        yield { rows, isLast: false }
+        yield rows
         rows = []
         length = 0
       }
@@ -96,7 +139,7 @@ async function * blocksOf (pages: Pages): AsyncGenerator<{ rows: Row[], isLast: 
       length += JSON.stringify(row).length
     }
   }
-  yield { rows, isLast: true }
+  yield rows
 }
 
 function fieldsOf (rows: readonly Row[]): string[] {
@@ -105,11 +148,6 @@ function fieldsOf (rows: readonly Row[]): string[] {
 
 function valuesOf (row: Row, columns: readonly string[]): unknown[] {
   return columns.map(column => Object.hasOwn(row, column) ? row[column] : null)
-}
-
-function otherFields (row: Row, known: ReadonlySet<string>): Row | null {
-  const others = Object.entries(row).filter(([field]) => !known.has(field))
-  return others.length === 0 ? null : Object.fromEntries(others)
 }
 
 function areNumbers (cells: readonly Cell[]): boolean {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { counted } from '../../../add-ons/monitor/format.ts'
+import { CsvWriter } from '../../../base/csv.ts'
 import { AdminClient, nodeHelp, nodeOptions } from '../admin/client.ts'
 import { yesOption } from '../admin/confirm.ts'
 import { sublevelOption } from '../admin/keys.ts'
@@ -49,8 +50,8 @@ export const sql = command({
     ['sql db1:9000 --output shop.duckdb', 'all tables']
   ],
   async run ([node = '', typed], { output: file, ...options }, output) {
-    const format = rowFormatOf(options, output)
     const type = file === undefined ? null : fileTypeOf(file, options.csv)
+    const format = rowFormatOf(options, output, type === '.csv')
     if (typed === undefined && type !== '.duckdb') {
       throw new UsageError('Give a query, or --output FILE.duckdb for all tables')
     }
@@ -73,7 +74,7 @@ export const sql = command({
     }
     const path = await confirmedPath(file, output, options.yes)
     if (path === null) return false
-    const rows = await intoFile(path, write => withCopy(copy => exportTo(write, type, copy, text)))
+    const rows = await intoFile(path, write => withCopy(copy => exportTo(write, type, format, copy, text)))
     await output.tell({ file, rows }, `${file} has ${counted(rows, 'row', 'rows')}`)
     return true
   }
@@ -104,10 +105,9 @@ async function select (
 }
 
 /** Writes the result, or all tables if `text` is empty, and resolves with the number of rows. */
-async function exportTo (write: Write, type: FileType, copy: Copy, text: string): Promise<number> {
-  if (type === '.csv') {
-    const [pages, columns] = await select(copy, text, 'csv')
-    return await withProgress(copy, 'Exporting', writeCsv(write, pages, columns))
+async function exportTo (write: Write, type: FileType, format: RowFormat, copy: Copy, text: string): Promise<number> {
+  if (format instanceof CsvWriter) {
+    return await withProgress(copy, 'Exporting', writeCsv(write, format, ...await select(copy, text, format)))
   }
   const { connection, folder } = copy
   const file = join(folder, `export${type}`)

@@ -1,5 +1,5 @@
 /** Searches a table by its key or an index, and downloads the result. */
-import { csvHeader, csvLine } from '../../../../base/csv.ts'
+import { CsvWriter } from '../../../../base/csv.ts'
 import { counted, decimal } from '../../format.ts'
 import type { FoundRow, ListedTable, RouteError } from './api.ts'
 import { call, targetOf } from './api.ts'
@@ -150,5 +150,6 @@ async function download (table: ListedTable, find: Find, format: 'csv' | 'json')
 
 function csvOf (table: ListedTable, rows: FoundRow[]): string[] {
   const { columns, records } = tabulate(table, rows, Infinity)
-  return [csvHeader(columns), ...records.map(csvLine)]
+  const csv = new CsvWriter()
+  return [csv.header(columns), ...records.map(record => csv.line(record))]
 }
