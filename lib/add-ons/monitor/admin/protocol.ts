@@ -4,7 +4,8 @@
  */
 import type { EraseReport, ScrubReport } from '../../../../index.ts'
 import type { DeadJob, FoundJob } from '../../queue/types.ts'
-import type { CheckReport, IndexStatus } from '../../table/types.ts'
+import type { Description } from '../../table/description.ts'
+import type { CheckReport, IndexStatus, Issue } from '../../table/types.ts'
 import type { QueueReport } from '../queues.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
@@ -23,6 +24,9 @@ export const adminLimits = {
   operations: 1000,
   /** Rows or jobs of a page without a `limit`. */
   pageItems: 100,
+  /** One step of a search ends after so many rows, or characters of them. */
+  searchRows: 10_000,
+  searchLength: 16 * 2 ** 20,
   /** Requests that a node serves at once for the admin token, and for each data token. */
   requests: 64,
   dataRequests: 256,
@@ -119,8 +123,32 @@ export interface TableReport {
   /** Null if callers give the keys. */
   readonly key?: readonly string[] | null
   readonly indexes?: readonly IndexReport[]
+  /** The JSON Schema of its rows, if it is a strict table that has stored one. */
+  readonly description?: Description
+  /** The top-level fields of `description`, in its order. */
+  readonly fields?: readonly DescribedField[]
   /** Why it has neither `key` nor `indexes`. */
   readonly unreadable?: string
+}
+
+/** What a description says of one field. */
+export interface DescribedField {
+  readonly name: string
+  /** The types of JSON Schema that it allows, such as `integer` and `null`. Absent if it allows any. */
+  readonly types?: readonly string[] | undefined
+  readonly format?: string | undefined
+  /** Present if it allows only these values. */
+  readonly choices?: ReadonlyArray<string | number | boolean | null> | undefined
+  readonly required: boolean
+  readonly readOnly: boolean
+}
+
+/** Why an answer may be wrong, or a change may be unwanted. */
+export interface Warning {
+  /** A whole sentence, which names the row. */
+  readonly message: string
+  /** The key of a row that has caused it. */
+  readonly key?: FoundRow['key']
 }
 
 export interface FoundRow {
@@ -128,6 +156,25 @@ export interface FoundRow {
   readonly key: ReadonlyArray<string | number> | null
   readonly row: Record<string, unknown>
   readonly version: string
+  /** The stored JSON, if it has a number whose digits `JSON.parse()` changes. */
+  readonly exactJson?: string
+}
+
+/** The text that a person has typed for a field. The node gives it the field's type. */
+export interface TypedField {
+  readonly path: readonly string[]
+  readonly text: string
+}
+
+/** The result of an operation of `write` on a row. */
+export interface RowResult {
+  readonly key?: FoundRow['key']
+  readonly version?: string
+  /** Only in a dry run. */
+  readonly changes?: FieldChange[]
+  /** Present if the table's description has checked the row. */
+  readonly checked?: 'description'
+  readonly warnings?: Warning[]
 }
 
 export interface FieldChange {
@@ -145,6 +192,8 @@ export interface FailureDetails {
   /** A typed value that has several meanings, and a text for each. */
   readonly typed?: string
   readonly choices?: readonly string[]
+  /** With `LEVEL_INVALID_ROW`: the first faults. */
+  readonly issues?: readonly Issue[] | undefined
 }
 
 export interface Failure extends FailureDetails {
@@ -181,9 +230,9 @@ export interface Replies {
   token: [line: never, end: { rights: 'admin' | 'write' | 'read' }]
   tables: [line: TableReport, end: object]
   row: [line: never, end: { [Field in keyof FoundRow]: FoundRow[Field] | null }]
-  find: [line: FoundRow, end: { cursor: string | null }]
+  find: [line: FoundRow, end: { cursor: string | null, examined?: number, warnings?: Warning[] }]
   check: [line: { rows: number, entries: number }, end: CheckReport]
-  write: [line: never, end: { results?: Array<{ key?: FoundRow['key'], changes?: FieldChange[] }>, repeated?: true }]
+  write: [line: never, end: { results?: RowResult[], repeated?: true }]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
   acknowledge: [line: never, end: { acknowledged: number }]
   overwritten: [
