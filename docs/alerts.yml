@@ -48,7 +48,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has stopped taking part"
-          description: Its status says why, and docs/errors.md what to do. The others go on.
+          description: Its status says why, and docs/reference/errors.md what to do. The others go on.
 
       - alert: QuorumLevelWritesFail
         expr: sum by (instance, level_database) (rate(quorum_level_rejected_writes_total{code=~"LEVEL_TIMEOUT|LEVEL_QUEUE_FULL|LEVEL_CONSENSUS_UNREACHABLE"}[5m])) > 0.1

@@ -81,7 +81,7 @@ function pack (): string {
   ]) {
     if (!files.includes(file.replace(/^\.\//, ''))) throw new Error(`the package lacks ${file}`)
   }
-  const stray = files.filter((file) => /^(test|lib|examples|scripts)\//.test(file))
+  const stray = files.filter((file) => /^(test|lib|scripts)\/|^examples\/.*(?<!\.md)$/.test(file))
   if (stray.length > 0) throw new Error(`the package holds ${stray.join(', ')}`)
   return join(folder, packed.filename)
 }

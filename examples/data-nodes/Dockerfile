@@ -1,6 +1,6 @@
 FROM node:24-slim
 WORKDIR /app
-# The tarball comes from `npm pack` in a clone of quorum-level: see docs/kubernetes.md.
+# The tarball comes from `npm pack` in a clone of quorum-level: see examples/data-nodes/kubernetes.md.
 COPY quorum-level-*.tgz ./
 RUN npm install ./quorum-level-*.tgz abstract-level@3 classic-level@3
 ENV PATH=/app/node_modules/.bin:$PATH

@@ -1,4 +1,4 @@
-# Three data nodes, each with a disk of its own. See docs/kubernetes.md.
+# Three data nodes, each with a disk of its own. See examples/data-nodes/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,7 +33,7 @@ spec:
   # Otherwise, the first pod would have to be ready before the second one starts.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may stop one pod while another is down, and it ignores the disruption budget.
-  # Roll out with the script in docs/kubernetes.md.
+  # Roll out with the script in examples/data-nodes/kubernetes.md.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: db }

@@ -1,4 +1,4 @@
-# Restores an archive into a new volume for db-0. See "Restore the cluster" in docs/kubernetes.md.
+# Restores an archive into a new volume for db-0. See "Restore the cluster" in examples/data-nodes/kubernetes.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

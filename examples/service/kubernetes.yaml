@@ -41,7 +41,7 @@ spec:
   # Otherwise, the first one would have to be ready before the second one starts.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may stop one pod while another is down, and it ignores the disruption budget.
-  # Roll out with the script in docs/kubernetes.md.
+  # Roll out with the script in examples/data-nodes/kubernetes.md.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: shop }

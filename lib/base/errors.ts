@@ -1,6 +1,6 @@
 /**
  * Every error that this package rejects with or emits carries one of these stable codes. Each is a
- * heading in docs/errors.md, with its cause and what to do about it.
+ * heading in docs/reference/errors.md, with its cause and what to do about it.
  */
 export const codes = {
   /** The replicator (or its database) was closed. */

@@ -15,8 +15,8 @@ import { MESSAGES_MAX } from '../wire/messages.ts'
 import { OPERATIONS_MAX } from '../wire/operations.ts'
 
 // Every bound of this package. What belongs to the protocol or to the wire format is defined there; a test holds
-// docs/limits.md and spec/limits.md to this file. The comment of each says what is bounded | what happens beyond. These
-// words are comments so that browsers need not load them.
+// docs/reference/limits.md and spec/limits.md to this file. The comment of each says what is bounded | what happens
+// beyond. These words are comments so that browsers need not load them.
 
 const KIB = 2 ** 10
 const MIB = 2 ** 20

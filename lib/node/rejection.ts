@@ -22,7 +22,7 @@ const reasonOf = {
   seeded: 'the data of the founders are in the log already',
   differs: 'its idempotencyKey was used for another write. Use a new key',
   conflict: 'a key that it read has changed since',
-  crowded: 'too many nodes have ephemeral keys: see docs/limits.md',
+  crowded: 'too many nodes have ephemeral keys: see docs/reference/limits.md',
   ended: 'the ephemeral keys of this node expired while it was cut off. Put them again',
   copied: 'this node was catching up by a snapshot, and missed the result',
   unreachable: 'too few peers can be reached',

@@ -30,7 +30,7 @@ interface Setup {
 async function run (name: string, machine: Machine, { scope, options }: Setup = {}): Promise<EventEmitter> {
   unused.delete(name)
   const process = new EventEmitter()
-  await (name === 'dns' ? manual('docs/kubernetes.md') : page).run(name, {
+  await (name === 'dns' ? manual('examples/data-nodes/kubernetes.md') : page).run(name, {
     host: machine.host,
     name: machine.host.split('.')[0],
     secret: 'what only the nodes know of',

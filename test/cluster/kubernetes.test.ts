@@ -1,4 +1,4 @@
-/** The recipes of docs/kubernetes.md, as they are printed, against a real control plane and a stand-in kubelet. */
+/** The recipes of examples/data-nodes/kubernetes.md, as they are printed, against a real control plane and a stand-in kubelet. */
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -14,7 +14,7 @@ import { defer, manual, tempDirectory } from '../support/toolkit.ts'
 const timeout = 1_200_000
 /** Only ends a hang, with the output of the pods. */
 const STEP_MS = 420_000
-const page = manual('docs/kubernetes.md')
+const page = manual('examples/data-nodes/kubernetes.md')
 
 const writerPod = {
   metadata: { name: 'writer', labels: { app: 'writer' } },

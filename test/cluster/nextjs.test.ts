@@ -1,4 +1,4 @@
-/** The files of docs/nextjs.md, as they are printed, in the real Next.js. Installs it at its first run. */
+/** The files of examples/nextjs/README.md, as they are printed, in the real Next.js. Installs it at its first run. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 const timeout = 900_000
 const NEXT_VERSION = '16.5.3'
 const REACT_VERSION = '19.3.1'
-const path = 'docs/nextjs.md'
+const path = 'examples/nextjs/README.md'
 const page = manual(path)
 const secret = /:(\w+)@/.exec(page.block('.env.local'))?.[1] as string
 

@@ -1,4 +1,4 @@
-/** The example of docs/transports.md for TLS with certificates on both sides, as it stands there. */
+/** The example of examples/transports/README.md for TLS with certificates on both sides, as it stands there. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import net from 'node:net'
@@ -15,7 +15,7 @@ import { freePorts } from '../../examples/cluster/free-ports.ts'
 
 const timeout = 120_000
 const host = 'localhost'
-const page = readFileSync('docs/transports.md', 'utf8')
+const page = readFileSync('examples/transports/README.md', 'utf8')
 const [, example = ''] = /\n## TLS\n.*?```js\n(.*?)```/s.exec(page) ?? []
 
 type Database = MemoryLevel<string, string>

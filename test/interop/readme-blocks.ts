@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-const page = readFileSync('docs/transports.md', 'utf8')
+const page = readFileSync('examples/transports/README.md', 'utf8')
 
 /** The code in the page on transports, by the name of its part, or else by its heading. */
 export const blocks = new Map(page.split('\n## ').slice(1).flatMap((text) => {

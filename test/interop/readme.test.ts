@@ -29,13 +29,13 @@ test.onFinish(() => { rmSync(folder, { recursive: true }) })
 /** Has a node do something that is in another thread or process. Gives the answer. */
 type Remote = (order: Order) => Promise<unknown>
 
-test('docs/transports.md: all code is run', { timeout }, async (t) => {
+test('examples/transports/README.md: all code is run', { timeout }, async (t) => {
   const elsewhere = ['TLS']
   t.deepEqual([...blocks.keys()].sort(), [...oneProcess, 'worker', 'main thread', 'child', 'parent', 'suite', ...elsewhere].sort())
 })
 
 for (const name of oneProcess) {
-  test(`docs/transports.md: ${name}`, { timeout }, async (t) => {
+  test(`examples/transports/README.md: ${name}`, { timeout }, async (t) => {
     const ports = await freePorts(2)
     const nodes = await Promise.all(ports.map(async (port, i) => {
       const db: MemoryLevel<string, string> = new MemoryLevel()
@@ -55,7 +55,7 @@ for (const name of oneProcess) {
 }
 
 for (const name of oneProcess.filter((name) => name.includes('HTTP'))) {
-  test(`docs/transports.md: ${name}, next to a peer that hangs`, { timeout }, async (t) => {
+  test(`examples/transports/README.md: ${name}, next to a peer that hangs`, { timeout }, async (t) => {
     const peer = createServer().listen(0, '127.0.0.1')
     await once(peer, 'listening')
     const db: MemoryLevel<string, string> = new MemoryLevel()
@@ -74,7 +74,7 @@ for (const name of oneProcess.filter((name) => name.includes('HTTP'))) {
   })
 }
 
-test('docs/transports.md: Unix socket, after its process was killed', { timeout }, async (t) => {
+test('examples/transports/README.md: Unix socket, after its process was killed', { timeout }, async (t) => {
   const path = join(folder, '1.sock')
   const before = createServer().listen(path)
   await once(before, 'listening')
@@ -91,7 +91,7 @@ test('docs/transports.md: Unix socket, after its process was killed', { timeout 
   await db.close()
 })
 
-test('docs/transports.md: worker threads', { timeout }, async (t) => {
+test('examples/transports/README.md: worker threads', { timeout }, async (t) => {
   const remotes: Remote[] = []
   const workers: Worker[] = []
   // In place of a file './node.js': a worker that runs the code for it.
@@ -113,7 +113,7 @@ test('docs/transports.md: worker threads', { timeout }, async (t) => {
   await assertAllWrite(t, remotes)
 })
 
-test('docs/transports.md: child processes', { timeout }, async (t) => {
+test('examples/transports/README.md: child processes', { timeout }, async (t) => {
   const remotes: Remote[] = []
   const children: ChildProcess[] = []
   const forkNode = (_file: string, args: unknown[], options: ForkOptions): ChildProcess => {
@@ -139,7 +139,7 @@ test('docs/transports.md: child processes', { timeout }, async (t) => {
   await assertAllWrite(t, remotes)
 })
 
-test('docs/transports.md: a transport of your own', { timeout }, async (t) => {
+test('examples/transports/README.md: a transport of your own', { timeout }, async (t) => {
   let count = 0
   const counting: TransportTestOptions['test'] = (name, options, body) => {
     count++

@@ -6,15 +6,15 @@ import { listFiles, readSource, walk } from './source.ts'
 
 const timeout = 30_000
 
-/** The sections of docs/errors.md, by their headings. */
+/** The sections of docs/reference/errors.md, by their headings. */
 function headings (): Map<string, string> {
-  return new Map(readFileSync('docs/errors.md', 'utf8').split('\n## ').slice(1).map((section) => {
+  return new Map(readFileSync('docs/reference/errors.md', 'utf8').split('\n## ').slice(1).map((section) => {
     const [heading = '', ...lines] = section.split('\n')
     return [heading, lines.join('\n')]
   }))
 }
 
-test('each code is a heading in docs/errors.md, with cause, outcome and remedy, and no heading is anything else', { timeout }, async (t) => {
+test('each code is a heading in docs/reference/errors.md, with cause, outcome and remedy, and no heading is anything else', { timeout }, async (t) => {
   const sections = headings()
   const ofAbstractLevel = ['LEVEL_INVALID_KEY', 'LEVEL_DECODE_ERROR']
   t.deepEqual([...sections.keys()].sort(), [...Object.values(codes), ...ofAbstractLevel].map((code) => `\`${code}\``).sort())

@@ -48,8 +48,8 @@ test('each limit says what it bounds, and what happens beyond', { timeout }, asy
   for (const [name, { beyond }] of words) for (const [code] of beyond.matchAll(/LEVEL_\w+/g)) t.ok(known.has(code), `${name}: ${code}`)
 })
 
-test('docs/limits.md has the default, range and codes of each option', { timeout }, async (t) => {
-  const found = rowsOf('docs/limits.md').filter((row) => row.length === 4 && row[2]?.startsWith('`'))
+test('docs/reference/limits.md has the default, range and codes of each option', { timeout }, async (t) => {
+  const found = rowsOf('docs/reference/limits.md').filter((row) => row.length === 4 && row[2]?.startsWith('`'))
     .map(([, value, option, beyond]) => [option, [value, codesIn(beyond)]])
   const wanted = Object.entries<OptionLimit>(optionLimits).map(([name, limit]) => {
     const [min, max] = [limit.min, limit.max].map((edge) => amount(edge, unitOf(name)))
@@ -58,13 +58,13 @@ test('docs/limits.md has the default, range and codes of each option', { timeout
   t.deepEqual(Object.fromEntries(found), Object.fromEntries(wanted))
 })
 
-test('docs/limits.md has the fixed limits that applications meet', { timeout }, async (t) => {
-  const found = rowsOf('docs/limits.md').filter(([, , option]) => option === '').map(([, value, , beyond]) => [value, codesIn(beyond)])
+test('docs/reference/limits.md has the fixed limits that applications meet', { timeout }, async (t) => {
+  const found = rowsOf('docs/reference/limits.md').filter(([, , option]) => option === '').map(([, value, , beyond]) => [value, codesIn(beyond)])
   t.deepEqual(found, (['operations', 'observerWriteBytes', 'backlog', 'members'] as const).map((name) => factsOf(name, fixedLimits[name])))
 })
 
-test('docs/limits.md has the fixed limits that clients meet', { timeout }, async (t) => {
-  const rows = rowsOf('docs/limits.md')
+test('docs/reference/limits.md has the fixed limits that clients meet', { timeout }, async (t) => {
+  const rows = rowsOf('docs/reference/limits.md')
   for (const [name, limit] of [['clients', 'Clients of one node'], ['clientHandles', 'Its open iterators']] as const) {
     const [, value = '', beyond] = rows.find(([what]) => what?.startsWith(limit)) ?? []
     t.deepEqual([value.split(', ')[0], codesIn(beyond)], factsOf(name, fixedLimits[name]), name)

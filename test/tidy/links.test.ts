@@ -14,7 +14,7 @@ function anchorsOf (path: string): Set<string> {
 
 test('every link of the documentation leads to a file, and to a heading there', { timeout }, async (t) => {
   const pages = listFiles('.').filter((path) => path.endsWith('.md'))
-  t.ok(pages.includes('README.md') && pages.includes('docs/errors.md'), 'there are pages')
+  t.ok(pages.includes('README.md') && pages.includes('docs/reference/errors.md'), 'there are pages')
   for (const page of pages) {
     const text = readFileSync(page, 'utf8').replace(/```.*?```/gs, '')
     for (const [, path = '', anchor] of text.matchAll(/\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)/g)) {
@@ -34,7 +34,8 @@ test('every file that the documentation names is there', { timeout }, async (t) 
 
 test('the links of the manual and the spec work in the npm package', { timeout }, async (t) => {
   const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] }
-  const isPacked = (path: string): boolean => ['README.md', 'LICENSE', ...files].includes(path.split('/')[0] ?? '')
+  const patterns = ['README.md', 'LICENSE', ...files].map((file) => new RegExp(`^${file.replaceAll('*', '[^/]*')}(/|$)`))
+  const isPacked = (path: string): boolean => patterns.some((pattern) => pattern.test(path))
   // The README also points at the guide for contributors, which only the repository has.
   const pages = listFiles('.').filter((path) => path.endsWith('.md') && isPacked(path) && path !== 'README.md')
   t.ok(pages.includes('docs/api.md') && pages.includes('spec/wire.md'), 'there are pages')

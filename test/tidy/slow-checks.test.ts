@@ -62,7 +62,7 @@ test('a digest follows the files of its check, and no others', { timeout }, asyn
   t.same(noticed, ['a.ts', 'c.ts', 'source/new.ts'])
 
   const files = slowChecks.filter(({ name }) => name === 'cluster/kubernetes').flatMap(filesOf)
-  for (const file of ['docs/kubernetes.md', 'examples/data-nodes/kubernetes.yaml', 'scripts/install-kubernetes.js']) {
+  for (const file of ['examples/data-nodes/kubernetes.md', 'examples/data-nodes/kubernetes.yaml', 'scripts/install-kubernetes.js']) {
     t.ok(files.includes(file), file)
   }
 })

@@ -33,7 +33,7 @@ export interface RangeWatch {
   next (): Promise<{ isLate: boolean }>
 }
 
-/** All that an add-on may do beyond the public API. No entry point exports it. See `docs/architecture.md`. */
+/** All that an add-on may do beyond the public API. No entry point exports it. See `spec/architecture.md`. */
 export class Kernel {
   readonly db: AnyLevel
   readonly env: Environment

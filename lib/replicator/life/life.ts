@@ -1,6 +1,6 @@
 import type { CloseReason } from '../../base/errors.ts'
 
-/** Where one opening of the database is in its life cycle. See `docs/architecture.md`, "Life cycle". */
+/** Where one opening of the database is in its life cycle. See `spec/architecture.md`, "Life cycle". */
 export type Life =
   /** The database is not open yet. Calls queue up. */
   | { readonly is: 'waiting' }

@@ -6,7 +6,7 @@ import { manual } from '../toolkit.ts'
 
 // A write has to succeed, however slow the machine is.
 const patient = (url: string): Client => connect(url, { timeoutMs: 600_000, failureTimeoutMs: 5000 })
-const db = await manual('docs/kubernetes.md').run<Client>('client', { connect: patient }, 'db')
+const db = await manual('examples/data-nodes/kubernetes.md').run<Client>('client', { connect: patient }, 'db')
 const stop = new AbortController()
 process.once('SIGTERM', () => { stop.abort() })
 

@@ -154,7 +154,7 @@ test('a request has a size limit, whether or not it says its length', { timeout 
     t.deepEqual([response.statusCode, JSON.parse(await text(response)).error.code], [413, 'LEVEL_TOO_LARGE'])
     sent.destroy()
   }
-  const page = readFileSync('docs/limits.md', 'utf8')
+  const page = readFileSync('docs/reference/limits.md', 'utf8')
   const { requestBytes, items, requests, stallMs, silenceMs } = adminLimits
   for (const value of [`${requestBytes / 2 ** 20} MiB`, items.toLocaleString('en'), requests, `${stallMs / 60_000} min`, `${silenceMs / 1000} s`]) {
     t.ok(page.slice(page.indexOf('## Admin routes')).includes(`| ${value} |`), `the manual says ${value}`)
