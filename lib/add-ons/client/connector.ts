@@ -84,9 +84,12 @@ export class Connector {
     }
   }
 
+  /** The connection, if it is open. A call that takes it from here is sent in the same turn; `connected()` waits. */
+  get open (): Connection | null { return this.connection?.isOpen === true ? this.connection : null }
+
   /** Why there is no connection, for people; empty if there is one. */
   get waitingFor (): string {
-    if (this.connection?.isOpen === true) return ''
+    if (this.open !== null) return ''
     return this.#failures.map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
       'no node has answered yet'
   }
@@ -110,7 +113,7 @@ export class Connector {
   }
 
   async connected (deadline: number, signal?: AbortSignal): Promise<Connection> {
-    const isOpen = (): boolean => this.connection?.isOpen === true
+    const isOpen = (): boolean => this.open !== null
     const timeoutMs = deadline === Infinity ? undefined : Math.max(0, deadline - this.env.now())
     if (await this.#waiting.until(isOpen, { timeoutMs, signal })) return this.connection as Connection
     throw this.#failure()
@@ -119,7 +122,7 @@ export class Connector {
   /** Calls `attempt` on one node after the other, until one succeeds. It must be safe to repeat. */
   async retry<Result> (attempt: (connection: Connection) => Promise<Result>, deadline: number): Promise<Result> {
     for (;;) {
-      const connection = this.connection?.isOpen === true ? this.connection : await this.connected(deadline)
+      const connection = this.open ?? await this.connected(deadline)
       try {
         return await attempt(connection)
       } catch (error) {

@@ -91,7 +91,7 @@ export class Pipeline {
     for (await nextTurnOf(env); this.#queue.length > 0; await nextTurnOf(env)) {
       // Earlier gets must also be the first to wait for a connection.
       if (this.#session.gathering !== null) await this.#session.gathering
-      const connection = connector.connection?.isOpen === true ? connector.connection : await this.#connect()
+      const connection = connector.open ?? await this.#connect()
       this.#expire(env.now())
       if (connection !== null && this.#queue.length > 0) await this.#sendBatch(connection)
     }

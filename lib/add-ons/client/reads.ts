@@ -45,8 +45,7 @@ export class RemoteReads {
   async #getTogether (gets: readonly Get[]): Promise<readonly Value[]> {
     const { connector } = this.#session
     const { deadline } = gets[0] as Get
-    const last = connector.connection
-    const connection = last?.isOpen === true ? last : await connector.connected(deadline)
+    const connection = connector.open ?? await connector.connected(deadline)
     const halfway = (connector.env.now() + deadline) / 2
     return await connection.call('get', { state: 0, keys: gets.map(({ key }) => key) }, halfway)
   }

@@ -87,7 +87,7 @@ export class Session {
     await this.#changed.until(() => this.#running === this.#endless)
     // Work without a deadline would dial for ever. It is awaited only while a node answers.
     while (!await this.#changed.until(() => this.#running === 0, { timeoutMs: CLOSE_CHECK_MS })) {
-      if (this.connector.connection?.isOpen !== true) this.connector.close()
+      if (this.connector.open === null) this.connector.close()
     }
     await this.leases.close()
     this.connector.close()

@@ -74,9 +74,8 @@ export class Tickets {
     const connector = this.#connector
     for (let wasVoid = false; ;) {
       try {
-        const connection = connector.connection?.isOpen === true
-          ? connector.connection
-          : await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
+        const connection = connector.open ??
+          await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
         const refreshing = this.refresh(connection, deadline)
         if (refreshing !== null) await refreshing
         const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))

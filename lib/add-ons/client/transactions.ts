@@ -105,9 +105,7 @@ export class RemoteTransactions implements ChainHost {
     let slot: number | undefined
     try {
       slot = await tickets.take(call.deadline, () => call.signal)
-      const connection = connector.connection?.isOpen === true
-        ? connector.connection
-        : await connector.connected(call.deadline, call.signal)
+      const connection = connector.open ?? await connector.connected(call.deadline, call.signal)
       // A node of 0.5.0 lacks `beginOnce`.
       if (call.isOnce && connection.admission.revision === 0) throw contendedError()
       await new Chain(this, lane, callers, connection, slot).run()
