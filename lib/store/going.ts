@@ -43,9 +43,9 @@ export class GoingKeys {
   /** How many keys it had when it was made, and got since. */
   #first = 0
   #later = 0
-  /** There may be others in the store. */
-  #isWhole = true
-  /** How often it was told so. */
+  /** False while the store may hold such keys that the filter lacks. */
+  #hasAllKeys = true
+  /** How often `forget()` was called. */
   #forgotten = 0
   /**
    * The age of the log at which the first key expires, of those stored since this was set. The search for them begins
@@ -71,7 +71,7 @@ export class GoingKeys {
 
   /** False if no write has to know them. */
   get some (): boolean {
-    return this.#bits !== null || !this.#isWhole
+    return this.#bits !== null || !this.#hasAllKeys
   }
 
   /** The keys of an owner have to go, once this is in the store. */
@@ -91,9 +91,9 @@ export class GoingKeys {
     this.soonest = 0
   }
 
-  /** Others may be in the store from here on, until they are learnt. */
+  /** From here on, the store may hold expiring or owned keys that the filter lacks, until `learn()` has read them. */
   forget (): void {
-    this.#isWhole = false
+    this.#hasAllKeys = false
     // What is being learnt may not be all.
     this.#forgotten++
     this.swept = { to: 0 }
@@ -123,14 +123,14 @@ export class GoingKeys {
       if (isStopping()) return
       for (const key of chunk) this.#add(userKeyOf(key))
     }
-    if (forgotten === this.#forgotten) this.#isWhole = true
+    if (forgotten === this.#forgotten) this.#hasAllKeys = true
     this.#first += this.#later
     this.#later = 0
   }
 
   /** Most keys of the filter may be gone. */
   get isWorn (): boolean {
-    return this.#later > WORN_MIN && this.#later > this.#first && this.#isWhole && this.#fresh === null
+    return this.#later > WORN_MIN && this.#later > this.#first && this.#hasAllKeys && this.#fresh === null
   }
 
   /** Makes the filter anew, from what is stored, unless it `isStopping`. When it begins, no apply may be under way. */
@@ -166,7 +166,7 @@ export class GoingKeys {
       if (before !== undefined || ends.size < REPLACED_MAX) ends.set(toHex(key), going)
       return [...replaced, ...goingOperations(key, going)]
     }
-    return this.#isWhole && !this.#has(key) ? replaced : [...replaced, { type: 'del', key: goingKey(key) }]
+    return this.#hasAllKeys && !this.#has(key) ? replaced : [...replaced, { type: 'del', key: goingKey(key) }]
   }
 
   /**
