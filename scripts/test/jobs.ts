@@ -2,6 +2,7 @@
 import { FILES_MAX, needsLoader } from './compile-job.ts'
 import { costs } from './costs.ts'
 import type { Selection, Tier } from './select.ts'
+import { slowFiles } from './slow-checks.ts'
 import { groupOf, isInRest, nameOf } from './tiers.ts'
 
 export interface Job {
@@ -21,21 +22,26 @@ const isolated = ['browser', 'cluster', 'level', 'released']
 /** Groups that never wait for a real timer. */
 const computing = ['property', 'sim', 'tidy', 'transcript']
 
-/** Neighbouring files of one group form a job. The longest jobs come first. */
+/**
+ * Neighbouring files of one group form a job. A file that CI may leave out has a job of its own, so that the same files
+ * share a process on every turn. The longest jobs come first.
+ */
 export function planJobs ({ files, tier }: Selection): Job[] {
   const jobs: Job[] = []
+  let last: Job | undefined
   for (const file of files) {
     const seconds = secondsOf(file, tier)
-    const last = jobs.at(-1)
+    const isSlow = slowFiles.includes(file)
     const [first] = last?.files ?? []
     const isAlike = first !== undefined && groupOf(first) === groupOf(file) && needsLoader(first) === needsLoader(file) &&
-      !isolated.includes(groupOf(file))
+      !isolated.includes(groupOf(file)) && !isSlow
     if (last !== undefined && isAlike && last.seconds + seconds <= jobSeconds && last.files.length < FILES_MAX) {
       last.name = `${nameOf(first)} and ${last.files.length} more`
       last.files.push(file)
       last.seconds += seconds
     } else {
       jobs.push({ name: nameOf(file), files: [file], tier, computes: isComputeOnly(file), seconds })
+      if (!isSlow) last = jobs.at(-1)
     }
   }
   return jobs.sort((a, b) => b.seconds - a.seconds)

@@ -36,19 +36,56 @@ const pairSources = [
   ...['client', 'live', 'monitor/admin', 'queue', 'serve', 'table'].map(name => `lib/add-ons/${name}`)
 ]
 
+/**
+ * Slow files that try one recipe or one part, each with the files and folders of `lib` that are its subject. The searches
+ * of the protocol, and the programs and stored data of the releases, do not belong here: they run on every commit.
+ */
+const subjects: Readonly<Record<string, readonly string[]>> = {
+  'cluster/nextjs': ['add-ons/client/index.ts'],
+  'cluster/kubernetes': ['tools/command/serve', 'replicator/autopilot'],
+  'cluster/reload': ['replicator/life'],
+  'cluster/recipes': ['tools/command/serve'],
+  'cluster/workers': ['add-ons/client/index.ts', 'add-ons/lock'],
+  'cluster/prompt': [],
+  'cluster/tour': [],
+  'cluster/service': [],
+  'cluster/readme': [],
+  'cluster/on-call': ['tools/command/admin'],
+  'cluster/images': ['node/images', 'store/leveldb'],
+  'cluster/membership': ['core/members'],
+  'cluster/greedy-clients': ['add-ons/serve'],
+  'cluster/disks': ['store', 'replicator/life'],
+  'cluster/small-heap': ['database', 'replicator/transactions'],
+  'cluster/leaks': ['net'],
+  'cluster/attacks': ['net', 'wire'],
+  'cluster/catch-up': ['core/catch-up'],
+  'cluster/overload': ['core/origin'],
+  'cluster/repairs': ['node/scrub'],
+  'cluster/serve-tls': ['net/tls', 'tools/command/serve'],
+  'cluster/observers': ['core/members', 'node/observer-writes.ts'],
+  'cluster/archive': ['add-ons/archive'],
+  'cluster/exchange': ['add-ons/exchange'],
+  'browser/board': ['browser', 'base/page'],
+  'level/trio-classic': ['database'],
+  'released/compare/known-breaks': [],
+  'sim/folder': ['add-ons/exchange/folder'],
+  'sim/scrub-seeds': ['node/scrub'],
+  'sim/client-chains': ['add-ons/client', 'add-ons/serve'],
+  'unit/node/images': ['node/images'],
+  'unit/replicator/split-keys/seeds': ['replicator/split-keys'],
+  'unit/store/damage/matrix': ['store'],
+  'unit/database/differential': ['database'],
+  'unit/add-ons/exchange/rules': ['add-ons/exchange']
+}
+
+/** The files that CI may leave out whole. */
+export const slowFiles: readonly string[] = Object.keys(subjects).map(testFile)
+
 export const slowChecks: readonly SlowCheck[] = [
   ...releases.slice(0, -1).map(({ name }) => ({ name, tests: mixedClusterTests, sources: ['lib/wire', 'lib/core/model'] })),
   ...releasesSince('0.5.0').slice(0, -1).map(release => ({ name: pairsCheckOf(release), tests: pairTests, sources: pairSources })),
-  recipe('cluster/nextjs', 'lib/add-ons/client/index.ts'),
-  recipe('cluster/kubernetes', 'lib/tools/command/serve', 'lib/replicator/autopilot'),
-  recipe('cluster/reload', 'lib/replicator/life'),
-  recipe('cluster/recipes', 'lib/tools/command/serve'),
-  recipe('cluster/workers', 'lib/add-ons/client/index.ts', 'lib/add-ons/lock')
+  ...Object.entries(subjects).map(([name, paths]) => ({ name, tests: [testFile(name)], sources: paths.map(path => `lib/${path}`) }))
 ]
-
-function recipe (name: string, ...sources: string[]): SlowCheck {
-  return { name, tests: [testFile(name)], sources }
-}
 
 function testFile (name: string): string {
   return `test/${name}.test.ts`

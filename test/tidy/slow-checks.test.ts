@@ -3,9 +3,10 @@ import { appendFileSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFile
 import { pathToFileURL } from 'node:url'
 import test from 'tape'
 import { ENGINE_TURNS, engineRuns, engineRunsToLeaveOut, sourceOf } from '../../scripts/test/engines.ts'
+import { planJobs } from '../../scripts/test/jobs.ts'
 import { select, UsageError } from '../../scripts/test/select.ts'
 import {
-  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, TURNS, withoutVersions
+  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, slowFiles, TURNS, withoutVersions
 } from '../../scripts/test/slow-checks.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { releases } from '../support/releases.ts'
@@ -90,8 +91,10 @@ test('leaving out every slow check keeps the last release, and all stored data a
   const whole = select(['--rest'])
   const least = select(['--rest'], names)
   t.same([whole.checks, least.checks], [slowChecks, []])
-  const recipes = ['kubernetes', 'nextjs', 'recipes', 'reload', 'workers'].map(name => `test/cluster/${name}.test.ts`)
-  t.same(whole.files.filter(file => !least.files.includes(file)), recipes)
+  t.same(whole.files.filter(file => !least.files.includes(file)), [...slowFiles].sort())
+  t.same(slowFiles.filter(file => /^test\/(transcript|property|released)\/(?!compare\/known-breaks)/.test(file)), [])
+  const shared = (selection: typeof whole) => planJobs(selection).map(({ files }) => files).filter(files => files.length > 1)
+  t.same(shared(least), shared(whole), 'the same files share a process')
   t.same(whole.files.filter(file => /^import .*\/left-out\.ts'/m.test(readFileSync(sourceOf(file), 'utf8'))), mixedClusterTests)
   t.same(select(['cluster', 'upgrade']).checks, [], 'a part of a check does not count as the check')
   const last = releases.at(-1)!
