@@ -86,6 +86,7 @@ interface Reply {
   readonly body: string
   /** The Content Security Policy; by default, that of the status page. */
   readonly policy?: string
+  readonly location?: string
 }
 
 /** Failures after which a restart helps, as soon as the cause is gone. After any other, a person has to decide. */
@@ -159,16 +160,19 @@ export function monitor (
     const reply = place.startsWith(prefix) ? replies.get(place.slice(prefix.length) || '/') : undefined
     if (reply === undefined && next !== undefined) return next()
     const answer = async (): Promise<Reply> => {
+      // The location is relative, because a proxy may have removed a part of the path.
+      if (admin !== null && isRead && place === `${prefix}/admin`) return { ...plain(302, 'Found'), location: 'admin/' }
       if (reply === undefined) return plain(404, 'Not found')
       if (!isRead) return plain(405, 'Only GET')
       return await reply(new URLSearchParams(query))
     }
     void answer().catch((error: Error) => plain(503, error.message)).then(answered => {
-      const { status = 200, type, body, policy = statusPolicy } = answered
+      const { status = 200, type, body, policy = statusPolicy, location } = answered
       // The server may have given up waiting, and answered by itself.
       if (response.headersSent) return
       response.writeHead(status, {
         ...status === 405 ? { allow: 'GET, HEAD' } : {},
+        ...location !== undefined && { location },
         'content-type': type,
         'content-length': Buffer.byteLength(body),
         'cache-control': 'no-store',

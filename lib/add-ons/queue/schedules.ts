@@ -76,9 +76,11 @@ export async function putSchedule (
   await storage.write(tx, operations)
 }
 
-export async function listSchedules (storage: Storage): Promise<Schedule[]> {
+/** `after` is the name of the last schedule of the previous page. */
+export async function listSchedules (storage: Storage, after = '', limit = Infinity): Promise<Schedule[]> {
   const prefix = storage.scheduleKey('')
-  return (await storage.read(tx => storage.entries(tx, within(prefix)))).map(([key, text]) => {
+  const range = { gt: prefix + after, lt: within(prefix).lt, limit }
+  return (await storage.read(tx => storage.entries(tx, range))).map(([key, text]) => {
     const { last, ...schedule } = parseSchedule(text)
     return { name: key.slice(prefix.length), ...schedule }
   })

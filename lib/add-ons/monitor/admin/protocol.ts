@@ -3,7 +3,7 @@
  * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
  */
 import type { EraseReport, ScrubReport } from '../../../../index.ts'
-import type { DeadJob, FoundJob } from '../../queue/types.ts'
+import type { DeadJob, FoundJob, Schedule } from '../../queue/types.ts'
 import type { Description } from '../../table/description.ts'
 import type { CheckReport, IndexStatus, Issue } from '../../table/types.ts'
 import type { QueueReport } from '../queues.ts'
@@ -227,6 +227,7 @@ export interface Replies {
   discard: [line: { skipped: string }, end: { changed: number }]
   job: [line: never, end: { job: FoundJob | null, version: string | null }]
   jobs: [line: { job: FoundJob, version: string }, end: { cursor: string | null }]
+  schedules: [line: { schedule: Schedule }, end: { cursor: string | null }]
   token: [line: never, end: { rights: 'admin' | 'write' | 'read' }]
   tables: [line: TableReport, end: object]
   row: [line: never, end: { [Field in keyof FoundRow]: FoundRow[Field] | null }]

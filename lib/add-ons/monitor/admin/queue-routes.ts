@@ -1,4 +1,4 @@
-/** The routes that list queues and their jobs, and revive or delete dead ones. */
+/** The routes that list queues, their jobs and their schedules, and revive or delete dead jobs. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
@@ -8,12 +8,13 @@ import { QueueDraft } from '../../queue/draft.ts'
 import { countJobs, isRegistered, queueNames } from '../../queue/inspect.ts'
 import { getJob, listDead, listJobs } from '../../queue/lookup.ts'
 import { revive as reviveOne } from '../../queue/moves.ts'
+import { listSchedules } from '../../queue/schedules.ts'
 import { isQueueName, Storage } from '../../queue/storage.ts'
 import type { DeadJob, FoundJob, QueueOwner } from '../../queue/types.ts'
 import { clientRootsOf } from '../../serve/stats.ts'
 import { countQueues } from '../queues.ts'
 import { count, cursor, flag, list, object, oneOf, optional, text } from './fields.ts'
-import type { Route } from './job.ts'
+import type { Lines, Route } from './job.ts'
 import { JsonText } from './json-pieces.ts'
 import { adminLimits } from './protocol.ts'
 import type { Reads } from './read-limiter.ts'
@@ -27,6 +28,7 @@ const PAGE_JOBS = 32
 const READ_JOBS = 8
 
 export const queueFields = { queue: queueName, sublevel }
+const pageFields = { ...queueFields, after: cursor, limit: optional(count) }
 
 /** Its reads count against the node's budget, but their wait for the cluster does not. */
 class LimitedStorage extends Storage {
@@ -89,26 +91,48 @@ export const job: Route = ({ replicator }, request, root) => {
 }
 
 export const jobs: Route = ({ replicator }, request, root) => {
-  const shape = { state: oneOf('waiting', 'running', 'dead', 'done'), after: cursor, limit: optional(count) }
-  const { queue, sublevel, state, ...given } = object({ ...queueFields, ...shape })(request, 'request')
+  const shape = { ...pageFields, state: oneOf('waiting', 'running', 'dead', 'done') }
+  const { queue, sublevel, state, ...page } = object(shape)(request, 'request')
   const within = root.prefix(sublevel)
   return {
     collection: { field: 'jobs' },
-    async * run (_signal, reads) {
+    run (_signal, reads) {
       const storage = new LimitedStorage(replicator, queue, within, reads)
-      let { after } = given
-      for (let left = given.limit ?? adminLimits.pageItems; ;) {
-        const page = await listJobs(storage, state, after, Math.min(left || 1, READ_JOBS))
-        if (page.length === 0) break
-        if (left === 0) return { cursor: after }
-        left -= page.length
-        after = page.at(-1)?.cursor
-        yield page.splice(0).map(lineOf)
-      }
-      if (after === undefined && !await isRegistered(storage)) throw unknownQueue(queue)
-      return { cursor: null }
+      return pageOf(storage, page, async (after, limit) =>
+        (await listJobs(storage, state, after, limit)).map(job => ({ cursor: job.cursor, line: lineOf(job) })))
     }
   }
+}
+
+export const schedules: Route = ({ replicator }, request, root) => {
+  const { queue, sublevel, ...page } = object(pageFields)(request, 'request')
+  const within = root.prefix(sublevel)
+  return {
+    collection: { field: 'schedules' },
+    run (_signal, reads) {
+      const storage = new LimitedStorage(replicator, queue, within, reads)
+      return pageOf(storage, page, async (after, limit) => (await listSchedules(storage, after, limit))
+        .map(schedule => ({ cursor: schedule.name, line: { schedule: JsonText.of(schedule) } })))
+    }
+  }
+}
+
+/** Reads one page in pieces, and ends with the cursor of the next. */
+async function * pageOf (
+  storage: Storage,
+  { after, limit = adminLimits.pageItems }: { after: string | undefined, limit: number | undefined },
+  readAfter: (after: string | undefined, limit: number) => Promise<Array<{ cursor: string, line: object }>>
+): Lines {
+  for (let left = limit; ;) {
+    const piece = await readAfter(after, Math.min(left || 1, READ_JOBS))
+    if (piece.length === 0) break
+    if (left === 0) return { cursor: after }
+    left -= piece.length
+    after = piece.at(-1)?.cursor
+    yield piece.splice(0).map(({ line }) => line)
+  }
+  if (after === undefined && !await isRegistered(storage)) throw unknownQueue(storage.name)
+  return { cursor: null }
 }
 
 function lineOf (job: FoundJob): object {

@@ -3,7 +3,7 @@ import { clear, del, erase, get, put, scan, watch } from './data-routes.ts'
 import { object } from './fields.ts'
 import type { Route } from './job.ts'
 import type { RouteName } from './protocol.ts'
-import { counts, dead, discard, job, jobs, queues, revive } from './queue-routes.ts'
+import { counts, dead, discard, job, jobs, queues, revive, schedules } from './queue-routes.ts'
 import { snapshot } from './snapshot-route.ts'
 import { check, find, row, tables } from './table-routes.ts'
 import { write } from './write-route.ts'
@@ -15,7 +15,7 @@ const token: Route = (_node, request, _root, rights) => {
 
 export const routes: Readonly<Record<RouteName, Route>> = {
   ...{ get, scan, watch, put, del, clear, erase, members, remove, recover, locks, scrub, overwritten, acknowledge },
-  ...{ queues, counts, dead, revive, discard, job, jobs, token, tables, row, find, check, write, snapshot }
+  ...{ queues, counts, dead, revive, discard, job, jobs, schedules, token, tables, row, find, check, write, snapshot }
 }
 
 /**
@@ -25,5 +25,5 @@ export const routes: Readonly<Record<RouteName, Route>> = {
 export const dataRoutes: Readonly<Partial<Record<RouteName, 'read' | 'write'>>> = {
   ...{ get: 'read', scan: 'read', watch: 'read', put: 'write', del: 'write', clear: 'write', write: 'write' },
   ...{ token: 'read', tables: 'read', row: 'read', find: 'read', counts: 'read', job: 'read', jobs: 'read' },
-  snapshot: 'read'
+  ...{ schedules: 'read', snapshot: 'read' }
 }

@@ -38,6 +38,7 @@ const requests: Record<RouteName, object> = {
   discard: { queue: 'q', ids: ['secret-key'] },
   job: { queue: 'q', id: 'secret-key' },
   jobs: { queue: 'q', state: 'dead' },
+  schedules: { queue: 'q' },
   token: {},
   tables: {},
   row: { table: 't', key: 'secret-key' },
@@ -83,6 +84,19 @@ test('without the option, there are no routes', { timeout }, async (t) => {
   for (const [route, body] of Object.entries(requests)) t.equal((await open(node, route, body)).resume().statusCode, 404, route)
   const { run } = await deskOf(t)
   t.match((await run(`members ${node}`)).stderr, /there are no admin routes: .*'adminToken'/)
+})
+
+test('/admin leads to /admin/, unless the application may have that path', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  const listener = monitor(replicator, { adminToken: TOKEN, path: '/m' })
+  const hosts = [
+    node,
+    `${await serve(t, listener)}/m`,
+    `${await serve(t, (request, response) => { listener(request, response, () => response.writeHead(204).end()) })}/m`,
+    await serve(t, monitor(replicator))
+  ]
+  const replies = await Promise.all(hosts.map(host => fetch(`http://${host}/admin`, { redirect: 'manual' })))
+  t.deepEqual(replies.map(({ status, headers }) => [status, headers.get('location')]), [[302, 'admin/'], [302, 'admin/'], [204, null], [404, null]])
 })
 
 test('the option is checked, and never quoted', { timeout }, async (t) => {

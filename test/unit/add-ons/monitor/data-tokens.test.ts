@@ -31,7 +31,7 @@ async function start (t: Test) {
 
 test('a data token is refused on each route but those named here', { timeout }, async (t) => {
   const { call, replicator } = await start(t)
-  const [reads, writes] = [['get', 'scan', 'watch', 'token', 'tables', 'row', 'find', 'counts', 'job', 'jobs', 'snapshot'], ['put', 'del', 'clear', 'write']]
+  const [reads, writes] = [['get', 'scan', 'watch', 'token', 'tables', 'row', 'find', 'counts', 'job', 'jobs', 'schedules', 'snapshot'], ['put', 'del', 'clear', 'write']]
   // A route that is added without a thought of tokens.
   Object.assign(routes, { future: routes.members })
   defer(t, () => { delete (routes as Record<string, unknown>).future })

@@ -131,7 +131,7 @@ test('a token reaches the tables and queues of its sublevel, and no others', { t
   await call('write', { operations }, SHOP)
   t.deepEqual([(await users.find('byName')).keys, await outside()], [['u1'], before])
   t.deepEqual((await call('counts', {}, SHOP)).lines.map(({ name, waiting, isPaused }: any) => [name, waiting, isPaused]), [['q', 1, true]])
-  const foreign = { row: { table: 'orders', key: 1 }, find: { table: 'orders' }, job: { queue: 'outside', id: 'a' }, jobs: { queue: 'outside', state: 'waiting' } }
+  const foreign = { row: { table: 'orders', key: 1 }, find: { table: 'orders' }, job: { queue: 'outside', id: 'a' }, jobs: { queue: 'outside', state: 'waiting' }, schedules: { queue: 'outside' } }
   for (const [route, body] of Object.entries(foreign)) t.match((await call(route, body, SHOP)).message, /^There is no/)
   t.deepEqual(await call('token', {}, SHOP), { rights: 'write' })
 
@@ -189,4 +189,13 @@ test('jobs are listed, retried and deleted as they were seen', { timeout }, asyn
   await mails.pause()
   await write({ type: 'resume', queue: 'mails' })
   t.deepEqual(await mails.counts(), { waiting: 0, running: 0, dead: 0, oldestDueMs: 0, isEstimate: false })
+})
+
+test('the schedules of a queue are listed in pages', { timeout }, async (t) => {
+  const { replicator, call } = await start(t)
+  const reports = queue(replicator, 'reports')
+  for (let i = 0; i < 11; i++) await reports.schedule(`s${i}`, `${i} 3 * * *`, { i }, { replace: i === 4, timeZone: 'Europe/Berlin' })
+  const first = await call('schedules', { queue: 'reports', limit: 10 })
+  const second = await call('schedules', { queue: 'reports', after: first.cursor })
+  t.deepEqual([first.schedules.length, [...first.schedules, ...second.schedules].map(({ schedule }) => schedule), second.cursor], [10, await reports.schedules(), null])
 })
