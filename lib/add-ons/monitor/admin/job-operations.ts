@@ -1,10 +1,11 @@
 /** The operations of the route `write` on queues and their jobs. */
+import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { deleteDead, findDeath } from '../../queue/deaths.ts'
 import { QueueDraft } from '../../queue/draft.ts'
 import type { StoredJob } from '../../queue/job.ts'
 import { parseJob, publicJob } from '../../queue/job.ts'
 import { findHolder, findSuccessor } from '../../queue/lookup.ts'
-import { cancel, revive } from '../../queue/moves.ts'
+import { cancel, revive, runNowAt } from '../../queue/moves.ts'
 import { Storage } from '../../queue/storage.ts'
 import type { AddOptions, JobState } from '../../queue/types.ts'
 import { anyJson, flag, object, oneOf, optional, text } from './fields.ts'
@@ -49,6 +50,22 @@ export const discard: OperationReader = (json, root) => {
   })
 }
 
+/** A program names the job by its id. A tool that has shown the job names it by its cursor. */
+export const runNow: OperationReader = (json, root) => {
+  const shape = { ...jobFields, cursor: optional(text), id: optional(text) }
+  const { id, cursor, ...fields } = object(shape)(json, 'operations')
+  if (cursor !== undefined && id === undefined) {
+    return onJob({ ...fields, cursor, state: 'waiting' }, root, async draft => { await runNowAt(draft, cursor) })
+  }
+  if (id === undefined || (cursor ?? fields.ifVersion) !== undefined) {
+    throw new ReplicatorError(codes.protocol, "Give either 'id', or 'cursor' with an optional 'ifVersion'")
+  }
+  return onQueue(fields, root, async (context, within) => {
+    await assertQueue(context, fields.queue, within)
+    return { found: await context.queue(fields.queue, within).runNow(id, { tx: context.tx }) }
+  })
+}
+
 export const pause = switching('pause')
 export const resume = switching('resume')
 
@@ -56,15 +73,19 @@ function switching (method: 'pause' | 'resume'): OperationReader {
   return (json, root) => {
     const fields = object(queueFields)(json, 'operations')
     return onQueue(fields, root, async (context, within) => {
-      const { replicator, tx } = context
-      // Not through `tx`, which would conflict with the producers that write this key.
-      const { registryKey } = new Storage(replicator, fields.queue, within)
-      const keys = await replicator.db.keys({ gte: registryKey, lte: registryKey, keyEncoding: 'utf8' }).all()
-      if (keys.length === 0 && await context.get(registryKey) === undefined) throw unknownQueue(fields.queue)
-      await context.queue(fields.queue, within)[method]({ tx })
+      await assertQueue(context, fields.queue, within)
+      await context.queue(fields.queue, within)[method]({ tx: context.tx })
       return {}
     })
   }
+}
+
+async function assertQueue (context: WriteContext, queue: string, within: string): Promise<void> {
+  const { replicator } = context
+  // Not through the transaction, which would conflict with the producers that write this key.
+  const { registryKey } = new Storage(replicator, queue, within)
+  const keys = await replicator.db.keys({ gte: registryKey, lte: registryKey, keyEncoding: 'utf8' }).all()
+  if (keys.length === 0 && await context.get(registryKey) === undefined) throw unknownQueue(queue)
 }
 
 /** `cancel()` deletes all waiting jobs of an id, but the caller has seen only one. */

@@ -233,7 +233,7 @@ export interface Replies {
   row: [line: never, end: { [Field in keyof FoundRow]: FoundRow[Field] | null }]
   find: [line: FoundRow, end: { cursor: string | null, examined?: number, warnings?: Warning[] }]
   check: [line: { rows: number, entries: number }, end: CheckReport]
-  write: [line: never, end: { results?: RowResult[], repeated?: true }]
+  write: [line: never, end: { results?: Array<RowResult & { found?: boolean }>, repeated?: true }]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
   acknowledge: [line: never, end: { acknowledged: number }]
   overwritten: [

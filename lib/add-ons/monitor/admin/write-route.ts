@@ -3,7 +3,7 @@ import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import { TableError } from '../../table/errors.ts'
 import { anyJson, flag, list, object, oneOf, optional, text } from './fields.ts'
-import { add, discard, pause, resume, retry } from './job-operations.ts'
+import { add, discard, pause, resume, retry, runNow } from './job-operations.ts'
 import type { Route } from './job.ts'
 import { withDetails } from './job.ts'
 import { adminLimits } from './protocol.ts'
@@ -14,7 +14,7 @@ import type { Scope } from './scope.ts'
 import type { Operation } from './write-context.ts'
 import { WriteContext } from './write-context.ts'
 
-const readers = { insert, put, del, add, retry, discard, pause, resume }
+const readers = { insert, put, del, add, runNow, retry, discard, pause, resume }
 const readType = oneOf(...Object.keys(readers) as Array<keyof typeof readers>)
 /** A line of the log names so many pairs of a type and a table or queue. */
 const LOGGED_MAX = 20

@@ -12,12 +12,14 @@ import { confirm, yesOption } from './confirm.ts'
 const PAYLOAD_CHARS = 200
 
 export const queues = command({
-  summary: 'Counts the jobs of all queues; or lists, revives or deletes the dead jobs of one.',
-  notes: `${nodeHelp} The exit code is 1 if a job was skipped: it is not dead, or another job has its id now.`,
+  summary: 'Counts the jobs of all queues; lists, revives or deletes dead jobs; or runs waiting jobs now.',
+  notes: `${nodeHelp} The exit code is 1 if a job was skipped: it is not dead, or another job has its id now; with ` +
+    '--run-now, it is not waiting.',
   words: 'NODE [QUEUE] [ID…]',
   options: {
     revive: { what: 'give these dead jobs all their attempts again' },
     delete: { what: 'delete these dead jobs' },
+    'run-now': { what: 'end the delay or backoff of these waiting jobs' },
     all: { what: 'all dead jobs of the queue, in place of ids, after it has asked' },
     limit: { value: 'N', what: 'list at most so many dead jobs' },
     sublevel: { value: 'NAME', many: true, what: "the sublevel that the queue's clients are confined to" },
@@ -27,13 +29,21 @@ export const queues = command({
   examples: [
     ['queues db1:9000', 'waiting, running and dead jobs of each queue'],
     ['queues db1:9000 hooks', 'the dead jobs of hooks, with their errors'],
-    ['queues db1:9000 hooks --revive --all', 'after the cause is fixed']
+    ['queues db1:9000 hooks --revive --all', 'after the cause is fixed'],
+    ['queues db1:9000 hooks order/17 --run-now', 'without waiting for its next attempt']
   ],
   async run ([node = '', queue, ...ids], options, output) {
     const { revive, all, sublevel } = options
     const fields = { queue, ...sublevel.length > 0 && { sublevel } }
+    if (options['run-now']) {
+      if (queue === undefined || ids.length === 0) throw new UsageError('Give a queue, and the ids of waiting jobs')
+      if (revive || options.delete || all || options.limit !== undefined) {
+        throw new UsageError('--run-now goes with none of --revive, --delete, --all and --limit')
+      }
+      return await runNow(await AdminClient.forChange(node, options), fields, [...new Set(ids)], output)
+    }
     if (!revive && !options.delete) {
-      if (all || ids.length > 0) throw new UsageError('Say what to do with them: --revive or --delete')
+      if (all || ids.length > 0) throw new UsageError('Say what to do with them: --revive, --delete or --run-now')
       if (options.limit !== undefined && !/^[1-9]\d{0,14}$/.test(options.limit)) {
         throw new UsageError('--limit takes a whole number from 1')
       }
@@ -52,13 +62,24 @@ export const queues = command({
     const skipped: string[] = []
     const request = { ...fields, ...all ? { all } : { ids: [...new Set(ids)] } }
     const { changed } = await client.call(revive ? 'revive' : 'discard', request, line => skipped.push(line.skipped))
-    await output.tell({ changed, skipped }, [
-      `${revive ? 'Revived' : 'Deleted'} ${counted(changed, 'job')}`,
-      ...skipped.map(id => `Skipped ${printableInLine(id)}`)
-    ].join('\n'))
-    return skipped.length === 0
+    return await tellChanged(output, revive ? 'Revived' : 'Deleted', changed, skipped)
   }
 })
+
+/** One transaction has all jobs, so that an error holds for all of them. */
+async function runNow (client: AdminClient, queue: object, ids: string[], output: Output): Promise<boolean> {
+  const operations = ids.map(id => ({ type: 'runNow', ...queue, id }))
+  const { results = [] } = await client.call('write', { operations, log: true })
+  const skipped = ids.filter((_, i) => results[i]?.found !== true)
+  return await tellChanged(output, 'Ended the delay of', ids.length - skipped.length, skipped)
+}
+
+/** Resolves with whether no job was skipped. */
+async function tellChanged (output: Output, done: string, changed: number, skipped: string[]): Promise<boolean> {
+  const lines = [`${done} ${counted(changed, 'job')}`, ...skipped.map(id => `Skipped ${printableInLine(id)}`)]
+  await output.tell({ changed, skipped }, lines.join('\n'))
+  return skipped.length === 0
+}
 
 async function listQueues (client: AdminClient, output: Output): Promise<void> {
   const reports: QueueReport[] = []

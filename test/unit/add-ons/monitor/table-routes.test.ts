@@ -199,3 +199,16 @@ test('the schedules of a queue are listed in pages', { timeout }, async (t) => {
   const second = await call('schedules', { queue: 'reports', after: first.cursor })
   t.deepEqual([first.schedules.length, [...first.schedules, ...second.schedules].map(({ schedule }) => schedule), second.cursor], [10, await reports.schedules(), null])
 })
+
+test('a waiting job is run now by its id, or as it was seen', { timeout }, async (t) => {
+  const { replicator, call, write } = await start(t)
+  const mails = queue(replicator, 'mails')
+  for (const id of ['a', 'b', 'c']) await mails.add(id, { id, delayMs: 86_400_000 })
+  const runNow = (fields: object) => write({ type: 'runNow', queue: 'mails', ...fields })
+  const { job: { cursor }, version } = await call('job', { queue: 'mails', id: 'b' })
+  for (const wrong of [{}, { id: 'b', cursor }, { id: 'b', ifVersion: version }, { id: 'b', queue: 'male' }]) t.equal((await runNow(wrong)).status, 400)
+  t.equal((await runNow({ cursor, ifVersion: 'other' })).status, 409)
+  const replies = [await runNow({ id: 'a' }), await runNow({ id: 'none' }), await runNow({ cursor, ifVersion: version })]
+  t.deepEqual(replies.map(({ results }) => results), [[{ found: true }], [{ found: false }], [{}]])
+  t.deepEqual((await mails.list('waiting')).filter(({ dueAt }) => dueAt! > Date.now() + 3_600_000).map(({ id }) => id), ['c'])
+})

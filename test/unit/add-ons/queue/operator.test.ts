@@ -69,6 +69,23 @@ test('the command lists, revives and deletes dead jobs', { timeout }, async (t) 
   t.deepEqual([await hooks.counts(), await mails.counts()].map(({ waiting, dead }) => [waiting, dead]), [[1, 1], [40, 0]])
 })
 
+test('the command runs waiting jobs now, each in its place in its group', { timeout }, async (t) => {
+  const [{ node, mails }, { run }] = [await setUp(t), await deskOf(t)]
+  for (const id of ['first', 'second', 'third']) await mails.add(id, { id, group: 'g', delayMs: 86_400_000 })
+  const command = `queues ${node} mails --sublevel acme --run-now`
+  for (const wrong of [command, `${command} --all`, `${command} first --delete`, `queues ${node} mails --run-now first`]) {
+    t.equal((await run(wrong)).code, 2, wrong)
+  }
+  const { code, stdout } = await run(`${command} second none second`)
+  t.deepEqual([code, stdout], [1, 'Ended the delay of 1 job\nSkipped none\n'])
+  const ran: string[] = []
+  const worker = mails.work(({ id }) => { ran.push(id) })
+  t.deepEqual(valuesOf(await run(`${command} first --json`)), [{ changed: 1, skipped: [] }])
+  await eventually(() => ran.length === 2)
+  await worker.close()
+  t.deepEqual([ran, (await mails.get('third'))?.state], [['first', 'second'], 'waiting'])
+})
+
 test('the command revives the latest death of an id, and deletes all', { timeout }, async (t) => {
   const { replicator, node } = await startNode(t)
   const { run } = await deskOf(t)
