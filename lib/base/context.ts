@@ -18,7 +18,7 @@ export function inContext (env: Environment, context: Context): Environment {
   return {
     now: () => env.now(),
     wall: () => env.wall(),
-    setTimer: (fn, delayMs, keepsAlive) => context(() => env.setTimer(fn, delayMs, keepsAlive)),
+    setTimer: (fn, delayMs, keepsAlive, idleMs) => context(() => env.setTimer(fn, delayMs, keepsAlive, idleMs)),
     nextTurn: fn => { context(() => { env.nextTurn(fn) }) },
     randomBytes: length => env.randomBytes(length)
   }

@@ -9,9 +9,10 @@ export interface Environment {
   wall (): number
   /**
    * Calls `fn` once, not before `delayMs` milliseconds, however many these are. Keeps the process alive until then,
-   * unless told not to.
+   * unless told not to. A timer that only polls has `idleMs`, which tells for how long from now it would find nothing
+   * to do. A simulator may postpone it by that much.
    */
-  setTimer (fn: () => void, delayMs: number, keepsAlive?: boolean): Timer
+  setTimer (fn: () => void, delayMs: number, keepsAlive?: boolean, idleMs?: () => number): Timer
   /** Calls `fn` when the current turn of the event loop is over. */
   nextTurn (fn: () => void): void
   /** Unpredictable bytes, for ids. */

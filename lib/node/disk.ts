@@ -253,6 +253,9 @@ export class Disk {
   /** A scrub has restored entries of the expiry index. */
   onIndexed (): void { this.#going.onIndexed() }
 
+  /** The age of the log before which no key expires. */
+  get nextExpiry (): number { return this.#going.soonest }
+
   onTick (core: Core): void {
     const looking = this.#expiry.look(core)
     if (looking !== null) this.#read('The keys whose time has come could not be read', looking, () => {})

@@ -125,7 +125,7 @@ export class Node {
     this.#tracer = new Tracer(trace)
     this.#ticker = new Ticker(env, settings.failureTimeoutMs / 5, (now, lateMs) => {
       this.#onTick(now, lateMs)
-    })
+    }, () => this.#idleMs())
     this.requests = new Requests(this, env, settings, error => {
       this.#tracer.onRejected(error)
     })
@@ -539,6 +539,16 @@ export class Node {
     if (this.core !== null && !this.stopped) this.standing.disk?.onTick(this.core)
     if (this.core !== null && !this.stopped) this.#tracer.watchSlowMembers(this.core)
     this.#armTimer()
+  }
+
+  /** For how long a node that rests needs no tick: until a key expires, or it has to renew its session. */
+  #idleMs (): number {
+    const { core, standing: { disk, ownedMs } } = this
+    if (core === null || disk === null) return 0
+    // Ticks measure how long a member is absent.
+    const { self, connected, knownView, observes } = core
+    if (!observes && knownView?.members.some(id => id !== self && !connected.includes(id)) !== false) return 0
+    return Math.min(disk.nextExpiry - core.clock.age, core.ownership.some ? ownedMs / 2 : Infinity)
   }
 
   /** No write of this node is under way, and all of its log is applied. */

@@ -10,12 +10,17 @@ export class Ticker {
   readonly #env: Environment
   readonly #delayMsMax: number
   readonly #onTick: (now: number, lateMs: number) => void
+  readonly #idleMs: () => number
   #timer: Timer | null = null
   #dueAt = 0
   #rests = false
   #keepsAlive = true
 
-  constructor (env: Environment, delayMsMax: number, onTick: (now: number, lateMs: number) => void) {
+  /** `idleMs`: see `Environment.setTimer()`. It counts only while the ticker rests. */
+  constructor (
+    env: Environment, delayMsMax: number, onTick: (now: number, lateMs: number) => void, idleMs: () => number
+  ) {
+    this.#idleMs = idleMs
     this.#env = env
     this.#delayMsMax = delayMsMax
     this.#onTick = onTick
@@ -37,7 +42,7 @@ export class Ticker {
       this.#timer = null
       const now = this.#env.now()
       this.#onTick(now, now - dueAt)
-    }, delayMs, keepsAlive)
+    }, delayMs, keepsAlive, rests ? this.#idleMs : undefined)
   }
 
   cancel (): void {

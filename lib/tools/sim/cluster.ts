@@ -42,10 +42,19 @@ export interface SimClusterOptions {
   disk?: Partial<DiskBehaviour>
   /** How much clocks may run too fast or too slow. Default 0: not at all. */
   driftMax?: number
+  /**
+   * While all nodes are idle, leaves out their heartbeats and goes on to the next timer, so that a day takes seconds.
+   * The nodes see that as a pause of their processes.
+   * @defaultValue `false`
+   * @example
+   * const cluster = new SimCluster({ seed: 1, skipIdleTime: true }).start()
+   * await cluster.run(() => isSent, 25 * 3_600_000)
+   */
+  skipIdleTime?: boolean
 }
 
 const clusterOptions = new Set([
-  'seed', 'names', 'replicator', 'replicators', 'peers', 'network', 'disk', 'driftMax'
+  'seed', 'names', 'replicator', 'replicators', 'peers', 'network', 'disk', 'driftMax', 'skipIdleTime'
 ])
 
 /** A machine, or its name. */
@@ -283,7 +292,7 @@ export class SimCluster {
   constructor (options: SimClusterOptions) {
     assertOptions(options, clusterOptions)
     const names = options.names ?? ['a', 'b', 'c']
-    this.world = new World(options.seed)
+    this.world = new World(options.seed, { skipIdleTime: options.skipIdleTime })
     this.fabric = new Fabric(this.world, options.network)
     this.options = { ...options, network: this.fabric.behaviour }
     const isObserver = (name: string): boolean =>

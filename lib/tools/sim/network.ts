@@ -174,6 +174,12 @@ export class SimSession implements Session {
     return this.#over && this.#out.isEmpty
   }
 
+  /** The other side runs and is open, and what it sends arrives here. */
+  get hearsPeer (): boolean {
+    const { other, owner: { fabric, process } } = this
+    return other?.over === false && other.owner.process.running && !fabric.isCut(other.owner.process.name, process.name)
+  }
+
   /** `out` carries what this side sends. */
   pair (other: SimSession, out: SimChannel): void {
     this.other = other
@@ -368,12 +374,13 @@ export class SimNetwork implements ServedNetwork {
   #watch (): void {
     if (this.#watching) return
     this.#watching = true
+    const idleMs = (): number => [...this.#sessions.values()].every(({ hearsPeer }) => hearsPeer) ? Infinity : 0
     this.process.setTimer(() => {
       this.#watching = false
       const now = this.process.now()
       for (const session of [...this.#sessions.values()]) session.watch(now)
       if (this.#sessions.size > 0) this.#watch()
-    }, this.failureTimeoutMs / 5)
+    }, this.failureTimeoutMs / 5, true, idleMs)
   }
 
   /** Follows `Dialler`. `lastId`: the node that answered there last. */

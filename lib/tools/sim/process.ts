@@ -49,8 +49,8 @@ export class SimProcess implements Environment {
   }
 
   /** Something happens to this process after a delay of true time. */
-  schedule (delayMs: number, label: string, run: () => void): void {
-    this.#world.schedule(delayMs, label, () => { this.#enter(run) })
+  schedule (delayMs: number, label: string, run: () => void, idleMs?: () => number): void {
+    this.#world.schedule(delayMs, label, () => { this.#enter(run) }, idleMs)
   }
 
   now (): number {
@@ -61,9 +61,10 @@ export class SimProcess implements Environment {
     return BEGINNING + this.#world.now * this.drift + this.#wallClock.aheadMs
   }
 
-  setTimer (fn: () => void, delayMs: number): Timer {
+  setTimer (fn: () => void, delayMs: number, _keepsAlive?: boolean, idleMs?: () => number): Timer {
     const due = this.now() + delayMs
     let cancelled = false
+    const trueIdleMs = idleMs && (() => cancelled || !this.#alive ? Infinity : idleMs() / this.drift)
     const wait = (leftMs: number): void => {
       this.schedule(leftMs / this.drift, 'timer', () => {
         if (cancelled) return
@@ -71,7 +72,7 @@ export class SimProcess implements Environment {
         const left = due - this.now()
         if (left > ROUNDING) wait(left)
         else fn()
-      })
+      }, trueIdleMs)
     }
     wait(delayMs)
     return { cancel: () => { cancelled = true } }

@@ -6,7 +6,15 @@ interface Event {
   readonly order: number
   readonly label: string
   readonly run: () => void
+  /** For how long from now the event would have nothing to do, and so may be postponed. */
+  readonly idleMs?: (() => number) | undefined
 }
+
+/** One skip of idle time is within these bounds. The upper one lets `run()` ask `done()` now and then. */
+const SKIP_MIN_MS = 500
+const SKIP_MAX_MS = 61_000
+/** A skip ends this long before the next event, so that the nodes have renewed their leases by then. */
+const WAKE_MS = 100
 
 /**
  * Virtual time and everything that happens in it. One event runs at a time, with all promises that it settles; nothing
@@ -17,6 +25,7 @@ export class World {
   /** Where `transcript` goes, line by line; null for speed. */
   onLine: ((line: string) => void) | null = null
 
+  readonly #skipsIdleTime: boolean
   readonly #heap: Event[] = []
   #now = 0
   #orders = 0
@@ -24,7 +33,8 @@ export class World {
   #events = 0
   #hash = 0x811c9dc5
 
-  constructor (seed: number) {
+  constructor (seed: number, { skipIdleTime = false }: { skipIdleTime?: boolean | undefined } = {}) {
+    this.#skipsIdleTime = skipIdleTime
     this.random = new Random(seed)
   }
 
@@ -48,9 +58,9 @@ export class World {
     return ++this.#stamps
   }
 
-  /** Runs `fn` after `delayMs` of virtual time. */
-  schedule (delayMs: number, label: string, run: () => void): void {
-    this.#push({ at: this.#now + Math.max(0, delayMs), order: ++this.#orders, label, run })
+  /** Calls `run` after `delayMs` of virtual time. With `skipIdleTime`, it may be postponed by up to `idleMs()`. */
+  schedule (delayMs: number, label: string, run: () => void, idleMs?: () => number): void {
+    this.#push({ at: this.#now + Math.max(0, delayMs), order: ++this.#orders, label, run, idleMs })
   }
 
   /** A line of the transcript. */
@@ -65,6 +75,7 @@ export class World {
     await quiet()
     for (;;) {
       if (done()) return true
+      if (this.#skipsIdleTime) this.#postponeIdle(untilMs)
       const next = this.#heap[0]
       if (next === undefined || next.at > untilMs) {
         this.#now = Math.max(this.#now, untilMs)
@@ -77,6 +88,27 @@ export class World {
       next.run()
       // All promises that this event has settled, and those that they settle, before the next.
       await quiet()
+    }
+  }
+
+  /**
+   * If only idle events are due for a while, moves them to shortly before the end of that time. To the processes, this
+   * is a pause of all at once, which the failure model allows. A postponed event is not idle, so it runs before the
+   * next skip.
+   */
+  #postponeIdle (untilMs: number): void {
+    const heap = this.#heap
+    const first = heap[0]
+    if (first?.idleMs === undefined) return
+    let end = Math.min(untilMs, this.#now + SKIP_MAX_MS)
+    for (const { at, idleMs } of heap) {
+      if (at < end) end = Math.min(end, Math.max(at, this.#now + (idleMs?.() ?? 0)))
+    }
+    if (end - first.at < SKIP_MIN_MS) return
+    const at = end - WAKE_MS
+    for (let next: Event | undefined = first; next !== undefined && next.at < at; next = heap[0]) {
+      this.#pop()
+      this.#push({ ...next, at, idleMs: undefined })
     }
   }
 
