@@ -541,14 +541,17 @@ export class Node {
     this.#armTimer()
   }
 
-  /** For how long a node that rests needs no tick: until a key expires, or it has to renew its session. */
+  /** For how long this node needs no tick. If it is idle: until a key expires, or half of its session is over. */
   #idleMs (): number {
     const { core, standing: { disk, ownedMs } } = this
-    if (core === null || disk === null) return 0
+    if (core === null || disk === null || !this.ready || !this.#isAtRest) return 0
+    if (this.requests.size + this.#settling.size > 0) return 0
+    const { self, connected, knownView, observes, progress, ownership } = core
+    // An observer always has a progress, since it follows its source.
+    if (progress !== null && !(observes && progress.phase === 'log' && progress.done === progress.total)) return 0
     // Ticks measure how long a member is absent.
-    const { self, connected, knownView, observes } = core
     if (!observes && knownView?.members.some(id => id !== self && !connected.includes(id)) !== false) return 0
-    return Math.min(disk.nextExpiry - core.clock.age, core.ownership.some ? ownedMs / 2 : Infinity)
+    return Math.min(disk.nextExpiry - core.clock.age, ownership.some ? ownedMs - ownership.sessionMs / 2 : Infinity)
   }
 
   /** No write of this node is under way, and all of its log is applied. */

@@ -16,7 +16,7 @@ export class Ticker {
   #rests = false
   #keepsAlive = true
 
-  /** `idleMs`: see `Environment.setTimer()`. It counts only while the ticker rests. */
+  /** `idleMs`: see `Environment.setTimer()`. */
   constructor (
     env: Environment, delayMsMax: number, onTick: (now: number, lateMs: number) => void, idleMs: () => number
   ) {
@@ -42,7 +42,7 @@ export class Ticker {
       this.#timer = null
       const now = this.#env.now()
       this.#onTick(now, now - dueAt)
-    }, delayMs, keepsAlive, rests ? this.#idleMs : undefined)
+    }, delayMs, keepsAlive, this.#idleMs)
   }
 
   cancel (): void {

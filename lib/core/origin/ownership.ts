@@ -38,6 +38,8 @@ export class Ownership {
     return this.#sessionMs > 0
   }
 
+  get sessionMs (): number { return this.#sessionMs }
+
   /** A write is called whose keys belong to this node. */
   begin (sessionMs: number): void {
     if (this.#sessionMs > 0) return
