@@ -4,7 +4,7 @@ import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { liveEntries } from './entries.ts'
 import type { TableError } from './errors.ts'
 import { tooLong, tooManyEntries } from './errors.ts'
-import type { Entry, Index } from './keys.ts'
+import type { Entry, Index, Row } from './keys.ts'
 import { isRowKey, keyOfRow, parseRow } from './keys.ts'
 import { entriesOf, overBudget, unindexableField, without } from './row-entries.ts'
 import { STEP_SIZE } from './steps.ts'
@@ -36,6 +36,8 @@ export interface Backfilled {
   missing: number
   readonly duplicates: Duplicate[]
   readonly invalid: string[]
+  /** The other rows, with their keys. */
+  readonly valid: Array<readonly [string, Row]>
   /** The error for the first row whose entries are too large. Such rows are `invalid`. */
   tooLarge?: TableError
 }
@@ -46,7 +48,7 @@ export async function lastKeyOf (storage: TableStorage): Promise<string | undefi
 
 export async function backfill (storage: TableStorage, tx: Transaction, job: Backfill): Promise<Backfilled> {
   const { indexes, after, until, limit, mode } = job
-  const result: Backfilled = { last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [] }
+  const result: Backfilled = { last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [], valid: [] }
   if (until === undefined) return result
   const found = await storage.scan(tx, 'rows', { ...after === undefined ? {} : { gt: after }, lte: until, limit })
   if (found.length === limit) result.last = found.at(-1)?.[0]
@@ -73,6 +75,7 @@ export async function backfill (storage: TableStorage, tx: Transaction, job: Bac
     const isValid = row !== undefined && (fields === null || keyOfRow(fields, row) === key) &&
       indexes.every(index => unindexableField(index, row) === undefined)
     if (!isValid || tooLarge !== undefined) result.invalid.push(key)
+    else result.valid.push([key, row])
     if (tooLarge !== undefined) result.tooLarge ??= tooLarge
     for (const [entry, details] of entries) wanted.push({ ...details, entry, key })
   }

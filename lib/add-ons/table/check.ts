@@ -8,12 +8,13 @@ import { TableSteps } from './steps.ts'
 import type { TableStorage } from './storage.ts'
 import { entryAt } from './storage.ts'
 import type { CheckReport } from './types.ts'
+import type { RowValidator } from './validation.ts'
 
 /** Gets the number of keys that one step has checked. */
 type OnStep = (what: 'rows' | 'entries', count: number) => void
 
 export async function check (
-  storage: TableStorage, repair: boolean, signal: AbortSignal | undefined, onStep?: OnStep
+  storage: TableStorage, repair: boolean, signal: AbortSignal | undefined, onStep?: OnStep, validator?: RowValidator
 ): Promise<CheckReport> {
   const report: CheckReport = { rows: 0, missing: 0, stale: 0, duplicates: [], invalid: [] }
   const steps = new TableSteps(storage, signal)
@@ -34,6 +35,11 @@ export async function check (
     report.missing += done.missing
     report.duplicates.push(...done.duplicates.slice(0, LISTED_MAX - report.duplicates.length))
     report.invalid = [...new Set([...report.invalid, ...done.invalid])].slice(0, LISTED_MAX)
+    // An asynchronous schema may be slow, so it runs outside the step's transaction.
+    for (const [key, row] of validator?.faultOf === undefined ? [] : done.valid) {
+      if (report.invalid.length === LISTED_MAX) break
+      if (await validator?.faultOf?.(row) !== undefined) report.invalid.push(key)
+    }
     after = done.last
   } while (after !== undefined)
   return report

@@ -18,6 +18,8 @@ export interface Declaration {
   readonly schema: Schema | undefined
   /** Reads and updates add the schema's defaults. */
   readonly defaults: boolean
+  /** Absent unless the table is strict. */
+  readonly strict?: { readonly stamps: readonly string[], readonly jsonSchema: object | undefined }
   readonly key: readonly string[] | null
   readonly indexes: readonly DeclaredIndex[]
 }
@@ -34,8 +36,21 @@ const isPath = (value: unknown): boolean => typeof value === 'string' && !value.
 const paths = checked('an array of one or more different field names', value =>
   Array.isArray(value) && value.length > 0 && value.every(isPath) && new Set(value).size === value.length)
 
-const readTable = optionsOf<{ schema?: Schema, defaults?: boolean, key?: string[], indexes?: object }>()({
+interface GivenOptions {
+  schema?: Schema
+  strict?: boolean
+  stamps?: string[]
+  jsonSchema?: object
+  defaults?: boolean
+  key?: string[]
+  indexes?: object
+}
+
+const readTable = optionsOf<GivenOptions>()({
   schema: optional(checked('a Standard Schema', value => typeof value?.['~standard']?.validate === 'function')),
+  strict: flag,
+  stamps: optional(checked('an array of field names', value => Array.isArray(value) && value.every(isPath))),
+  jsonSchema: optional(checked('a JSON Schema, as a plain object', isPlain)),
   defaults: flag,
   key: optional(paths),
   indexes: optional(checked('an object', isObject))
@@ -55,10 +70,16 @@ const readIndex = optionsOf<{ fields: unknown[], unique?: boolean, each?: string
 })
 
 export function declarationOf (options: object): Declaration {
-  const { schema, defaults, key, indexes = {} } = readTable(options)
+  const { schema, strict, stamps, jsonSchema, defaults, key, indexes = {} } = readTable(options)
+  if (!strict && (stamps ?? jsonSchema) !== undefined) {
+    throw new TypeError("The options 'stamps' and 'jsonSchema' need 'strict: true'")
+  }
+  const inKey = stamps?.find(stamp => key?.some(field => `${field}.`.startsWith(`${stamp}.`)))
+  if (inKey !== undefined) throw new TypeError(`The stamp ${quoted(inKey)} is a part of the key, which cannot change`)
   return {
     schema,
     defaults,
+    ...strict && { strict: { stamps: [...stamps ?? []], jsonSchema } },
     key: key === undefined ? null : [...key],
     indexes: Object.entries(indexes).map(([name, index]) => declaredIndex(name, index))
   }

@@ -60,6 +60,17 @@ export function fieldNameOf (path: ValuePath): string {
   return path.filter(step => typeof step === 'string').join('.')
 }
 
+export function valueAt (value: unknown, path: ValuePath): unknown {
+  return path.reduce((outer, step) => (outer as Row | undefined)?.[step], value)
+}
+
+/** The JSON of the values at `path`, in any element of its arrays: the caller may have moved an element. */
+export function textsAt (value: unknown, [step, ...rest]: ValuePath): string[] {
+  if (step === undefined) return value === undefined ? [] : [JSON.stringify(value)]
+  if (typeof step === 'string') return isPlain(value) ? textsAt(value[step], rest) : []
+  return Array.isArray(value) ? value.flatMap(element => textsAt(element, rest)) : []
+}
+
 /** Calls `visit` for each object within `value` that is neither an array nor plain. `value` has no cycle in JSON. */
 export function visitInstances (
   value: object, visit: (instance: object, path: ValuePath) => void, path: Array<string | number> = []

@@ -16,15 +16,6 @@ export function addMissingFields (stored: unknown, output: unknown): void {
   }
 }
 
-/** Counts each `NaN` in `given`, and each "undefined" in a new text, which computations with a missing field give. */
-export function countTracesOfUndefined (given: unknown, stored: unknown, seen = new Set<unknown>()): number {
-  if (typeof given === 'string') return given === stored ? 0 : given.split('undefined').length - 1
-  if ((!Array.isArray(given) && !isPlain(given)) || seen.has(given)) return Number.isNaN(given) ? 1 : 0
-  seen.add(given)
-  return Object.entries(given)
-    .reduce((sum, [name, value]) => sum + countTracesOfUndefined(value, (stored as Row)?.[name], seen), 0)
-}
-
 /** A schema may have sorted an array, and an element must not get the fields of another. */
 function agree (element: unknown, output: unknown): boolean {
   return !isObject(element) || !isPlain(output) ||

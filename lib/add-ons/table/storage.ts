@@ -36,6 +36,7 @@ export interface KeyRange {
 }
 
 export const DEFINITIONS: Address = ['meta', 'definitions']
+export const DESCRIPTION: Address = ['meta', 'description']
 const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
 
 /** Reads and writes the two sublevels of a table. A read without a transaction reads the current state. */

@@ -18,14 +18,16 @@ import { RowReader } from './reader.ts'
 import { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { progressAt } from './storage.ts'
+import { describeRows, storeDescription } from './strict/describe.ts'
+import { StrictValidator } from './strict/validator.ts'
 import { callsIn } from './table-calls.ts'
+import { TrialValidator } from './trial/validator.ts'
 import type {
   CheckOptions, CheckReport, CountQuery, DelManyQuery, DelOptions, FieldsOf, GetOptions, IndexStatus, Key,
   KeyPrefix, NextBounds, Page, PageQuery, PutManyOptions, PutOptions, Query, ReadyOptions, UniqueName, UniqueValues,
   UpdateOptions
 } from './types.ts'
-import type { OnLoss } from './validation.ts'
-import { RowValidator } from './validation.ts'
+import type { OnLoss, RowValidator } from './validation.ts'
 import type { WriteCall } from './writer.ts'
 import { RowWriter } from './writer.ts'
 
@@ -40,7 +42,10 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
 
   constructor (storage: TableStorage) {
     this.#storage = storage
-    this.#validator = new RowValidator(storage.declared, storage.name)
+    const { declared, name } = storage
+    this.#validator = declared.strict === undefined
+      ? new TrialValidator(declared, name)
+      : new StrictValidator(declared, declared.strict.stamps)
     this.#writer = new RowWriter(storage, this.#validator)
     this.#reader = new RowReader(storage)
   }
@@ -51,8 +56,8 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   }
 
   /**
-   * Stores the declared indexes that are new, and resolves when all declared ones are built. Any number of processes
-   * may call it at once. It writes nothing if there is nothing to do.
+   * Stores the declared indexes that are new, and the description of a strict table. Resolves when all declared indexes
+   * are built. Any number of processes may call it at once. It writes nothing if there is nothing to do.
    */
   async ready (options: ReadyOptions = {}): Promise<void> {
     const { signal, onProgress } = readReady(options)
@@ -60,6 +65,9 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     const { indexes, dropped } = await storage.transaction(async tx =>
       await this.#writer.define(tx, await storage.readDefinitions(tx)), { signal })
     this.#writer.isDefined = true
+    if (storage.declared.strict !== undefined) {
+      await storeDescription(storage, describeRows(storage.declared, storage.name), signal)
+    }
     for (const index of indexes) {
       const isDeclared = storage.declared.indexes.some(({ name }) => name === index.name)
       if (isDeclared && !index.ready) await build(storage, index, { signal, onProgress })
@@ -307,10 +315,13 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     return wasStored
   }
 
-  /** Finds and repairs what writes that bypassed the table have left in its indexes. Other calls go on meanwhile. */
+  /**
+   * Finds and repairs what writes that bypassed the table have left in its indexes. Other calls go on meanwhile. In a
+   * strict table, it also lists the rows that the schema does not leave as they are.
+   */
   async check (options: CheckOptions = {}): Promise<CheckReport> {
     const { repair, signal } = readCheck(options)
-    return await check(this.#storage, repair, signal)
+    return await check(this.#storage, repair, signal, undefined, this.#validator)
   }
 
   async #put (given: Input, options: PutOptions, isInsert: boolean): Promise<Row | undefined> {

@@ -124,11 +124,32 @@ export type FieldsOf<Fields, Indexes, Name> = Name extends keyof Indexes
 export interface TableOptions<Input, Output, Fields, Indexes> {
   /** Checks each row that is written, and gives the table its types. */
   readonly schema?: Schema<Input, Output> | undefined
+  /**
+   * Refuses each write of a row that the schema would not leave as it is, or that JSON cannot hold. So `update()` never
+   * changes a field that its function has left alone. `ready()` stores a description of the rows, which the commands,
+   * the HTTP API and the data page follow.
+   * @defaultValue `false`
+   * @example
+   * table(db, 'users', { strict: true, schema: z.object({ id: z.uuid(), email: z.email() }), key: ['id'] })
+   */
+  readonly strict?: boolean | undefined
+  /**
+   * In a strict table, the fields that the schema may set anew at each write: a time of change, an ETag, or a value
+   * that it derives from other fields. `'lines.total'` names a field of each element of an array.
+   * @defaultValue `[]`
+   */
+  readonly stamps?: readonly string[] | undefined
+  /**
+   * The description of a strict table's rows, as JSON Schema 2020-12. Only the tools use it: `schema` checks a program.
+   * @defaultValue what the library of `schema` gives through Standard JSON Schema
+   */
+  readonly jsonSchema?: object | undefined
   /** The fields that identify a row: strings or integers. Without it, `insert()` and `put()` take the option `key`. */
   readonly key?: Fields
   readonly indexes?: Indexes
   /**
-   * Reads and the function of `update()` get the schema's defaults in rows that were stored without them.
+   * Reads and the function of `update()` get the schema's defaults in rows that were stored without them. In a
+   * strict table, that function always gets them.
    * @defaultValue `false`
    */
   readonly defaults?: boolean | undefined
@@ -316,6 +337,9 @@ export interface CheckReport {
   stale: number
   /** Not repaired: change or delete one row of each pair, and check again. At most 100 are listed. */
   duplicates: Duplicate[]
-  /** Not repaired: the keys of values that are no JSON objects, lie under the wrong key, or are too long to index. */
+  /**
+   * Not repaired: the keys of values that are no JSON objects, lie under the wrong key, or are too long to index. A
+   * strict table adds the rows that its schema refuses, changes or completes. At most 100 are listed.
+   */
   invalid: string[]
 }

@@ -1,146 +1,58 @@
-import { quoted } from '../../base/quoted.ts'
+/** What the two validators share: that of strict tables in `strict/`, and that of all others in `trial/`. */
+import type { Turn } from '../handle/call-order.ts'
 import type { Declaration } from './definitions.ts'
-import { describeIssues, invalidField, invalidRow } from './errors.ts'
-import type { ValuePath } from './json.ts'
-import { asStored, copyOf, equalsJson, fieldNameOf, visitInstances, YEAR_10000 } from './json.ts'
+import { invalidField, invalidRow } from './errors.ts'
+import { asStored } from './json.ts'
 import type { Row } from './keys.ts'
 import { fieldOf, isKeyValue, KEY_VALUE } from './keys.ts'
 import { unindexableField } from './row-entries.ts'
-import { addMissingFields, keepUnknownFields } from './row-shape.ts'
-import { repeatedTransform, trial } from './transforms.ts'
-import type { Issue, Schema, Validation } from './types.ts'
+import type { Validation } from './types.ts'
 
-/** The most field names for which a table tries its schema, and the most warnings that it prints. */
-const REMEMBERED_MAX = 256
-
-const TRANSFORMS = 'The schema changes its own output, so each update() would change this field again: convert or ' +
-  'hash the value before the table gets it. If the schema sets the field at each write, make it optional'
-
-/** What a write does about a value that JSON or an index would spoil. */
+/** What a write of a table that is not strict does about a value that JSON or an index would spoil. */
 export type OnLoss = 'warn' | 'refuse'
 
-/** Turns what a caller passes into the row that is stored. A result is a promise only if the schema is asynchronous. */
-export class RowValidator {
-  readonly #declared: Declaration
-  readonly #table: string
-  readonly #triedFields = new Set<string>()
-  /** The fields in which the schema has changed its own output for a new row. */
-  readonly #transformedFields = new Set<string>()
-  readonly #warned = new Set<string>()
+/** One run of `update()` or `upsert()` on a stored row. */
+export interface RowUpdate {
+  readonly turn: Turn
+  readonly stored: Row
+  readonly change: (row: Row) => unknown
+  readonly isUpsert: boolean
+  /** The transaction is the caller's. */
+  readonly hasTx: boolean
+  /** Throws if the new row has another key. */
+  readonly assertKey: (row: Row) => void
+}
 
-  constructor (declared: Declaration, table: string) {
-    this.#declared = declared
-    this.#table = table
-  }
-
+/** Turns what a caller passes into the row that is stored. Only an asynchronous schema gives an optional promise. */
+export interface RowValidator {
   /** The schema's output, after JSON. */
-  validate (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
-    const result = this.#declared.schema?.['~standard'].validate(given) ?? { value: given }
-    return andThen(result, result => this.#rowOf(result, onLoss))
-  }
-
-  /** Like `validate()`. For the first row with each field, it also warns if `update()` would refuse that row. */
-  validateNew (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
-    const { schema } = this.#declared
-    if (schema === undefined) return this.validate(given, onLoss)
-    const check = (row: Row): Row => {
-      const tried = this.#triedFields
-      const before = tried.size
-      for (const name in row) if (row[name] !== null && tried.size < REMEMBERED_MAX) tried.add(name)
-      if (tried.size === before || equalsJson(given, row)) return row
-      obstacleToUpdate(schema, copyOf(given), copyOf(row)).then(issue => {
-        if (issue?.message === TRANSFORMS) this.#transformedFields.add(String(issue.path?.[0]))
-        if (issue !== undefined) this.#warn('update() will refuse a row', issue)
-      }, ({ message }: Error) => { this.#warn('update() will refuse a row', { message }) })
-      return row
-    }
-    const row = this.validate(given, onLoss)
-    return row instanceof Promise ? row.then(check) : check(row)
-  }
-
-  /** Adds the fields that the schema gives a stored row. A row that the schema refuses gets none. */
-  addDefaults (row: Row): void | Promise<void> {
-    const { schema } = this.#declared
-    return schema && andThen(trial(schema, copyOf(row)), result => {
-      if (result.issues === undefined) addMissingFields(row, result.value)
-    })
-  }
-
-  warnOfMissingDefaults (): void {
-    const message = "Give the table the option 'defaults: true'"
-    this.#warn('the function of update() seems to have used a field that an old row lacks', { message })
-  }
-
-  /** Completes the `row` that the schema has made of `given` in an update, and throws if that would spoil a value. */
-  async reconcile (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
-    const path = equalsJson(given, row) ? undefined : await repeatedTransform(schema, stored, given, row)
-    if (path !== undefined) throw invalidRow([{ message: TRANSFORMS, path }])
-    for (const name of this.#transformedFields) {
-      const isSpoiled = equalsJson((given as Row)[name], stored[name]) && !equalsJson(row[name], stored[name])
-      if (isSpoiled) throw invalidRow([{ message: TRANSFORMS, path: [name] }])
-    }
-    await keepUnknownFields(schema, stored, given, row)
-  }
-
-  #rowOf (result: Validation<unknown>, onLoss: OnLoss): Row {
-    if (result.issues !== undefined) throw invalidRow(result.issues)
-    const { key, indexes } = this.#declared
-    const row = asStored(result.value)
-    for (const field of key ?? []) {
-      if (!isKeyValue(fieldOf(row, field))) throw invalidField(field, `A field of the key must be ${KEY_VALUE}`)
-    }
-    for (const index of indexes) {
-      const field = unindexableField(index, row)
-      if (field === undefined) continue
-      const message = `The index '${index.name}' takes strings, numbers, booleans and null, and arrays with 'each'`
-      throw invalidField(field, message)
-    }
-    visitInstances(result.value as object, (instance, path) => {
-      const message = this.#lossOf(instance, path)
-      if (message === undefined) return
-      if (onLoss === 'refuse') throw invalidRow([{ message, path }])
-      this.#warn('a value is not stored as it was meant', { message, path })
-    })
-    return row
-  }
-
-  #lossOf (instance: object, path: ValuePath): string | undefined {
-    if (instance instanceof Date) {
-      if (Number.isNaN(instance.getTime())) return 'An invalid Date becomes null: pass a valid one, or null'
-      const isMisplaced = instance.getTime() >= YEAR_10000 &&
-        this.#declared.indexes.some(({ fields }) => fields.includes(fieldNameOf(path)))
-      return isMisplaced ? 'An index puts a Date after the year 9999 before all others: use an earlier one' : undefined
-    }
-    const kind = Object.prototype.toString.call(instance).slice(8, -1)
-    if (kind === 'Object' || JSON.stringify(instance) !== '{}') return undefined
-    return `JSON stores this ${kind} as {}: convert it to an array, a plain object or a string`
-  }
-
-  #warn (what: string, { message, path = [] }: Issue): void {
-    const field = fieldNameOf(path.map(step => typeof step === 'object' ? step.key : step) as ValuePath)
-    if (this.#warned.has(what + field) || this.#warned.size === REMEMBERED_MAX) return
-    this.#warned.add(what + field)
-    const place = field === '' ? '' : `, at ${quoted(field)}`
-    console.warn(`quorum-level: In the table ${this.#table}, ${what}${place}. ${message}`)
-  }
+  validateNew (given: unknown, onLoss: OnLoss): Row | Promise<Row>
+  /** Calls the function of an update, and resolves with the row to store. */
+  update (update: RowUpdate): Promise<Row>
+  /** Adds the schema's defaults to a row that a read returns. A row that the schema refuses gets none. */
+  addDefaults (row: Row): void | Promise<void>
+  /** Only of a strict table: why a stored row breaks its rule, or undefined if it does not. */
+  faultOf? (row: Row): Error | undefined | Promise<Error | undefined>
 }
 
-function andThen<Result> (
-  result: Validation<unknown> | Promise<Validation<unknown>>, next: (result: Validation<unknown>) => Result
+export function andThen<Value extends object, Result> (
+  value: Value | Promise<Value>, next: (value: Value) => Result | Promise<Result>
 ): Result | Promise<Result> {
-  return 'then' in result ? Promise.resolve(result).then(next) : next(result)
+  return typeof (value as Promise<Value>).then === 'function' ? Promise.resolve(value).then(next) : next(value as Value)
 }
 
-/** Why an update that changes nothing would refuse the `row` that was made of `given`; undefined if it would not. */
-async function obstacleToUpdate (schema: Schema, given: unknown, row: Row): Promise<Issue | undefined> {
-  const result = await trial(schema, copyOf(row))
-  if (result.issues !== undefined) {
-    const message = `The schema refuses its own output after JSON, with ${quoted(describeIssues(result.issues))}: ` +
-      'let it accept the stored form, as z.coerce.date() does for a Date'
-    return { message, path: result.issues[0]?.path }
+/** The stored form of a schema's output. It throws unless that is a row which the key and the indexes can take. */
+export function storedRowOf (result: Validation<unknown>, { key, indexes }: Declaration): Row {
+  if (result.issues !== undefined) throw invalidRow(result.issues)
+  const row = asStored(result.value)
+  for (const field of key ?? []) {
+    if (!isKeyValue(fieldOf(row, field))) throw invalidField(field, `A field of the key must be ${KEY_VALUE}`)
   }
-  const output = asStored(result.value)
-  if (equalsJson(output, row)) return undefined
-  const path = await repeatedTransform(schema, {}, given, row) ?? await repeatedTransform(schema, row, row, output)
-  return path && { message: TRANSFORMS, path }
+  for (const index of indexes) {
+    const field = unindexableField(index, row)
+    if (field === undefined) continue
+    const message = `The index '${index.name}' takes strings, numbers, booleans and null, and arrays with 'each'`
+    throw invalidField(field, message)
+  }
+  return row
 }

@@ -6,14 +6,13 @@ import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Turn } from '../handle/call-order.ts'
 import { hasHooks } from '../handle/hooks.ts'
-import { applyChange } from './apply-change.ts'
 import { checkEntries } from './check.ts'
 import type { Definitions } from './definitions.ts'
 import { hasAll, withDeclared } from './definitions.ts'
 import type { EntryPlan, Owners, PlanRequest, RowWrite } from './entry-plan.ts'
 import { planEntries } from './entry-plan.ts'
 import { describeKey, invalidRow, TableError } from './errors.ts'
-import { copyOf } from './json.ts'
+import { copyOf, equalsJson } from './json.ts'
 import type { Index, Row } from './keys.ts'
 import { isRowKey, keyOfRow, parseRow } from './keys.ts'
 import { entriesOf, overBudget, without } from './row-entries.ts'
@@ -129,11 +128,23 @@ export class RowWriter {
   update (
     call: WriteCall, key: string, change: (row: any) => unknown, ttlMs: number | null | undefined, isUpsert: boolean
   ): Promise<Row | undefined> {
-    const { schema, defaults, key: fields } = this.#storage.declared
-    const validator = this.#validator
-    const onLoss = isUpsert ? 'refuse' : 'warn'
-    // A second run within the caller's transaction would repeat the function's own writes.
-    const withDefaults = defaults || isUpsert ? 'always' : call.tx === undefined ? 'on failure' : 'never'
+    const fields = this.#storage.declared.key
+    const assertKey = (row: Row): void => {
+      if (fields === null || keyOfRow(fields, row) === key) return
+      const message = isUpsert
+        ? 'It must have the key that upsert() was given'
+        : 'update() cannot change the key: delete the row, and insert another'
+      throw invalidRow([{ message }])
+    }
+    const create = async (turn: Turn): Promise<Row> => {
+      const given = await turn.suspend(change(undefined))
+      if (given === undefined) throw invalidRow([{ message: 'The function of upsert() must return the new row' }])
+      const input = this.#storage.declared.schema === undefined ? given : copyOf(given)
+      const row = await turn.suspend(this.#validator.validateNew(input, 'refuse'))
+      assertKey(row)
+      return row
+    }
+    const hasTx = call.tx !== undefined
     return this.#run(call, key, false, async scope => {
       const { tx, turn } = scope
       const [state, [ttl = null]] =
@@ -146,25 +157,9 @@ export class RowWriter {
       if (!isNew && stored === undefined) {
         throw invalidRow([{ message: `The value at ${describeKey(this.#storage.declared, key)} is no JSON object` }])
       }
-      const given = await (isNew
-        ? turn.suspend(change(undefined))
-        : applyChange(validator, turn, stored as Row, change, withDefaults))
-      if (given === undefined) throw invalidRow([{ message: 'The function of upsert() must return the new row' }])
-      // A schema may change its input, which is compared with its output below.
-      const input = schema === undefined ? given : copyOf(given)
-      const valid = validator[isNew ? 'validateNew' : 'validate'](input, onLoss)
-      const row = await turn.suspend(valid)
-      if (fields !== null && keyOfRow(fields, row) !== key) {
-        const message = isUpsert
-          ? 'It must have the key that upsert() was given'
-          : 'update() cannot change the key: delete the row, and insert another'
-        throw invalidRow([{ message }])
-      }
-      if (schema !== undefined && !isNew) {
-        const reconciled = validator.reconcile(schema, stored as Row, given, row)
-        // An asynchronous schema may read this table.
-        await (valid instanceof Promise ? turn.suspend(reconciled) : reconciled)
-      }
+      const row = await (isNew
+        ? create(turn)
+        : this.#validator.update({ turn, stored: stored as Row, change, isUpsert, hasTx, assertKey }))
       const keepsTtl = ttlMs === undefined && !isNew
       const next = keepsTtl ? ttl : ttlMs == null ? null : { leftMs: ttlMs }
       return await this.#change(scope, state, { key, row }, next, !keepsTtl)
@@ -301,6 +296,11 @@ export class RowWriter {
         if (given === undefined || isInPlace) return { key, row }
         throw invalidRow([{ message: 'A prewrite hook must leave it a JSON object with the same key' }])
       })
+      for (const [i, { row }] of writes.entries()) {
+        if (this.#validator.faultOf === undefined || equalsJson(request.writes[i]?.row, row)) continue
+        const fault = await this.#validator.faultOf(row as Row)
+        if (fault !== undefined) throw fault
+      }
       const plan = await planEntries(storage, tx, { ...request, writes })
       if (plan.refusal !== undefined) throw plan.refusal
       return { ...plan, writes }

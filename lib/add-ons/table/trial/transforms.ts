@@ -1,12 +1,13 @@
 /**
  * `update()` passes a stored row through its schema again, which must not transform a value twice. Standard Schema
- * does not describe transforms, so this module finds them by trial. See `spec/tables.md`, "Schemas".
+ * does not describe transforms, so this module finds them by trial. Strict tables never get here. Released programs
+ * rely on its verdicts, so they stay as they are. See `spec/tables.md`, "Schemas".
  */
-import type { ValuePath } from './json.ts'
-import { asStored, copyOf, fieldNameOf, isPlain } from './json.ts'
-import type { Row } from './keys.ts'
-import { isObject } from './keys.ts'
-import type { Schema, Validation } from './types.ts'
+import type { ValuePath } from '../json.ts'
+import { asStored, copyOf, fieldNameOf, textsAt, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
+import type { Schema, Validation } from '../types.ts'
 
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:/i
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
@@ -121,17 +122,6 @@ function * differingPaths (json: unknown, other: unknown, path: ValuePath = []):
   } else if (isObject(json) && isObject(other)) {
     for (const [name, value] of Object.entries(json)) yield * differingPaths(value, other[name], [...path, name])
   } else if (!isSame(json, other)) yield path
-}
-
-function valueAt (value: unknown, path: ValuePath): unknown {
-  return path.reduce((outer, step) => (outer as Row | undefined)?.[step], value)
-}
-
-/** The JSON of the values at `path`, in any element of its arrays: the caller may have moved an element. */
-function textsAt (value: unknown, [step, ...rest]: ValuePath): string[] {
-  if (step === undefined) return value === undefined ? [] : [JSON.stringify(value)]
-  if (typeof step === 'string') return isPlain(value) ? textsAt(value[step], rest) : []
-  return Array.isArray(value) ? value.flatMap(element => textsAt(element, rest)) : []
 }
 
 /** A copy of `outer` with another value at `path`, or with none. */

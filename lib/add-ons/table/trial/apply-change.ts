@@ -1,18 +1,21 @@
-import type { Turn } from '../handle/call-order.ts'
-import { copyOf, equalsJson } from './json.ts'
-import type { Row } from './keys.ts'
-import { countTracesOfUndefined } from './row-shape.ts'
-import type { RowValidator } from './validation.ts'
+import type { Turn } from '../../handle/call-order.ts'
+import { copyOf, equalsJson, isPlain } from '../json.ts'
+import type { Row } from '../keys.ts'
 
 /** What V8, JavaScriptCore and SpiderMonkey say when code reads or iterates a missing field. */
 const MISSING_FIELD = /\bundefined\b|is not iterable/
+
+interface DefaultsSource {
+  addDefaults (row: Row): void | Promise<void>
+  warnOfMissingDefaults (): void
+}
 
 /**
  * Calls the function of an update with a copy of the stored row, and resolves with its new row. Some functions test
  * whether a field is missing, and others rely on its default, so `withDefaults` tells when the copy gets those.
  */
 export async function applyChange (
-  validator: RowValidator, turn: Turn, stored: Row, change: (row: Row) => unknown,
+  validator: DefaultsSource, turn: Turn, stored: Row, change: (row: Row) => unknown,
   withDefaults: 'always' | 'on failure' | 'never'
 ): Promise<unknown> {
   const run = async (draft: Row): Promise<unknown> => {
@@ -41,4 +44,13 @@ export async function applyChange (
   // A user may have typed the word "undefined". The defaults were the cause only if they remove a trace.
   const second = run(completed)
   return await (await tracesIn(second) < traces ? second : first)
+}
+
+/** Counts each `NaN` in `given`, and each "undefined" in a new text, which computations with a missing field give. */
+function countTracesOfUndefined (given: unknown, stored: unknown, seen = new Set<unknown>()): number {
+  if (typeof given === 'string') return given === stored ? 0 : given.split('undefined').length - 1
+  if ((!Array.isArray(given) && !isPlain(given)) || seen.has(given)) return Number.isNaN(given) ? 1 : 0
+  seen.add(given)
+  return Object.entries(given)
+    .reduce((sum, [name, value]) => sum + countTracesOfUndefined(value, (stored as Row)?.[name], seen), 0)
 }

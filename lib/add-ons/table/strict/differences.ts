@@ -1,0 +1,63 @@
+/** Compares a row with what its schema has made of it. Stamps, and all within them, do not count. */
+import type { ValuePath } from '../json.ts'
+import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject, isTerm } from '../keys.ts'
+
+/** `from` or `to` is undefined if the field is absent there. */
+export interface Difference {
+  readonly path: ValuePath
+  readonly from: unknown
+  readonly to: unknown
+}
+
+const ownField = (row: Row, name: string): unknown => Object.hasOwn(row, name) ? row[name] : undefined
+
+/** The innermost values that differ. `to` is JSON, and `from` need not be. */
+export function * differences (
+  from: unknown, to: unknown, stamps: readonly string[], path: ValuePath = []
+): Generator<Difference> {
+  if (from === to || stamps.includes(fieldNameOf(path))) return
+  if (Array.isArray(from) && Array.isArray(to) && from.length === to.length) {
+    for (const [i, element] of from.entries()) yield * differences(element, to[i], stamps, [...path, i])
+  } else if (isPlain(from) && isObject(to)) {
+    for (const name of new Set([...Object.keys(from), ...Object.keys(to)])) {
+      yield * differences(ownField(from, name), ownField(to, name), stamps, [...path, name])
+    }
+  } else yield { path, from, to }
+}
+
+/** A value that a function has left alone while it made `given` of `before`, and that `row` has not kept. */
+export function unintendedChange (
+  before: Row, given: unknown, row: Row, stamps: readonly string[]
+): Difference | undefined {
+  const untouchedArrays = new Map<string, boolean>()
+  const lostByField = new Map<string, Set<string>>()
+  for (const difference of differences(given, row, stamps)) {
+    const { path, from } = difference
+    if (from === undefined) continue
+    const position = path.findIndex(step => typeof step === 'number')
+    if (position === -1) {
+      if (equalsJson(from, valueAt(before, path))) return difference
+      continue
+    }
+    const array = path.slice(0, position)
+    if (remember(untouchedArrays, array, () => equalsJson(valueAt(given, array), valueAt(before, array)))) {
+      return difference
+    }
+    // The function or the schema may have moved the elements, so a value counts as kept in any position.
+    const lost = remember(lostByField, path, () => {
+      const kept = new Set(textsAt(row, path))
+      return new Set(textsAt(before, path).filter(text => !kept.has(text)))
+    })
+    if (isTerm(from) && lost.has(JSON.stringify(from))) return difference
+  }
+  return undefined
+}
+
+/** Computes a value once for all paths that differ only in their array positions. */
+function remember<Value> (values: Map<string, Value>, path: ValuePath, compute: () => Value): Value {
+  const key = JSON.stringify(path.map(step => typeof step === 'number' ? 0 : step))
+  if (!values.has(key)) values.set(key, compute())
+  return values.get(key) as Value
+}

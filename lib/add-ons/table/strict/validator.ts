@@ -1,0 +1,153 @@
+/**
+ * The rule of a strict table: its schema leaves each stored row as it is, but for the stamps. Each write checks that
+ * for its own row, so nothing depends on earlier writes, or on the form of a value. See `spec/tables.md`.
+ */
+import type { Declaration } from '../definitions.ts'
+import { describeIssues, invalidRow } from '../errors.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { addMissingFields, keepUnknownFields } from '../row-shape.ts'
+import type { Issue, Schema, Validation } from '../types.ts'
+import type { RowUpdate, RowValidator } from '../validation.ts'
+import { andThen, storedRowOf } from '../validation.ts'
+import type { Difference } from './differences.ts'
+import { differences, unintendedChange } from './differences.ts'
+import { lossIn } from './losses.ts'
+
+export class StrictValidator implements RowValidator {
+  readonly #declared: Declaration
+  readonly #stamps: readonly string[]
+
+  constructor (declared: Declaration, stamps: readonly string[]) {
+    this.#declared = declared
+    this.#stamps = stamps
+  }
+
+  validateNew (given: unknown): Row | Promise<Row> {
+    // A schema may change its input, and a caller may do so while an asynchronous schema runs.
+    return this.#validate(given, this.#declared.schema && copyOf(given))
+  }
+
+  async update ({ turn, stored, change, assertKey }: RowUpdate): Promise<Row> {
+    const { schema } = this.#declared
+    const completed = schema === undefined ? stored : withDefaults(schema, stored)
+    const before = await turn.suspend(completed)
+    const draft = copyOf(before)
+    const returned = await turn.suspend(change(draft))
+    const result = returned === undefined ? draft : returned
+    const given = schema && copyOf(result)
+    const valid = this.#validate(result, given)
+    const row = await turn.suspend(valid)
+    assertKey(row)
+    if (schema === undefined) return row
+
+    const kept = keepUnknownFields(schema, stored, given, row)
+    // An asynchronous schema may read this table.
+    await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
+    const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
+    if (unintended !== undefined) throw invalidRow([leftAloneIssue(unintended)])
+    return row
+  }
+
+  /** A default that differs between two runs of the schema would never be stored, so a read does not return it. */
+  addDefaults (row: Row): void | Promise<void> {
+    const { schema } = this.#declared
+    return schema && andThen(withDefaults(schema, row), first => {
+      if (equalsJson(first, row)) return
+      return andThen(withDefaults(schema, row), second => {
+        for (const { path, to } of [...differences(row, first, this.#stamps)]) {
+          if (!equalsJson(to, valueAt(second, path))) continue
+          setField(valueAt(row, path.slice(0, -1)) as Row, path.at(-1) as string, to)
+        }
+      })
+    })
+  }
+
+  /** A field that the schema strips is no fault: a newer program may have written it. */
+  faultOf (row: Row): Error | undefined | Promise<Error | undefined> {
+    const { schema } = this.#declared
+    return schema && andThen(revalidate(schema, row), result => {
+      if (result.issues !== undefined) return invalidRow(result.issues)
+      const changed = [...differences(row, result.value, this.#stamps)].find(({ to }) => to !== undefined)
+      return changed && invalidRow([{ message: 'The schema does not leave this value as it is', path: changed.path }])
+    })
+  }
+
+  /** `original` is a copy of `given`, which the schema does not get. */
+  #validate (given: unknown, original: unknown): Row | Promise<Row> {
+    const { schema } = this.#declared
+    if (schema === undefined) return this.#rowOf({ value: given })
+    return andThen(schema['~standard'].validate(given), first => {
+      const row = this.#rowOf(first)
+      if (equalsJson(original, row)) return row
+      return andThen(revalidate(schema, row), second => {
+        if (second.issues !== undefined) throw invalidRow([refusedOutputIssue(second.issues)])
+        const [changed] = differences(row, second.value, this.#stamps)
+        if (changed !== undefined) throw invalidRow([changedOutputIssue(changed)])
+        return row
+      })
+    })
+  }
+
+  #rowOf (result: Validation<unknown>): Row {
+    const row = storedRowOf(result, this.#declared)
+    const loss = lossIn((result as { value: unknown }).value)
+    if (loss !== undefined) throw invalidRow([loss])
+    return row
+  }
+}
+
+/**
+ * The stored form of the schema's output for a stored row. The schema may not be written for such an input, so its
+ * exception counts as a refusal, unless it comes from a call of the database.
+ */
+function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Validation<Row>> {
+  const refusal = (error: unknown): Validation<Row> => {
+    if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
+    return { issues: [{ message: String(error) }] }
+  }
+  const stored = (result: Validation<unknown>): Validation<Row> => {
+    if (result.issues !== undefined) return result
+    try {
+      return { value: equalsJson(result.value, row) ? row : asStored(result.value) }
+    } catch (error) {
+      return { issues: [{ message: (error as Error).message }] }
+    }
+  }
+  try {
+    const result = andThen(schema['~standard'].validate(copyOf(row)), stored)
+    return result instanceof Promise ? result.catch(refusal) : result
+  } catch (error) {
+    return refusal(error)
+  }
+}
+
+/** `row` itself, or a copy with the fields that the schema adds to it. */
+function withDefaults (schema: Schema, row: Row): Row | Promise<Row> {
+  return andThen(revalidate(schema, row), result => {
+    if (result.issues !== undefined || result.value === row) return row
+    const completed = copyOf(row)
+    addMissingFields(completed, result.value)
+    return completed
+  })
+}
+
+function refusedOutputIssue (issues: readonly Issue[]): Issue {
+  const message = `The schema refuses its own output, as JSON stores it (${describeIssues(issues)}). ` +
+    'Let it accept that form, as z.coerce.date() does for a Date, or convert the value before the table gets it'
+  return { message, path: issues[0]?.path }
+}
+
+function changedOutputIssue ({ path }: Difference): Issue {
+  const message = 'The schema changes its own output. Convert or hash the value before the table gets it, ' +
+    `or add '${fieldNameOf(path)}' to 'stamps' if the schema is meant to set it at each write`
+  return { message, path }
+}
+
+function leftAloneIssue ({ path, to }: Difference): Issue {
+  const message = to === undefined
+    ? 'The schema would remove this field, which the function has left alone. Set it to undefined in the function'
+    : 'The schema would change this field, which the function has left alone. Set it in the function, rewrite the ' +
+      `row with put(), or add '${fieldNameOf(path)}' to 'stamps' if the schema is meant to set it at each write`
+  return { message, path }
+}

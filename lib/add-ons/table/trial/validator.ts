@@ -1,0 +1,144 @@
+/** The validator of tables that are not strict. It finds out by trial what their schemas mean. */
+import { quoted } from '../../../base/quoted.ts'
+import type { Declaration } from '../definitions.ts'
+import { describeIssues, invalidRow } from '../errors.ts'
+import type { ValuePath } from '../json.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, visitInstances, YEAR_10000 } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { addMissingFields, keepUnknownFields } from '../row-shape.ts'
+import type { Issue, Schema, Validation } from '../types.ts'
+import type { OnLoss, RowUpdate, RowValidator } from '../validation.ts'
+import { andThen, storedRowOf } from '../validation.ts'
+import { applyChange } from './apply-change.ts'
+import { repeatedTransform, trial } from './transforms.ts'
+
+/** The most field names for which a table tries its schema, and the most warnings that it prints. */
+const REMEMBERED_MAX = 256
+
+const TRANSFORMS = 'The schema changes its own output, so each update() would change this field again: convert or ' +
+  'hash the value before the table gets it. If the schema sets the field at each write, make it optional, ' +
+  "or give the table 'strict: true' and name the field in 'stamps'"
+
+export class TrialValidator implements RowValidator {
+  readonly #declared: Declaration
+  readonly #table: string
+  readonly #triedFields = new Set<string>()
+  /** The fields in which the schema has changed its own output for a new row. */
+  readonly #transformedFields = new Set<string>()
+  readonly #warned = new Set<string>()
+
+  constructor (declared: Declaration, table: string) {
+    this.#declared = declared
+    this.#table = table
+  }
+
+  #validate (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
+    const result = this.#declared.schema?.['~standard'].validate(given) ?? { value: given }
+    return andThen(result, result => this.#rowOf(result, onLoss))
+  }
+
+  /** For the first row with each field, it also warns if `update()` would refuse that row. */
+  validateNew (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
+    const { schema } = this.#declared
+    if (schema === undefined) return this.#validate(given, onLoss)
+    const check = (row: Row): Row => {
+      const tried = this.#triedFields
+      const before = tried.size
+      for (const name in row) if (row[name] !== null && tried.size < REMEMBERED_MAX) tried.add(name)
+      if (tried.size === before || equalsJson(given, row)) return row
+      obstacleToUpdate(schema, copyOf(given), copyOf(row)).then(issue => {
+        if (issue?.message === TRANSFORMS) this.#transformedFields.add(String(issue.path?.[0]))
+        if (issue !== undefined) this.#warn('update() will refuse a row', issue)
+      }, ({ message }: Error) => { this.#warn('update() will refuse a row', { message }) })
+      return row
+    }
+    const row = this.#validate(given, onLoss)
+    return row instanceof Promise ? row.then(check) : check(row)
+  }
+
+  async update ({ turn, stored, change, isUpsert, hasTx, assertKey }: RowUpdate): Promise<Row> {
+    const { schema, defaults } = this.#declared
+    // A second run within the caller's transaction would repeat the function's own writes.
+    const withDefaults = defaults || isUpsert ? 'always' : hasTx ? 'never' : 'on failure'
+    const given = await applyChange(this, turn, stored, change, withDefaults)
+    // A schema may change its input, which is compared with its output below.
+    const valid = this.#validate(schema === undefined ? given : copyOf(given), isUpsert ? 'refuse' : 'warn')
+    const row = await turn.suspend(valid)
+    assertKey(row)
+    if (schema !== undefined) {
+      const reconciled = this.#reconcile(schema, stored, given, row)
+      // An asynchronous schema may read this table.
+      await (valid instanceof Promise ? turn.suspend(reconciled) : reconciled)
+    }
+    return row
+  }
+
+  addDefaults (row: Row): void | Promise<void> {
+    const { schema } = this.#declared
+    return schema && andThen(trial(schema, copyOf(row)), result => {
+      if (result.issues === undefined) addMissingFields(row, result.value)
+    })
+  }
+
+  warnOfMissingDefaults (): void {
+    const message = "Give the table the option 'defaults: true'"
+    this.#warn('the function of update() seems to have used a field that an old row lacks', { message })
+  }
+
+  /** Completes the `row` that the schema has made of `given` in an update, and throws if that would spoil a value. */
+  async #reconcile (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
+    const path = equalsJson(given, row) ? undefined : await repeatedTransform(schema, stored, given, row)
+    if (path !== undefined) throw invalidRow([{ message: TRANSFORMS, path }])
+    for (const name of this.#transformedFields) {
+      const isSpoiled = equalsJson((given as Row)[name], stored[name]) && !equalsJson(row[name], stored[name])
+      if (isSpoiled) throw invalidRow([{ message: TRANSFORMS, path: [name] }])
+    }
+    await keepUnknownFields(schema, stored, given, row)
+  }
+
+  #rowOf (result: Validation<unknown>, onLoss: OnLoss): Row {
+    const row = storedRowOf(result, this.#declared)
+    visitInstances((result as { value: object }).value, (instance, path) => {
+      const message = this.#lossOf(instance, path)
+      if (message === undefined) return
+      if (onLoss === 'refuse') throw invalidRow([{ message, path }])
+      this.#warn('a value is not stored as it was meant', { message, path })
+    })
+    return row
+  }
+
+  #lossOf (instance: object, path: ValuePath): string | undefined {
+    if (instance instanceof Date) {
+      if (Number.isNaN(instance.getTime())) return 'An invalid Date becomes null: pass a valid one, or null'
+      const isMisplaced = instance.getTime() >= YEAR_10000 &&
+        this.#declared.indexes.some(({ fields }) => fields.includes(fieldNameOf(path)))
+      return isMisplaced ? 'An index puts a Date after the year 9999 before all others: use an earlier one' : undefined
+    }
+    const kind = Object.prototype.toString.call(instance).slice(8, -1)
+    if (kind === 'Object' || JSON.stringify(instance) !== '{}') return undefined
+    return `JSON stores this ${kind} as {}: convert it to an array, a plain object or a string`
+  }
+
+  #warn (what: string, { message, path = [] }: Issue): void {
+    const field = fieldNameOf(path.map(step => typeof step === 'object' ? step.key : step) as ValuePath)
+    if (this.#warned.has(what + field) || this.#warned.size === REMEMBERED_MAX) return
+    this.#warned.add(what + field)
+    const place = field === '' ? '' : `, at ${quoted(field)}`
+    const advice = message === TRANSFORMS ? '' : ". With 'strict: true', a table stores no such row"
+    console.warn(`quorum-level: In the table ${this.#table}, ${what}${place}. ${message}${advice}`)
+  }
+}
+
+/** Why an update that changes nothing would refuse the `row` that was made of `given`; undefined if it would not. */
+async function obstacleToUpdate (schema: Schema, given: unknown, row: Row): Promise<Issue | undefined> {
+  const result = await trial(schema, copyOf(row))
+  if (result.issues !== undefined) {
+    const message = `The schema refuses its own output after JSON, with ${quoted(describeIssues(result.issues))}: ` +
+      'let it accept the stored form, as z.coerce.date() does for a Date'
+    return { message, path: result.issues[0]?.path }
+  }
+  const output = asStored(result.value)
+  if (equalsJson(output, row)) return undefined
+  const path = await repeatedTransform(schema, {}, given, row) ?? await repeatedTransform(schema, row, row, output)
+  return path && { message: TRANSFORMS, path }
+}
