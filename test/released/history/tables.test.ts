@@ -1,5 +1,6 @@
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import { z } from 'zod'
 import { connect } from '../../../lib/add-ons/client/index.ts'
 import { table } from '../../../lib/add-ons/table/index.ts'
 import { compareWithModel } from '../../sim/harness/table-model.ts'
@@ -61,6 +62,32 @@ for (const [first, second] of versionPairs('0.6.0')) {
     t.equal(await errorCode(builder.find('byTitle')), 'LEVEL_INDEX_NOT_READY', 'the other version has dropped the index')
   })
 }
+
+test('a program of 0.7.0 writes a strict table, and leaves its description', { timeout: 120_000 }, async (t) => {
+  const released = await releasedPackage('0.7.0')
+  const node = released.Replicator(new MemoryLevel(), { secret: secrets.members })
+  released.serve(node, { clients })
+  defer(t, () => node.db.close())
+  const db = connect({ secret: secrets.all, transport: () => node.createServer(), timeoutMs: 60_000, failureTimeoutMs: 30_000 })
+  defer(t, () => db.close())
+  const schema = z.object({ id: z.number(), name: z.string().toLowerCase() })
+  const strict = table(db, 'users', { strict: true, schema, key: ['id'], indexes: { byName: ['name'] } })
+  await strict.ready()
+  await strict.insert({ id: 1, name: 'Ann' })
+  const description = () => db.sublevel('users.table').get('description')
+  const stored = await description()
+  t.match(String(stored), /"required":\["id","name"]/)
+
+  const old = released.table(node, 'users', { key: ['id'], indexes: { byAge: ['age'] } })
+  await old.ready()
+  await old.update(1, row => ({ ...row, age: 30 }))
+  await old.insert({ id: 2, name: 'Bob' })
+  t.deepEqual(await old.check(), { rows: 2, missing: 0, stale: 0, duplicates: [], invalid: [] })
+  t.ok(await old.drop('byAge'))
+  t.equal(await description(), stored)
+  t.deepEqual(await strict.update(1, row => ({ ...row, name: 'Anna' })), { id: 1, name: 'anna', age: 30 })
+  t.deepEqual((await strict.check()).invalid, [strict.keyOf(2)], 'the strict program finds the row that breaks its rule')
+})
 
 test('rows and indexes agree with a model while programs of 0.6.0 write, too', { timeout: 3_600_000 }, async (t) => {
   t.deepEqual(await compareWithModel(t, 2, await releasedPackage('0.6.0')), [], 'the seeds reach each ending')

@@ -1,0 +1,122 @@
+import { randomUUID } from 'node:crypto'
+import test from 'tape'
+import { z } from 'zod'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { caught, onBoth, served, timeout } from './support.ts'
+
+const id = z.number()
+const strict = true
+const refusalOf = async (call: Promise<unknown>) => {
+  const { code, issues } = await caught(call)
+  return [code, issues?.[0].path?.join('.')]
+}
+const refusedAt = (field: string) => ['LEVEL_INVALID_ROW', field]
+
+onBoth('a refusal names the field and the remedy, but no value', async (t, { users }) => {
+  const put = (field: z.ZodType, value: unknown) => caught(users({ strict, schema: z.object({ id, field }) }).put({ id: 1, field: value }))
+  t.match((await put(z.string().transform(text => `hash of ${text}`), 'secret')).message, /^(?!.*secret).*field: .* before the table gets it, or add 'field' to 'stamps'/)
+  t.match((await put(z.date(), new Date(0))).message, /field: .*z\.coerce\.date\(\)/)
+  t.match((await put(z.preprocess((text: any) => text.split(','), z.array(z.string())), 'a')).message, /refuses its own output.*split/)
+  t.equal(await users().get(1), undefined)
+})
+
+onBoth('values that JSON would lose are refused, also without a schema', async (t, { users }) => {
+  const tab = users({ strict })
+  await tab.put({ id: 1 })
+  class Private { #n = 1; get n () { return this.#n } }
+  const lost = [NaN, -Infinity, new Set([1]), new Map(), /x/, new Uint8Array(1), new Date(NaN), new Date(8e15), new Date(-8e15), () => {}, Symbol(''), new Private()]
+  for (const value of lost) {
+    t.deepEqual(await refusalOf(tab.put({ id: 1, list: [{ value }] })), refusedAt('list.0.value'))
+    t.deepEqual(await refusalOf(tab.update(1, row => ({ ...row, value }))), refusedAt('value'))
+  }
+  t.deepEqual(await refusalOf(tab.insert({ id: 2, list: [undefined] })), refusedAt('list.0'))
+  t.deepEqual(await tab.put({ id: 1, absent: undefined, at: new Date(0), url: new URL('http://a/') }), { id: 1, at: '1970-01-01T00:00:00.000Z', url: 'http://a/' })
+})
+
+onBoth('a function gets the defaults at its only run, also with tx', async (t, { users, owner }) => {
+  await users().put({ id: 1, unknown: 'kept' })
+  const tab = users({ strict, schema: z.object({ id, notes: z.string().default('') }) })
+  let runs = 0
+  await owner.transaction((tx: any) => tab.update(1, row => { row.notes += `run ${++runs}` }, { tx }))
+  t.deepEqual(await tab.get(1), { id: 1, notes: 'run 1', unknown: 'kept' })
+})
+
+onBoth('a read gives no default that would not be stored', async (t, { users }) => {
+  await users().put({ id: 1, lines: [{}] })
+  const token = z.string().default(() => randomUUID())
+  const schema = z.object({ id, token, at: z.any().optional().transform(() => 1), lines: z.array(z.object({ token, count: z.number().default(1) })) })
+  const tab = users({ strict, schema, stamps: ['at'], defaults: true })
+  t.deepEqual(await tab.get(1), { id: 1, lines: [{ count: 1 }] })
+  let seen
+  const updated = await tab.update(1, row => { seen = row.token })
+  t.deepEqual([updated.token, await tab.get(1)], [seen, updated], 'a function gets the one that is stored')
+})
+
+onBoth('an old row keeps its values until it is rewritten, and check() lists it', async (t, { users }) => {
+  await users().putMany([{ id: 1, email: 'Ann@x', n: 0 }, { id: 2, email: 'b@x' }, { id: 3, email: 5 }, { id: 4, email: 'd@x', n: 0, unknown: 1 }])
+  const tab = users({ strict, schema: z.object({ id, email: z.string().toLowerCase(), n: z.number().default(0) }) })
+  t.deepEqual((await tab.check()).invalid, [1, 2, 3].map(id => tab.keyOf(id)))
+  t.deepEqual(await refusalOf(tab.update(1, row => { row.n++ })), refusedAt('email'))
+  await tab.put(await tab.get(1))
+  await tab.update(2, row => row)
+  await tab.update(3, row => ({ ...row, email: 'C@x' }))
+  t.deepEqual([(await tab.check()).invalid, (await tab.find('primary')).rows.map(({ email }) => email)], [[], ['ann@x', 'b@x', 'c@x', 'd@x']])
+})
+
+onBoth('an element that a function has only moved is left alone', async (t, { users }) => {
+  await users().put({ id: 1, lines: [{ isPaid: true }], tags: [] })
+  const line = z.object({ isPaid: z.any().transform(box => box === 'on') })
+  const tab = users({ strict, schema: z.object({ id, lines: z.array(line), tags: z.array(z.string()).transform(tags => tags.sort()) }) })
+  t.deepEqual(await refusalOf(tab.update(1, row => { row.lines.unshift({ isPaid: false }) })), refusedAt('lines.1.isPaid'))
+  await tab.put({ id: 1, lines: [], tags: ['a', 'c'] })
+  t.deepEqual((await tab.update(1, row => { row.tags.push('b') })).tags, ['a', 'b', 'c'], 'a schema may sort what the function has changed')
+})
+
+onBoth('a derived field follows only as a stamp, and no field vanishes', async (t, { users }) => {
+  const schema = z.object({ id, n: z.number() }).transform(row => ({ ...row, twice: 2 * row.n }))
+  await users({ strict, schema }).put({ id: 1, n: 1 })
+  t.deepEqual(await refusalOf(users({ strict, schema }).update(1, row => { row.n = 2 })), refusedAt('twice'))
+  t.equal((await users({ strict, schema, stamps: ['twice'] }).update(1, row => { row.n = 2 })).twice, 4)
+
+  const payments = users({ strict, schema: z.union([z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: z.string() })]) })
+  await payments.put({ id: 1, by: 'card', card: '42' })
+  t.deepEqual(await refusalOf(payments.update(1, row => ({ ...row, by: 'cash' }))), refusedAt('card'))
+  t.deepEqual(await payments.update(1, row => ({ ...row, by: 'cash', card: undefined })), { id: 1, by: 'cash' })
+})
+
+onBoth('a schema that changes its input in place is checked, too', async (t, { users }) => {
+  const validate = (row: any) => ({ value: Object.assign(row, { price: row.price * 100 }) })
+  const tab = users({ strict, schema: { '~standard': { validate } } })
+  await tab.put({ id: 1, price: 0 })
+  t.deepEqual(await refusalOf(tab.put({ id: 1, price: 5 })), refusedAt('price'))
+  t.deepEqual(await refusalOf(tab.update(1, row => { row.price = 5 })), refusedAt('price'))
+})
+
+onBoth('an asynchronous schema reads its own table, and its errors stay its own', async (t, { users, owner }) => {
+  await users().put({ id: 1, name: 'a', unknown: 1 })
+  await owner.transaction(async (tx: any) => {
+    const schema = z.object({ id, name: z.string().toLowerCase() }).refine(async row => await users().get(row.id, { tx }))
+    t.deepEqual(await users({ strict, schema }).update(1, row => { row.name = 'B' }, { tx }), { id: 1, name: 'b', unknown: 1 })
+  })
+  const validate = async (row: any) => row.n === 1 ? Promise.reject(Object.assign(new Error(''), { code: 'LEVEL_TIMEOUT' })) : { value: { ...row, n: 1 } }
+  t.equal((await caught(users({ strict, schema: { '~standard': { validate } } }).put({ id: 2 }))).code, 'LEVEL_TIMEOUT')
+})
+
+onBoth('the row of a prewrite hook must pass, too', async (t, { users }) => {
+  const tab = users({ strict, schema: z.object({ id, name: z.string().toLowerCase() }) })
+  tab.rows.hooks.prewrite.add((operation: any) => {
+    if (operation.type === 'put') operation.value = { ...operation.value, name: operation.value.id === 1 ? 'hooked' : 'HOOKED' }
+  })
+  t.equal((await tab.put({ id: 1, name: '' })).name, 'hooked')
+  t.deepEqual([await refusalOf(tab.put({ id: 2, name: '' })), await refusalOf(tab.putMany([{ id: 2, name: '' }]))], [refusedAt('name'), refusedAt('name')])
+  t.deepEqual([await tab.del(1), await tab.get(2)], [true, undefined])
+})
+
+test('wrong options are refused', { timeout }, async (t) => {
+  const { node } = served(t)
+  const wrong: Array<[object, RegExp]> = [
+    [{ stamps: ['at'] }, /need 'strict: true'/], [{ jsonSchema: {} }, /need 'strict: true'/], [{ strict, stamps: 'at' }, /stamps/],
+    [{ strict, jsonSchema: z.object({}) }, /jsonSchema/], [{ strict, stamps: ['a'], key: ['a.id'] }, /part of the key/]
+  ]
+  for (const [options, message] of wrong) t.throws(() => table(node, 'users', options), message)
+})
