@@ -34,6 +34,9 @@ export const rateRows: readonly RateRow[] = loads.flatMap(({ name, title, atLeas
   { ...load, part: `four-${name}`, title: `${title}, four processes`, processes: 4, isHttp: false }
 ]).filter(({ callers, processes }) => callers >= processes)
 
+/** `atMost` bounds the rate on plain tables without a schema, divided by that on strict ones. */
+export const strictRow = { title: '32 callers, strict tables', callers: 32, isHot: false, atMost: 1.1 }
+
 export const tripRows: ReadonlyArray<Load & { atMost: Partial<Record<Style, number>> }> = [
   { title: 'round trips of one checkout', callers: 1, isHot: false, atMost: { concurrent: 3 } },
   { title: 'round trips of 16 on one product', callers: 16, isHot: true, atMost: { sequential: 30, concurrent: 20 } }

@@ -1,4 +1,5 @@
 /** The shop in tables and a queue of quorum-level, through a client. */
+import { z } from 'zod'
 import type * as Client from '../../../lib/add-ons/client/index.ts'
 import type * as Queue from '../../../lib/add-ons/queue/index.ts'
 import type * as Table from '../../../lib/add-ons/table/index.ts'
@@ -8,28 +9,46 @@ import { runCalls } from './shop.ts'
 
 const rowsPerFill = 250
 
+const schemas = {
+  customers: z.object({ id: z.int(), text: z.string() }),
+  products: z.object({ id: z.int(), category: z.int(), price: z.int().min(0), stock: z.int().min(0), text: z.string() }),
+  orders: z.object({
+    id: z.uuid(), customer: z.int(), items: z.array(z.int()), status: z.enum(['new', 'paid']), createdAt: z.number(), text: z.string()
+  })
+}
+
 /** `library` is the URL of another build's index.js. */
 export async function levelShop (port: number, library: string | undefined): Promise<Shop> {
   const { connect } = await import(addOnOf('client', library)) as typeof Client
   const { queue } = await import(addOnOf('queue', library)) as typeof Queue
   const { table } = await import(addOnOf('table', library)) as typeof Table
   const db = connect({ peers: [{ host: '127.0.0.1', port }], secret: clientSecret, timeoutMs: 60_000 })
-  const customers = table(db, 'customers', { key: ['id'] })
-  const products = table(db, 'products', { key: ['id'], indexes: { byCategory: ['category', 'price'] } })
-  const orders = table(db, 'orders', { key: ['id'], indexes: { byCustomer: ['customer', 'createdAt'], byStatus: ['status', 'createdAt'] } })
+  const declare = (optionsFor: (schema: z.ZodType<any, any>) => object) => ({
+    customers: table(db, 'customers', { ...optionsFor(schemas.customers), key: ['id'] }),
+    products: table(db, 'products', { ...optionsFor(schemas.products), key: ['id'], indexes: { byCategory: ['category', 'price'] } }),
+    orders: table(db, 'orders', {
+      ...optionsFor(schemas.orders), key: ['id'], indexes: { byCustomer: ['customer', 'createdAt'], byStatus: ['status', 'createdAt'] }
+    })
+  })
+  const plain = declare(() => ({}))
+  const strict = library === undefined ? declare(schema => ({ strict: true, schema })) : undefined
+  const { customers, products, orders } = plain
   const payments = queue(db, 'payments')
-  for (const each of [customers, products, orders]) await each.ready()
+  for (const each of [...Object.values(plain), ...Object.values(strict ?? {})]) await each.ready()
   return {
     async fill (customerRows, productRows) {
       await insertAll(customerRows, row => customers.insert(row))
       await insertAll(productRows, row => products.insert(row))
     },
-    checkout: (order, { style }) => db.transaction(tx => runCalls(style, [
-      () => customers.get(order.customer, { tx }),
-      ...order.items.map(id => () => products.update(id, row => ({ ...row, stock: (row as Product).stock - 1 }), { tx })),
-      () => orders.insert(order, { tx }),
-      () => payments.add({ order: order.id }, { tx })
-    ])),
+    checkout (order, { style, isStrict = false }) {
+      const { customers, products, orders } = isStrict ? strict! : plain
+      return db.transaction(tx => runCalls(style, [
+        () => customers.get(order.customer, { tx }),
+        ...order.items.map(id => () => products.update(id, row => ({ ...row, stock: (row as Product).stock - 1 }), { tx })),
+        () => orders.insert(order, { tx }),
+        () => payments.add({ order: order.id }, { tx })
+      ]))
+    },
     async contents () {
       const contents: ShopContents = { products: [], orders: [], jobs: (await payments.counts({ exact: true })).waiting }
       for await (const row of products.iterate('primary')) contents.products.push(row as Product)

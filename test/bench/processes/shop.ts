@@ -30,6 +30,8 @@ export interface CheckoutOptions {
   style: Style
   /** The connections of this process to PostgreSQL. A client of quorum-level has one. */
   poolSize: number
+  /** The same tables are declared as strict, with schemas of zod. Only this tree takes it. */
+  isStrict?: boolean
 }
 
 export interface ShopContents {

@@ -2,7 +2,7 @@
  * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
-import { checkoutRowName, rateRows, styles, tripRows } from '../checkout/rows.ts'
+import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import { bulkRowNames } from '../scenarios/table-bulk.ts'
@@ -131,7 +131,9 @@ const transacting: Target[] = styles.flatMap((style) => [
     const row = checkoutRowName(title, style)
     if (atLeast === undefined) return []
     return ratio(`checkout, ${row} / PostgreSQL`, (find) => find('checkout', row, 'postgresRatio'), { atLeast: atLeast[style] })
-  })
+  }),
+  ratio(`checkout, ${checkoutRowName(strictRow.title, style)}: plain / strict`,
+    (find) => find('checkout', checkoutRowName(strictRow.title, style), 'strictCost'), { atMost: strictRow.atMost })
 ])
 
 const indexing: Target[] = [

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { RateRow } from '../checkout/rows.ts'
-import { checkoutRowName, rateRows, styles, tripRows } from '../checkout/rows.ts'
+import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import type { System } from '../checkout/systems.ts'
 import { withSystems } from '../checkout/systems.ts'
 import { Child } from '../child.ts'
@@ -36,7 +36,7 @@ export const checkout: Scenario = {
     `through clients of three nodes, and on PostgreSQL with two synchronous standbys (${pgPackage}, prepared statements, ` +
     'the faster of two pool sizes). "PostgreSQL" awaits each statement, and "pipelined" sends the whole transaction at once. ' +
     'Rates are medians of alternating rounds, and ratios are medians of those of each round. Stock, orders and jobs are verified.',
-  parts: [...rateRows.map(({ part }) => part), 'trips'],
+  parts: [...rateRows.map(({ part }) => part), 'strict', 'trips'],
   columns: [
     { key: 'perSecond', title: 'checkouts/s', digits: 0 },
     { key: 'spreadPercent', title: 'spread %', digits: 0 },
@@ -45,6 +45,8 @@ export const checkout: Scenario = {
     { key: 'pipelined', title: 'pipelined', digits: 0 },
     { key: 'pipelinedRatio', title: 'x pipelined', digits: 2, range: true },
     { key: 'gain', title: 'tree / this', digits: 2, range: true },
+    { key: 'plain', title: 'plain tables', digits: 0 },
+    { key: 'strictCost', title: 'plain / strict', digits: 2, range: true },
     { key: 'demotedRounds', title: 'INVALID rounds: a member was demoted', digits: 0 },
     { key: 'trips', title: 'round trips', digits: 0, range: true }
   ],
@@ -56,6 +58,7 @@ export const checkout: Scenario = {
         const rows: Row[] = []
         if (chosen.length > 0) await warmUp(bench, systems)
         for (const row of chosen) rows.push(...await measureRates(bench, row, systems, requests))
+        if (bench.parts.includes('strict')) rows.push(...await measureStrict(bench, systems[0]!))
         if (bench.parts.includes('trips')) {
           bench.note('round trips')
           for (const system of systems.filter(isOurs)) rows.push(...await countTrips(system))
@@ -133,6 +136,31 @@ function compareRates ({ system, style, rates, demotedRounds }: Contender, all: 
   }
   if (system.commit !== undefined) values.gain = medianRatio(all.find(each => each.style === style)!.rates, rates)
   return values
+}
+
+/** One client runs both on the same rows, so only the declarations of its tables differ. */
+async function measureStrict ({ settings, note }: Bench, system: System): Promise<Row[]> {
+  const { title, callers, isHot } = strictRow
+  note(title)
+  const client = system.clients[0]!
+  const rows: Row[] = []
+  for (const style of styles) {
+    const contenders = [false, true].map(isStrict => ({ load: { callers, isHot, options: { style, poolSize: 1, isStrict } }, rates: [] as number[] }))
+    for (const { load } of contenders) await runCheckouts(system, client, load, Math.ceil(settings.warmUpWrites / writesPerCheckout / styles.length))
+    let demotedRounds = 0
+    for (let round = 0; round < settings.checkoutRounds; round++) {
+      for (const { load, rates } of orderOf(contenders, round)) {
+        const { calls, perSecond } = await client.call('rate', load, settings.checkoutMs)
+        system.checkouts += calls
+        rates.push(perSecond)
+        if (await system.cluster?.areAllLive() === false) demotedRounds++
+      }
+    }
+    const [plain, strict] = contenders.map(({ rates }) => rates) as [number[], number[]]
+    const values = { perSecond: median(strict), spreadPercent: spreadOf(strict), plain: median(plain), strictCost: medianRatio(plain, strict) }
+    rows.push({ name: checkoutRowName(title, style), values: { ...values, ...demotedRounds > 0 && { demotedRounds } } })
+  }
+  return rows
 }
 
 async function countTrips (system: System): Promise<Row[]> {
