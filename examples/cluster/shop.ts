@@ -12,10 +12,40 @@ const people = [
   ['Inés García', 'ES', '08002'], ['Aino Mäkinen', 'FI', '00100'], ['Noah Clark', 'US', '02134']
 ] as const
 
+/** The demo runs without a schema library, so it describes its rows by hand. */
+const rowWith = (properties: object): object => ({ type: 'object', properties, required: Object.keys(properties) })
+
+const Customer = rowWith({
+  id: { type: 'integer' },
+  name: { type: 'string' },
+  email: { type: 'string', format: 'email' },
+  country: { type: 'string', minLength: 2, maxLength: 2 }
+})
+
+const Order = rowWith({
+  id: { type: 'integer' },
+  customer: { type: 'integer', readOnly: true },
+  status: { type: 'string', enum: ['paid', 'shipped', 'refunded'] },
+  total: { type: 'number', minimum: 0 },
+  zip: { type: 'string' },
+  items: { type: 'array', items: { type: 'string' } },
+  placed: { type: 'string', format: 'date' }
+})
+
 /** Adds the sample data unless the tables have rows, and ships orders until the replicator closes. */
 export async function openShop (replicator: ReturnType<typeof Replicator>): Promise<void> {
-  const customers = table(replicator, 'customers', { key: ['id'], indexes: { byEmail: { fields: ['email'], unique: true } } })
-  const orders = table(replicator, 'orders', { key: ['id'], indexes: { byStatus: ['status', 'placed'], byCustomer: ['customer'] } })
+  const customers = table(replicator, 'customers', {
+    strict: true,
+    jsonSchema: Customer,
+    key: ['id'],
+    indexes: { byEmail: { fields: ['email'], unique: true } }
+  })
+  const orders = table(replicator, 'orders', {
+    strict: true,
+    jsonSchema: Order,
+    key: ['id'],
+    indexes: { byStatus: ['status', 'placed'], byCustomer: ['customer'] }
+  })
   const shipments = queue<{ order: number }>(replicator, 'shipments', { keepDoneMs: 24 * hourMs })
   await Promise.all([customers.ready(), orders.ready()])
 

@@ -1,7 +1,7 @@
 /**
  * `update()` passes a stored row through its schema again, which must not transform a value twice. Standard Schema
  * does not describe transforms, so this module finds them by trial. Strict tables never get here. Released programs
- * rely on its verdicts, so they stay as they are. See `spec/tables.md`, "Schemas".
+ * rely on its verdicts, so they stay as they are. See `spec/tables.md`.
  */
 import type { ValuePath } from '../json.ts'
 import { asStored, copyOf, fieldNameOf, textsAt, valueAt } from '../json.ts'

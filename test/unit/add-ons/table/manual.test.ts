@@ -6,12 +6,14 @@ import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { defer, eventually, manual } from '../../../support/toolkit.ts'
+import { defer, errorCode, eventually, manual } from '../../../support/toolkit.ts'
 import type { Fetch } from '../live/support.ts'
 import { createSite, secret, url } from '../live/support.ts'
+import { served } from './support.ts'
 
 const timeout = 60_000
 const page = manual('docs/tables.md')
+const recipes = manual('docs/table-recipes.md')
 
 for (const kind of ['node', 'client']) {
   test(`the examples of the manual run on a ${kind}`, { timeout }, async (t) => {
@@ -32,6 +34,10 @@ for (const kind of ['node', 'client']) {
 
     const next = await page.run<any>('migrate', scope, 'next')
     t.equal(await next.count('byPriority', { eq: ['acme', 3] }), 4)
+    const pages = await page.run<any>('stamps', scope, 'pages')
+    await pages.rows.put('home', { path: 'home', text: '', createdAt: 1, changedAt: 1 })
+    const { createdAt, changedAt } = await pages.update('home', (row: object) => ({ ...row, text: 'Welcome' }))
+    t.ok(createdAt === 1 && changedAt > 1, 'only the stamp is renewed')
     t.deepEqual(await page.run('search', scope, '[ann.id, rows.length]'), [1, 1])
     const records = [{ sku: 'a', name: 'Lamp', price: '9.5' }, { sku: 'b', name: 'Desk', price: '0' }]
     const csv = { createReadStream: () => Readable.from(records), parse: () => new PassThrough({ objectMode: true }), pipeline }
@@ -42,12 +48,52 @@ for (const kind of ['node', 'client']) {
   })
 }
 
+test('the manual makes a table strict', { timeout }, async (t) => {
+  const { node: db } = served(t)
+  const old = { tenant: 'acme', title: 'No sound', createdAt: 1 }
+  await table(db, 'tickets', { key: ['tenant', 'id'] }).putMany([{ ...old, id: 'a', number: 1 }, { ...old, id: 'b', number: '2' }])
+  const tickets = await page.run<any>('declare', { db, z, table }, 'tickets')
+  t.deepEqual((await tickets.check()).invalid, ['acme/a', 'acme/b'])
+  const printed: string[] = []
+  await page.run('rewrite', { tickets, console: { log: (...words: string[]) => printed.push(words.join(' ')) } })
+  t.match(printed.join('\n'), /^acme b .*number: .*$/)
+  t.deepEqual((await tickets.check()).invalid, ['acme/b'])
+})
+
+test('the bookings of the recipes never overlap', { timeout }, async (t) => {
+  const scope = { db: served(t).client(), z, table }
+  const bookings = await recipes.run<any>('slots', scope, 'bookings')
+  const late = { id: 'b2', room: 'Oslo', day: '2030-05-06', hours: [10, 11] }
+  t.equal(await errorCode(bookings.insert(late)), 'LEVEL_CONDITION_FAILED')
+  await bookings.insert({ ...late, status: 'cancelled' })
+  const withoutSchema = table(scope.db, 'bookings', { key: ['id'] })
+  t.equal(await errorCode(withoutSchema.update('b2', row => ({ ...row, status: 'booked' }))), 'LEVEL_CONDITION_FAILED')
+
+  const book = await recipes.run<any>('intervals', scope, 'book')
+  const visit = ([start, end]: number[]) => book({ id: `${start}-${end}`, room: 'Oslo', start: new Date(start!), end: new Date(end!) })
+  t.equal((await Promise.all([[10, 20], [15, 18], [12, 19]].map(visit))).filter(Boolean).length, 1)
+  await visit([30, 40])
+  const booked = await Promise.all([[25, 45], [20, 30], [39, 41], [41, 50]].map(visit))
+  t.deepEqual(booked.map(Boolean), [false, true, false, true])
+})
+
+test('the import of the recipes skips and reports bad rows', { timeout }, async (t) => {
+  const records = Array.from({ length: 300 }, (_, i) => ({ sku: `s${i === 299 ? 0 : i}`, name: 'Lamp', price: i === 7 ? 'free' : '1' }))
+  const lines = records.map((record, i) => ({ record, info: { lines: i + 2 } }))
+  const printed: string[] = []
+  const csv = { createReadStream: () => Readable.from(lines), parse: () => new PassThrough({ objectMode: true }), pipeline }
+  const scope = { db: served(t).node, z, table, ...csv, console: { error: (line: string) => printed.push(line) } }
+  const products = await recipes.run<any>('skip', scope, 'products')
+  t.match(printed.join('\n'), /^Line 9: .*price.*\nLine 301: .*already has.*$/)
+  t.equal(await products.count('primary'), 298)
+})
+
 test('a mutator writes to a table, and its live copy follows', { timeout }, async (t) => {
   const { db, replicator } = createSite(t)
   const streams = live(replicator, { secret, devices: db.sublevel('devices'), onError () {} })
   const tickets = await page.run<any>('declare', { db: replicator, z, table }, 'tickets')
   for (const tenant of ['acme', 'acme2']) await tickets.insert({ tenant, id: 't1', number: 1, title: 'No sound', agent: 'ann', createdAt: 1 })
-  const mutators = await page.run<any>('mutator', { tickets, tenant: 'acme', tenantOf: () => 'acme' }, 'mutators')
+  const mutators = await manual('docs/offline-writes.md').run<any>('mutator', { tickets, tenant: 'acme', tenantOf: () => 'acme' }, 'mutators')
   mutators.spoil = (_: unknown, __: unknown, server: any) => server && tickets.put({}, { tx: server.tx })
   const stream = { user: 'ann', db: tickets.rows, ...tickets.range(['acme']), mutators }
   const fetch: Fetch = (url, init) => streams.response(new Request(url, init), stream)
