@@ -24,12 +24,12 @@ const Customer = rowWith({
 
 const Order = rowWith({
   id: { type: 'integer' },
-  customer: { type: 'integer', readOnly: true },
+  customer: { type: 'integer' },
   status: { type: 'string', enum: ['paid', 'shipped', 'refunded'] },
   total: { type: 'number', minimum: 0 },
   zip: { type: 'string' },
   items: { type: 'array', items: { type: 'string' } },
-  placed: { type: 'string', format: 'date' }
+  placed: { type: 'string', format: 'date', readOnly: true }
 })
 
 /** Adds the sample data unless the tables have rows, and ships orders until the replicator closes. */
