@@ -31,6 +31,8 @@ export interface Command<O extends Options = any> {
   /** What stands behind its name: `'URL…'`. A word in brackets may be left out, and `…` stands for more of them. */
   readonly words: string
   readonly options: O
+  /** Whether `-1` is a word or the value of an option, and needs no `--` before it. */
+  readonly takesNegativeNumbers?: boolean
   /** For people, with what they do. */
   readonly examples: ReadonlyArray<readonly [command: string, what: string]>
   /**

@@ -12,7 +12,12 @@ export function printableInLine (text: string): string {
 
 /** JSON itself escapes only the first 32 control characters. Programs read the same value. */
 export function printableJson (value: unknown): string {
-  return JSON.stringify(value).replace(STEERING, char => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return printableJsonText(JSON.stringify(value))
+}
+
+/** The same for JSON that has no tab or line break between its values. */
+export function printableJsonText (json: string): string {
+  return json.replace(STEERING, char => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 function escape (char: string): string {

@@ -97,7 +97,7 @@ function read (
   const options = Object.fromEntries(all.map(([name, option]) => [name, { type: typeOf(option), multiple: true }]))
   try {
     const { values, positionals } = parseArgs({
-      args,
+      args: command.takesNegativeNumbers === true ? args.map(hideSign) : args,
       options: {
         ...options,
         help: { type: 'boolean', short: 'h', multiple: true },
@@ -106,11 +106,12 @@ function read (
       allowPositionals: true
     })
     const given = all.map(([option, { value, many, once }]) => {
-      const list = (values as Record<string, unknown[] | undefined>)[option] ?? []
+      const list = ((values as Record<string, unknown[] | undefined>)[option] ?? []).map(showSign)
       if (once === true && list.length > 1) throw new Error(`Option '--${option}' can be given only once`)
       return [option, many === true ? list : value === undefined ? list.length > 0 : list.at(-1)]
     })
-    return { words: positionals, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }
+    const words = positionals.map(showSign)
+    return { words, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }
   } catch (error) {
     // What follows its first sentence is about words that begin with a hyphen.
     const [message = ''] = (error as Error).message.split(/\.\s/)
@@ -119,6 +120,15 @@ function read (
     const meant = hintFor(unknown, Object.keys(options)).replace("'", "'--") || '.'
     throw new UsageError(`${message}${meant} ${hint}See 'quorum-level ${name} --help'`)
   }
+}
+
+/** `parseArgs()` takes a word that begins with a hyphen for an option. No word of a command line has a zero byte. */
+function hideSign (word: string): string {
+  return /^-\.?\d/.test(word) ? `\0${word}` : word
+}
+
+function showSign<Value> (value: Value): Value {
+  return typeof value === 'string' && value.startsWith('\0-') ? value.slice(1) as Value : value
 }
 
 function checkWords (name: string, { words }: Command, given: readonly string[]): void {

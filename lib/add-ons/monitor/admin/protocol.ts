@@ -27,6 +27,11 @@ export const adminLimits = {
   /** One step of a search ends after so many rows, or characters of them. */
   searchRows: 10_000,
   searchLength: 16 * 2 ** 20,
+  /** The entries on each side of a time that are compared with it: for a typed bound, and for a plain one. */
+  typedTimeEntries: 10_000,
+  plainTimeEntries: 100,
+  /** The work of one request on descriptions and typed fields. A step is about the check of one value. */
+  checkSteps: 1_000_000,
   /** Requests that a node serves at once for the admin token, and for each data token. */
   requests: 64,
   dataRequests: 256,

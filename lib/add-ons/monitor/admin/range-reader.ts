@@ -7,7 +7,8 @@ import type { AnyLevel } from '../../../base/any-level.ts'
 import { adminLimits } from './protocol.ts'
 
 interface RangeOptions {
-  readonly snapshot: object
+  /** Without one, each iterator reads the latest state. */
+  readonly snapshot?: object
   readonly gte?: Uint8Array
   readonly lt?: Uint8Array
   readonly reverse?: boolean
@@ -65,10 +66,10 @@ export class RangeReader<Value = Uint8Array> {
 
   async #open (): Promise<AbstractIterator<AnyLevel, Uint8Array, Value>> {
     await this.#closing
-    const snapshot = this.#options.snapshot as AbstractSnapshot
+    const snapshot = this.#options.snapshot as AbstractSnapshot | undefined
     // This throws if a restart of the store has closed the snapshot, whose memory classic-level has then freed.
-    snapshot.ref()
-    snapshot.unref()
+    snapshot?.ref()
+    snapshot?.unref()
     return this.#db.iterator<Uint8Array, Value>({
       keyEncoding: 'view', valueEncoding: 'view', ...this.#options as object, ...this.#lower, ...this.#upper
     })

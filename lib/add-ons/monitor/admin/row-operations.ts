@@ -1,27 +1,38 @@
 /** The operations of the route `write` on rows. */
 import { isDeepStrictEqual } from 'node:util'
+import { PRIMARY } from '../../table/definitions.ts'
 import { invalidKey, invalidRow } from '../../table/errors.ts'
 import type { Row } from '../../table/keys.ts'
 import { decodeKey, isObject, KEY_VALUE, keyOfRow, parseRow } from '../../table/keys.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
 import { rowKeyOf } from '../../table/stored-table.ts'
-import { anyJson, count, flag, object, optional, text, values, wrong } from './fields.ts'
-import { inexactNumbersOf, numbersOf } from './json-numbers.ts'
+import { indexedField } from './described-fields.ts'
+import { timeFormWarnings } from './field-samples.ts'
+import { anyJson, count, flag, list, object, optional, text, values, wrong } from './fields.ts'
+import { inexactNumberOf } from './json-numbers.ts'
 import { JsonText } from './json-pieces.ts'
-import type { FieldChange } from './protocol.ts'
+import type { FieldChange, Warning } from './protocol.ts'
+import { checkRow } from './row-check.ts'
+import { setAt } from './row-paths.ts'
 import type { Scope } from './scope.ts'
 import { tableFields } from './scope.ts'
+import { withStoredDigits } from './stored-digits.ts'
+import { normalTimeOf } from './times.ts'
+import { setTypedFields, typedField } from './typed-fields.ts'
 import { typeOf } from './typed-values.ts'
 import { conditionFailed, versionOf } from './version.ts'
-import type { Operation, OperationReader, WriteContext } from './write-context.ts'
+import type { OpenTable, Operation, OperationReader, WriteContext } from './write-context.ts'
 
 /** Each change repeats its path, so a value below a longer one, or with more changes, is one change. */
 const PATH_LENGTH_MAX = 256
 const CHANGES_MAX = 1000
 
 const ifVersion = optional((json, name) => json === null ? null : text(json, name))
-const insertFields = { ...tableFields, row: anyJson, key: optional(values), ttlMs: optional(count) }
+const insertFields = {
+  ...tableFields, row: anyJson, typed: optional(list(typedField)), key: optional(values), ttlMs: optional(count)
+}
 const readPut = object({ ...insertFields, ifVersion, keepTtl: flag })
+type PutFields = ReturnType<typeof readPut>
 
 export const insert: OperationReader = (json, root) =>
   putting({ ...object(insertFields)(json, 'operations'), ifVersion: null, keepTtl: false }, root)
@@ -35,33 +46,67 @@ export const del: OperationReader = (json, root) => {
     prefix,
     async apply (context) {
       const { stored, table } = await context.table(prefix)
-      const before = parseRow(await readIf(context, prefix + rowKeyOf(stored, fields.key), fields.ifVersion))
-      return { deleted: await table.del(fields.key as never, { tx: context.tx }), ...preview(context, before, {}) }
+      const key = await withStoredTimes(context, stored, fields.key)
+      const json = await readIf(context, prefix + rowKeyOf(stored, key), fields.ifVersion)
+      const before = parseRow(json)
+      return {
+        deleted: await table.del(key as never, { tx: context.tx }),
+        ...preview(context, before, {}),
+        ...withWarnings(roundedPreviewWarnings(context, before && inexactNumberOf(json as string)))
+      }
     }
   }
 }
 
-function putting ({ row, ttlMs, keepTtl, ...fields }: ReturnType<typeof readPut>, root: Scope): Operation {
-  if (!isObject(row)) throw invalidRow([{ message: 'It must be a JSON object' }])
+function putting ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: PutFields, root: Scope): Operation {
+  if (!isObject(given)) throw invalidRow([{ message: 'It must be a JSON object' }])
   if (keepTtl && ttlMs !== undefined) throw wrong('ttlMs', "left out with 'keepTtl'")
   const prefix = root.prefix(fields.sublevel + fields.table)
   return {
     prefix,
     async apply (context) {
       const { tx } = context
-      const { stored, table } = await context.table(prefix)
-      const rowKey = keyFor(stored, row, fields.key)
-      const key = decodeKey(stored.key, rowKey)
+      const opened = await context.table(prefix)
+      const { stored, table } = opened
+      const { description } = stored
+      // The transaction may run again, and then needs the row as it was sent.
+      const row = typed.length === 0 && description === undefined ? given : structuredClone(given)
+      const warnings = await setTypedFields(context, stored, row, typed)
+      const sentKey = decodeKey(stored.key, keyFor(stored, row, fields.key)) as unknown[]
+      const key = await withStoredTimes(context, stored, sentKey)
+      const rowKey = rowKeyOf(stored, key)
       const json = await readIf(context, prefix + rowKey, fields.ifVersion)
       const before = parseRow(json)
-      if (before !== undefined && fields.ifVersion !== undefined) assertNotRounded(json as string, row)
+      if (description !== undefined) {
+        checkRow(description, before, row, context.budget)
+        // If only some alternatives of a key field are times, the check may have chosen another form than `key` has.
+        for (const [i, field] of stored.key?.entries() ?? []) setAt(row, field.split('.'), key[i])
+      }
+      warnings.push(...await timeFormWarnings(context, stored, before, row))
       const after = keepTtl && before !== undefined
         ? await table.update(key as never, () => row, { tx })
         : await table.put(row, { tx, ttlMs, ...stored.key === null && { key: rowKey } })
       if (after === undefined) throw conditionFailed('The row has expired')
-      return { key, version: versionOf(JSON.stringify(after)), ...preview(context, before, after) }
+      const edited = before && fields.ifVersion !== undefined ? withStoredDigits(json as string, after) : undefined
+      if (edited !== undefined) await replaceJson(context, opened, rowKey, edited.json)
+      return {
+        key,
+        version: versionOf(edited?.json ?? JSON.stringify(after)),
+        ...preview(context, before, after),
+        ...description !== undefined && { checked: 'description' },
+        ...withWarnings([...warnings, ...roundedPreviewWarnings(context, edited?.lost)])
+      }
     }
   }
+}
+
+/** The values of a key with its declared times in the stored form, unless an older row has exactly these values. */
+async function withStoredTimes (context: WriteContext, table: StoredTable, key: unknown[]): Promise<unknown[]> {
+  if (table.description === undefined) return key
+  const normal = key.map((value, i) =>
+    indexedField(table, PRIMARY, i, context.budget).format === 'date-time' ? normalTimeOf(value) ?? value : value)
+  if (isDeepStrictEqual(key, normal)) return key
+  return await context.get(table.prefix + rowKeyOf(table, key)) === undefined ? normal : key
 }
 
 function keyFor (table: StoredTable, row: Row, given: unknown[] | undefined): string {
@@ -83,14 +128,21 @@ async function readIf (context: WriteContext, key: string, version?: string | nu
   throw conditionFailed(`The row was ${json === undefined ? 'deleted' : 'changed'} after it was read`)
 }
 
-/** A row that was written as bytes can have integers that its editor has rounded, which no preview would show. */
-function assertNotRounded (stored: string, row: Row): void {
-  let kept: Set<string> | undefined
-  for (const number of inexactNumbersOf(stored)) {
-    kept ??= new Set(numbersOf(JSON.stringify(row)))
-    if (!kept.has(String(Number(number)))) continue
-    throw invalidRow([{ message: `This would round its stored number ${number.slice(0, 64)}: make that a string` }])
-  }
+/** The table has stored the row as JavaScript writes it. This puts `json` in its place, with the same deadline. */
+async function replaceJson ({ tx }: WriteContext, { storage }: OpenTable, key: string, json: string): Promise<void> {
+  const db = storage.level('rows')
+  const leftMs = await tx.timeLeft(key, { db })
+  await tx.put(key, json, { db, valueEncoding: 'utf8', ...leftMs !== null && { ttlMs: Math.max(1, leftMs) } })
+}
+
+/** A preview has parsed values, so it shows a number that no double holds with other digits. */
+function roundedPreviewWarnings ({ isDryRun }: WriteContext, number: string | undefined): Warning[] {
+  if (!isDryRun || number === undefined) return []
+  return [{ message: `The preview shows the stored number ${number.slice(0, 64)} with other digits.` }]
+}
+
+function withWarnings (warnings: Warning[]): object {
+  return warnings.length === 0 ? {} : { warnings }
 }
 
 function preview ({ isDryRun }: WriteContext, before: Row | undefined, after: Row): object {

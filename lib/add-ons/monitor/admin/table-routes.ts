@@ -9,13 +9,18 @@ import { QueryRange } from '../../table/query.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
 import { assertIndex, assertWholeKey, rowKeyOf, TemporaryStorage } from '../../table/stored-table.ts'
 import { withSnapshot } from './data-routes.ts'
+import { topLevelFields } from './described-fields.ts'
 import { anyJson, count, cursor, flag, list, object, optional, text, values, wrong } from './fields.ts'
 import type { AdminNode, Route } from './job.ts'
+import { inexactNumberOf } from './json-numbers.ts'
 import { JsonText, PIECE_SIZE } from './json-pieces.ts'
 import { adminLimits } from './protocol.ts'
 import { readOne } from './read-limiter.ts'
 import { sublevel, tableFields } from './scope.ts'
+import { SearchStep, searchText } from './search.ts'
+import { StepBudget } from './step-budget.ts'
 import { TableSnapshot } from './table-snapshot.ts'
+import { resolveKey, resolveQuery } from './typed-query.ts'
 import { versionOf } from './version.ts'
 
 export const tables: Route = (node, request, root) => {
@@ -27,7 +32,9 @@ export const tables: Route = (node, request, root) => {
     const place = { name: names.at(-1), ...names.length > 1 && { sublevel: names.slice(0, -1) } }
     try {
       const table = await snapshot.table(prefix)
-      return [JsonText.of({ ...place, key: table.key, indexes: await snapshot.indexes(table) })]
+      const { key, description } = table
+      const described = description && { description, fields: topLevelFields(description) }
+      return [JsonText.of({ ...place, key, indexes: await snapshot.indexes(table), ...described })]
     } catch (error) {
       if (isOne || !(error instanceof TableError)) throw error
       return error.code === codes.tableMismatch ? [{ ...place, unreadable: error.message }] : []
@@ -52,21 +59,26 @@ export const row: Route = (node, request, root) => {
     run: (_signal, reads) => readSnapshot(node, snapshot => readOne(reads, async () => {
       const table = await snapshot.table(prefix)
       assertWholeKey(table, fields.key)
-      const key = rowKeyOf(table, (await snapshot.resolve(table, PRIMARY, { eq: fields.key })).eq)
+      const target = { snapshot, table, index: PRIMARY, budget: new StepBudget() }
+      const key = rowKeyOf(table, await resolveKey(target, fields.key))
       const json = await snapshot.get(prefix + key)
       if (json === undefined) return { key: null, row: null, version: null }
-      return { ...lineOf(table, key, json), ...parseRow(json) === undefined && { row: null } }
+      if (parseRow(json) === undefined) return { key: decodeKey(table.key, key), row: null, version: versionOf(json) }
+      return lineOf(table, key, json)
     }))
   }
 }
 
 export const find: Route = (node, request, root) => {
-  const { index = PRIMARY, eq = [], all, limit, ...query } = object({
+  const { index = PRIMARY, eq = [], all, limit, contains, field, ...query } = object({
     ...tableFields,
     ...{ gt: anyJson, gte: anyJson, lt: anyJson, lte: anyJson, prefix: anyJson, eq: optional(list(anyJson)) },
-    ...{ index: optional(text), reverse: flag, after: cursor, limit: optional(count), all: flag }
+    ...{ index: optional(text), reverse: flag, after: cursor, limit: optional(count), all: flag },
+    ...{ contains: optional(searchText), field: optional(searchText) }
   })(request, 'request')
   if (all && limit !== undefined) throw wrong('limit', "left out with 'all'")
+  if (all && contains !== undefined) throw wrong('all', "left out with 'contains': a search reads in steps")
+  if (field !== undefined && contains === undefined) throw wrong('field', "left out without 'contains'")
   const prefix = root.prefix(query.sublevel + query.table)
   return {
     collection: { field: 'rows' },
@@ -75,7 +87,9 @@ export const find: Route = (node, request, root) => {
       const table = await readOne(reads, () => snapshot.table(prefix))
       assertIndex(table, index)
       root.charge(2 * JSON.stringify(table).length)
-      const resolved = await readOne(reads, () => snapshot.resolve(table, index, { ...query, eq }))
+      const target = { snapshot, table, index, budget: new StepBudget() }
+      const { query: resolved, warnings } = await readOne(reads, () => resolveQuery(target, { ...query, eq }))
+      const search = contains === undefined ? undefined : new SearchStep(table, contains, field)
       const range = new QueryRange(table, index, resolved)
       const entries = snapshot.entries(table, range)
       const page = { left: all ? Infinity : limit ?? adminLimits.pageItems, last: '', end: null as object | null }
@@ -83,21 +97,22 @@ export const find: Route = (node, request, root) => {
         const lines: object[] = []
         for (let size = 0; size < PIECE_SIZE && page.end === null;) {
           const value = await entries.next()
-          if (value === undefined || (value.text !== undefined && page.left === 0)) {
+          if (value === undefined || (value.text !== undefined && page.left === 0) || search?.isOver === true) {
             page.end = { cursor: value === undefined ? null : range.cursorAt(page.last) }
             break
           }
           size += value.position.length + (value.text?.length ?? 0)
-          if (value.text === undefined) continue
+          if (search !== undefined || value.text !== undefined) page.last = value.position
+          if (search?.examine(value) === false || value.text === undefined) continue
           lines.push(lineOf(table, value.key, value.text))
-          page.last = value.position
           page.left--
         }
         return lines
       }
       try {
         while (page.end === null) yield await reads.run(read, entries.reader)
-        return page.end
+        if (query.after === undefined) warnings.push(...search?.warnings ?? [])
+        return { ...page.end, examined: search?.examined, ...warnings.length > 0 && { warnings } }
       } finally {
         await entries.reader.close()
       }
@@ -137,7 +152,9 @@ export const check: Route = (node, request, root) => {
 }
 
 function lineOf (table: StoredTable, key: string, json: string): object {
-  return { key: decodeKey(table.key, key), row: new JsonText(json), version: versionOf(json) }
+  const line = { key: decodeKey(table.key, key), row: new JsonText(json), version: versionOf(json) }
+  // In valid JSON, these characters can only be white space.
+  return inexactNumberOf(json) === undefined ? line : { ...line, exactJson: json.replace(/[\t\r\n]/g, ' ') }
 }
 
 async function readSnapshot<Result> (

@@ -5,8 +5,7 @@ import { quoted } from '../../../base/quoted.ts'
 import { TableError } from '../../table/errors.ts'
 import type { Index } from '../../table/keys.ts'
 import { entryPrefix, isRowKey, parseRow, rangeOf } from '../../table/keys.ts'
-import type { RangeOptions } from '../../table/query.ts'
-import { QueryRange } from '../../table/query.ts'
+import type { QueryRange } from '../../table/query.ts'
 import { EntryMatcher } from '../../table/row-entries.ts'
 import { progressAt } from '../../table/storage.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
@@ -19,7 +18,6 @@ import type { IndexReport } from './protocol.ts'
 import { RangeReader } from './range-reader.ts'
 import type { Reads } from './read-limiter.ts'
 import { readOne } from './read-limiter.ts'
-import { resolveTyped } from './typed-values.ts'
 
 const SEPARATOR = 0x21
 
@@ -38,10 +36,10 @@ export interface IndexEntries {
 
 export class TableSnapshot {
   readonly #db: AnyLevel
-  readonly #state: { snapshot: object }
+  readonly #state: { snapshot?: object }
   readonly #options: object
 
-  constructor (db: AnyLevel, state: { snapshot: object }) {
+  constructor (db: AnyLevel, state: { snapshot?: object }) {
     this.#db = db
     this.#state = state
     this.#options = { ...state, keyEncoding: 'utf8', valueEncoding: 'utf8' }
@@ -77,11 +75,18 @@ export class TableSnapshot {
     }
   }
 
-  resolve (table: StoredTable, name: string, query: RangeOptions & { eq: unknown[] }): Promise<typeof query> {
-    return resolveTyped(table, name, query, async probe => {
-      const { bounds } = locate(table, new QueryRange(table, name, probe))
-      return (await this.#db.keys({ ...this.#options, ...bounds, limit: 1 }).all()).length > 0
-    })
+  /** The positions of the first entries of a range. It reads no rows, so some entries may be stale. */
+  async positions (table: StoredTable, range: QueryRange, limit: number): Promise<string[]> {
+    const { start, bounds } = locate(table, range)
+    if (range.isEmpty) return []
+    const keys = await this.#db.keys<string>({ ...this.#options, ...bounds, reverse: range.reverse, limit }).all()
+    return keys.map(key => key.slice(start.length))
+  }
+
+  /** The key of the row to which the entry at this position of an index leads. */
+  async rowKeyAt (table: StoredTable, name: string, position: string): Promise<string> {
+    const index = table.indexes.find(index => index.name === name)
+    return (index && await this.get(metaPrefixOf(table.prefix) + entryPrefix(index.id) + position)) ?? position
   }
 
   entries (table: StoredTable, range: QueryRange): IndexEntries {

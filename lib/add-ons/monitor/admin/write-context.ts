@@ -6,7 +6,13 @@ import type { StoredTable } from '../../table/stored-table.ts'
 import { storedTable, TemporaryStorage } from '../../table/stored-table.ts'
 import { definitionsKeyOf, descriptionKeyOf } from '../../table/table-prefixes.ts'
 import { Table } from '../../table/table.ts'
+import { FieldSamples } from './field-samples.ts'
+import type { AdminNode } from './job.ts'
 import type { Scope } from './scope.ts'
+import { StepBudget } from './step-budget.ts'
+
+/** A parsed description takes about so many times the memory of its text. */
+const PARSED_EXPANSION = 8
 
 /** One operation of the route `write`. */
 export interface Operation {
@@ -29,12 +35,15 @@ export class WriteContext {
   readonly replicator: Replicator
   readonly tx: Transaction
   readonly isDryRun: boolean
+  readonly budget = new StepBudget()
+  readonly samples: FieldSamples
   readonly #tables = new Map<string, OpenTable>()
   readonly #queues = new Map<string, Queue>()
   #size = 0
   #isClosed = false
 
-  constructor (replicator: Replicator, tx: Transaction, isDryRun: boolean) {
+  constructor ({ replicator, kernel }: AdminNode, tx: Transaction, isDryRun: boolean) {
+    this.samples = new FieldSamples(kernel.db)
     this.replicator = replicator
     this.tx = tx
     this.isDryRun = isDryRun
@@ -55,7 +64,9 @@ export class WriteContext {
     const known = this.#tables.get(prefix)
     if (known !== undefined) return known
     const definitions = await this.get(definitionsKeyOf(prefix))
-    const stored = storedTable(prefix, definitions, await this.get(descriptionKeyOf(prefix)))
+    const description = await this.get(descriptionKeyOf(prefix))
+    this.addSize(PARSED_EXPANSION * (description?.length ?? 0))
+    const stored = storedTable(prefix, definitions, description)
     // A transaction that times out does not wait for its function.
     if (this.#isClosed) throw new Error('The transaction has ended')
     const storage = new TemporaryStorage(this.replicator, stored)

@@ -24,7 +24,7 @@ class Rollback extends Error {
   results: object[] = []
 }
 
-export const write: Route = ({ replicator }, request, root) => {
+export const write: Route = (node, request, root) => {
   const shape = { operations: list(anyJson, adminLimits.operations), idempotencyKey: optional(text) }
   const { dryRun, log, ...fields } = object({ ...shape, dryRun: flag, log: flag })(request, 'request')
   const operations = fields.operations.map((json, position) => readOperation(json, position, root))
@@ -59,8 +59,8 @@ export const write: Route = ({ replicator }, request, root) => {
     async run (signal, reads) {
       const contexts: WriteContext[] = []
       try {
-        const results = await replicator.transaction(tx => {
-          const context = new WriteContext(replicator, tx, dryRun)
+        const results = await node.replicator.transaction(tx => {
+          const context = new WriteContext(node, tx, dryRun)
           contexts.push(context)
           return applyAll(context, reads)
         }, { idempotencyKey, signal })
@@ -88,5 +88,6 @@ function readOperation (json: unknown, position: number, root: Scope): Operation
 }
 
 function failedAt (operation: number, error: Error): Error {
-  return withDetails(error, { operation, index: error instanceof TableError ? error.index : undefined })
+  const { index, issues } = error instanceof TableError ? error : {} as Partial<TableError>
+  return withDetails(error, { operation, index, issues })
 }

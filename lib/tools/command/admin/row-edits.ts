@@ -1,6 +1,8 @@
 /** Reads the rows and the changes of fields that a person types. */
 import { buffer } from 'node:stream/consumers'
 import { whyInexact } from '../../../add-ons/monitor/admin/json-numbers.ts'
+import type { TypedField } from '../../../add-ons/monitor/admin/protocol.ts'
+import { setAt, valueAt } from '../../../add-ons/monitor/admin/row-paths.ts'
 import type { Row } from '../../../add-ons/table/keys.ts'
 import { isObject } from '../../../add-ons/table/keys.ts'
 import { quoted } from '../../../base/quoted.ts'
@@ -16,38 +18,63 @@ export async function readRow (given: string, output: Output): Promise<Row> {
   return row
 }
 
-/** `FIELD=VALUE` keeps a string a string; any other field takes JSON if it is that. `FIELD:=JSON` is always JSON. */
-export function setField (row: Row, assignment: string): void {
-  const [, path, colon, text = ''] = /^([^=]+?)(:?)=(.*)$/s.exec(assignment) ?? []
-  if (path === undefined) throw new UsageError(`--set takes FIELD=VALUE or FIELD:=JSON, not ${quoted(assignment)}`)
-  const { parent, name } = locate(row, path)
-  const value = colon === '' && typeof parent[name] === 'string' ? text : parseJson(text)
-  if (colon !== '' && value === undefined) throw new UsageError(`${quoted(text)} is not JSON`)
-  define(parent, name, value === undefined ? text : value)
-}
-
-export function unsetField (row: Row, path: string): void {
-  const { parent, name } = locate(row, path)
-  if (!Object.hasOwn(parent, name)) throw new UsageError(`The row has no field ${quoted(path)}`)
-  if (Array.isArray(parent)) throw new UsageError('To remove an element, --set the whole array')
-  delete parent[name]
-}
-
-/** Adds the objects that are missing on the way. */
-function locate (row: Row, path: string): { parent: Row, name: string } {
-  const names = Object.hasOwn(row, path) ? [path] : path.split('.')
-  for (let parent = row; ; parent = parent[names.shift() as string] as Row) {
-    const name = names[0] as string
-    const fits = Array.isArray(parent) ? /^(0|[1-9]\d*)$/.test(name) && Number(name) <= parent.length : isObject(parent)
-    if (!fits || name === '') throw new UsageError(`The row cannot have a field ${quoted(path)}`)
-    if (names.length === 1) return { parent, name }
-    if (!Object.hasOwn(parent, name)) define(parent, name, {})
+/**
+ * Applies each `FIELD:=JSON` to the row, and returns each `FIELD=VALUE`, whose type the node decides. A value that a
+ * later `:=` builds on or replaces is applied here, too, so that their order holds.
+ */
+export function setFields (row: Row, assignments: readonly string[]): TypedField[] {
+  const all = assignments.map(assignment => {
+    const [, field, colon, text = ''] = /^([^=]+?)(:?)=(.*)$/s.exec(assignment) ?? []
+    if (field === undefined) throw new UsageError(`--set takes FIELD=VALUE or FIELD:=JSON, not ${quoted(assignment)}`)
+    return { path: pathOf(row, field), text, isJson: colon !== '' }
+  })
+  const typed: TypedField[] = []
+  for (const [i, { path, text, isJson }] of all.entries()) {
+    if (isJson) {
+      const value = parseJson(text)
+      if (value === undefined) throw new UsageError(`${quoted(text)} is not JSON`)
+      set(row, path, value)
+    } else if (all.slice(i + 1).some(later => later.isJson && overlap(path, later.path))) {
+      setText(row, { path, text })
+    } else {
+      // New fields keep the order of their assignments. If this path does not fit, the node says so.
+      if (valueAt(row, path) === undefined) setAt(row, path, null)
+      typed.push({ path, text })
+    }
   }
+  return typed
 }
 
-/** An assignment to `__proto__` would make no field. */
-function define (parent: Row, name: string, value: unknown): void {
-  Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true })
+/** Without the help of a node: a string stays a string, and any other field takes JSON if the text is that. */
+export function setText (row: Row, { path, text }: TypedField): void {
+  const value = typeof valueAt(row, path) === 'string' ? text : parseJson(text)
+  set(row, path, value === undefined ? text : value)
+}
+
+export function unsetField (row: Row, field: string): void {
+  const path = pathOf(row, field)
+  const parent = valueAt(row, path.slice(0, -1))
+  if (valueAt(row, path) === undefined) throw new UsageError(`The row has no field ${quoted(field)}`)
+  if (Array.isArray(parent)) throw new UsageError('To remove an element, --set the whole array')
+  delete (parent as Row)[path.at(-1) as string]
+}
+
+function pathOf (row: Row, field: string): string[] {
+  const path = Object.hasOwn(row, field) ? [field] : field.split('.')
+  if (path.includes('')) throw cannotHave(path)
+  return path
+}
+
+function overlap (a: readonly string[], b: readonly string[]): boolean {
+  return a.every((name, i) => i >= b.length || name === b[i])
+}
+
+function set (row: Row, path: readonly string[], value: unknown): void {
+  if (!setAt(row, path, value)) throw cannotHave(path)
+}
+
+function cannotHave (path: readonly string[]): UsageError {
+  return new UsageError(`The row cannot have a field ${quoted(path.join('.'))}`)
 }
 
 /** Undefined if the text is not JSON. Throws for a number that would be stored as another. */

@@ -1,18 +1,19 @@
+import { randomUUID } from 'node:crypto'
 import type { FieldChange, FoundRow, Replies } from '../../../add-ons/monitor/admin/protocol.ts'
-import type { Given } from '../command.ts'
-import { command, UsageError, wholeNumberOf } from '../command.ts'
+import { adminLimits } from '../../../add-ons/monitor/admin/protocol.ts'
+import { counted } from '../../../add-ons/monitor/format.ts'
+import type { AdminError, Given } from '../command.ts'
+import { command, interruption, UsageError, wholeNumberOf } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
-import type { Row } from '../rows-output.ts'
-import { csvOption, printRows, rowFormatOf } from '../rows-output.ts'
+import type { Row, RowFormat } from '../rows-output.ts'
+import { csvOption, rowFormatOf } from '../rows-output.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
-import { readRow, setField, unsetField } from './row-edits.ts'
+import { readRow, setFields, setText, unsetField } from './row-edits.ts'
+import { describeWarning, printFoundRows, printWarnings, RowListing } from './row-listing.ts'
 import type { TableAddress } from './tables.ts'
 import { addressOf, describeTable, listTables, parentOption } from './tables.ts'
-
-/** In a table without key fields, a listed row gets this field. */
-const KEY_FIELD = '(key)'
 
 const queryOptions = {
   index: { value: 'NAME', once: true, what: 'the index to read (default: the key)' },
@@ -20,8 +21,10 @@ const queryOptions = {
   gt: { value: 'VALUE', once: true, what: 'the next field is greater' },
   gte: { value: 'VALUE', once: true, what: 'the next field is greater or equal' },
   lt: { value: 'VALUE', once: true, what: 'the next field is less' },
-  lte: { value: 'VALUE', once: true, what: 'the next field is less or equal' },
+  lte: { value: 'VALUE', once: true, what: 'the next field is less or equal; a date includes its day, in UTC' },
   prefix: { value: 'TEXT', once: true, what: 'the next field begins with this' },
+  contains: { value: 'TEXT', once: true, what: 'any field has this text, in any case; it reads row by row' },
+  field: { value: 'FIELD', once: true, what: 'with --contains: look only in this field' },
   reverse: { what: 'in descending order' },
   limit: { value: 'N', what: 'at most so many rows (default: 100 in a table on a terminal, else all)' },
   after: { value: 'CURSOR', what: 'the next page' }
@@ -29,7 +32,7 @@ const queryOptions = {
 
 const rowsOptions = {
   ...queryOptions,
-  set: { value: 'FIELD=VALUE', many: true, what: 'change a field; a string stays one, except with FIELD:=JSON' },
+  set: { value: 'FIELD=VALUE', many: true, what: 'change a field, which keeps its type, except with FIELD:=JSON' },
   unset: { value: 'FIELD', many: true, what: 'remove a field' },
   insert: { value: 'JSON', once: true, what: 'add this row; - is standard input' },
   replace: { value: 'JSON', once: true, what: 'replace the whole row; - is standard input' },
@@ -55,15 +58,22 @@ const wordings = {
   del: { verb: 'deletes', done: 'Deleted' }
 }
 
+const checks = {
+  nothing: "The application's schema has not checked this row.",
+  description: "The table's description allows this. Rules that only the application knows were not checked."
+}
+
 export const rows = command({
-  summary: 'Reads the rows of a table by key or index; or adds, changes or deletes one, after it has asked.',
+  summary: 'Reads the rows of a table by key, index or text; or adds, changes or deletes one, after it has asked.',
   notes: `${nodeHelp} KEY is a word for each field of the key. 17 finds the number or the string; if both exist, ` +
     'write 17::number or 17::string. The exit code is 1 if no row has the key.',
   words: 'NODE TABLE [KEY…]',
   options: rowsOptions,
+  takesNegativeNumbers: true,
   examples: [
     ['rows db1:9000 orders 17', 'one row'],
     ['rows db1:9000 orders --index byStatus --eq open --csv > open.csv', 'for a spreadsheet'],
+    ['rows db1:9000 customers --contains smith --field name', 'by a part of a text'],
     ['rows db1:9000 orders 17 --set status=refunded', 'shows the change, and asks']
   ],
   async run ([node = '', table, ...key], options, output) {
@@ -76,6 +86,8 @@ export const rows = command({
     if (query !== undefined && (isChange || key.length > 0)) {
       throw new UsageError(`--${query} is for listing rows, and goes with neither a key nor a change`)
     }
+    if (has('field') && !has('contains')) throw new UsageError('--field needs --contains')
+    if (options.contains === '' || options.field === '') throw new UsageError('--contains and --field cannot be empty')
     if (isChange && options.csv) throw new UsageError('--csv is only for reading')
     if (isChange && !has('insert') && key.length === 0) throw new UsageError('Give the key of the row')
     const format = rowFormatOf(options, output)
@@ -83,21 +95,14 @@ export const rows = command({
     const session = { client, address: addressOf(table, options), options, output }
 
     if (options.insert !== undefined) return await insert(session, key, await readRow(options.insert, output))
-    if (key.length === 0) {
-      const end = { cursor: null }
-      const count = await printRows(output, format, pagesOf(session, format === 'table' && output.isTerminal, end))
-      const isByKey = query !== undefined && options.index === undefined
-      if (count === 0) output.note(`No row matches${isByKey ? '. Without --index, the search is by the key.' : ''}`)
-      if (end.cursor !== null) output.note(`There are more rows: raise --limit, or add --after ${end.cursor}`)
-      return true
-    }
+    if (key.length === 0) return await list(session, format)
     const found = await client.call('row', { ...session.address, key: key.map(typed) })
     if (found.version === null) {
       output.note(`There is no row ${printableInLine(key.join(' '))}`)
       return false
     }
     if (isChange) return await change(session, found)
-    await printRows(output, format, [[rowOf(found)]])
+    await printFoundRows(output, format, [[{ ...found, row: rowOf(found) } as FoundRow]], false)
     return true
   }
 })
@@ -115,17 +120,31 @@ async function hasKeyFields ({ client, address }: Session): Promise<boolean> {
   return (await listTables(client, address))[0]?.key !== null
 }
 
-/** `end` gets the cursor of the next page. */
-async function * pagesOf (session: Session, isPaged: boolean, end: object): AsyncGenerator<Row[]> {
-  const { index, eq, gt, gte, lt, lte, prefix, reverse, after } = session.options
-  const limit = wholeNumberOf('limit', session.options.limit)
+/** Resolves with false if a search was stopped before its end. */
+async function list (session: Session, format: RowFormat): Promise<boolean> {
+  const { client, address, options, output } = session
+  const { index, eq, gt, gte, lt, lte, prefix, reverse, after, contains, field } = options
+  const isPaged = format === 'table' && output.isTerminal
+  const limit = wholeNumberOf('limit', options.limit) ?? (isPaged ? adminLimits.pageItems : Infinity)
   const showsKey = !await hasKeyFields(session)
-  const reply = session.client.stream('find', {
-    ...{ ...session.address, index, reverse, after, limit, all: limit === undefined && !isPaged },
+  const listing = new RowListing(client, {
+    ...{ ...address, index, reverse, after, contains, field },
     ...{ eq: eq.map(typed), gt: typed(gt), gte: typed(gte), lt: typed(lt), lte: typed(lte), prefix }
   })
-  async function * pages (): AsyncGenerator<FoundRow[]> { Object.assign(end, yield * reply) }
-  for await (const page of pages()) yield page.map(({ key, row }) => showsKey ? { [KEY_FIELD]: key?.[0], ...row } : row)
+  const pages = contains === undefined ? listing.list(limit) : listing.search(limit, output, interruption())
+  const count = await printFoundRows(output, format, pages, showsKey)
+  const { cursor, examined, warnings } = listing
+  printWarnings(output, warnings)
+  if (cursor === null) {
+    const isByKey = index === undefined && [...eq, gt, gte, lt, lte, prefix].some(value => value !== undefined)
+    if (count === 0) output.note(`No row matches${isByKey ? '. Without --index, the search is by the key.' : ''}`)
+  } else if (count < limit) {
+    output.note(`The search was stopped after ${counted(examined, 'row')}. To go on, add --after ${cursor}`)
+    return false
+  } else {
+    output.note(`There ${contains === undefined ? 'are' : 'may be'} more rows: raise --limit, or add --after ${cursor}`)
+  }
+  return true
 }
 
 async function insert (session: Session, key: string[], row: Row): Promise<boolean> {
@@ -139,8 +158,16 @@ async function change (session: Session, found: Replies['row'][1]): Promise<bool
   if (options.delete) return await write(session, 'del', seen)
   const row = options.replace === undefined ? rowOf(found) : await readRow(options.replace, output)
   for (const path of options.unset) unsetField(row, path)
-  for (const assignment of options.set) setField(row, assignment)
-  return await write(session, 'put', { ...seen, row, keepTtl: true })
+  const typed = setFields(row, options.set)
+  const fields = { ...seen, row, keepTtl: true }
+  try {
+    return await write(session, 'put', { ...fields, ...typed.length > 0 && { typed } })
+  } catch (error) {
+    // A node of 0.7.0 refuses the dry run.
+    if (!(error as AdminError).message.endsWith('This node knows no field "typed"')) throw error
+    for (const field of typed) setText(row, field)
+    return await write(session, 'put', fields)
+  }
 }
 
 /** Shows what a dry run changes, asks, and then sends the same operation. */
@@ -149,7 +176,7 @@ async function write (
 ): Promise<boolean> {
   const operations = [{ type, ...address, ...fields }]
   const { results } = await client.call('write', { operations, dryRun: true })
-  const { key = fields.key as unknown[], changes = [] } = results?.[0] ?? {}
+  const { key = fields.key as unknown[], changes = [], checked, warnings = [] } = results?.[0] ?? {}
   const name = `the row ${key?.map(printableJson).join(' ')}`
   if (type === 'put' && changes.length === 0) {
     await output.tell({ key, changes }, `Nothing was changed: ${name} has these values already`)
@@ -158,10 +185,12 @@ async function write (
   const plan = [
     `This ${wordings[type].verb} ${name} of ${describeTable(client, address)}`,
     ...changes.map(field => `  ${printableInLine(field.path)}: ${describeChange(field, type === 'put')}`),
-    ...type === 'del' ? [] : ["The application's schema has not checked this row."]
+    ...warnings.map(describeWarning),
+    ...type === 'del' ? [] : [checks[checked ?? 'nothing']]
   ]
   if (!await confirm(output, plan.join('\n'), options.yes)) return false
-  await client.call('write', { operations, log: true })
+  // A proxy may repeat the request, and that copy must not fail as if nothing was changed.
+  await client.call('write', { operations, log: true, idempotencyKey: randomUUID() })
   await output.tell({ key, changes }, `${wordings[type].done} ${name}`)
   return true
 }

@@ -154,7 +154,7 @@ test('a write rounds no integer of the request or of the stored row', { timeout 
   await db.put(`!orders!${orders.keyOf(2)}`, `{"id":2,"n":${big}}`)
   const { row, version } = await call('row', { table: 'orders', key: 2 })
   const edit = (fields: object) => write({ type: 'put', table: 'orders', row: { ...row, ...fields }, ifVersion: version })
-  t.match((await edit({ status: 'paid' })).message, /would round its stored number 1234567890123456789/)
+  t.match((await edit({ n: 0, moved: row.n })).message, /would round its stored number 1234567890123456789/)
   await edit({ n: big })
   t.deepEqual(await orders.get(2), { id: 2, n: big })
 })

@@ -1,8 +1,9 @@
 import { PassThrough } from 'node:stream'
-import { buffer } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
 import type { Test } from 'tape'
 import test from 'tape'
 import { commands } from '../../../../bin/commands.ts'
+import { CONTENT_TYPE, TOKEN_HEADER } from '../../../../lib/add-ons/monitor/admin/protocol.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { run as runLine } from '../../../../lib/tools/command/run.ts'
@@ -86,6 +87,40 @@ test('rows changes nothing after bad input, or if the row has changed since it w
   }
   t.deepEqual(await orders.get(17), { id: 17, status: 'paid', total: 4 })
   t.equal(logged.filter(line => line.includes('admin write {')).length, 2, 'a data token is logged, too')
+})
+
+test('rows takes negative numbers, prints warnings, and shows and keeps all digits', { timeout }, async (t) => {
+  const { db, run, rows, orders } = await start(t)
+  const stored = '{"id":-1,"user":1234567890123456789,"price":19.90}'
+  await db.put(`!orders!${orders.keyOf(-1)}`, stored)
+  t.equal((await run(`${rows} --gte -1 --lt 0 --json`)).stdout, `${stored}\n`)
+  t.match((await run(`${rows} -1`)).stdout, /1234567890123456789/)
+  const csv = await run(`${rows} -1 --csv`)
+  t.ok(csv.stdout.includes('1234567890123456789') && csv.stderr.startsWith('Warning: The row -1 has the number'), csv.stderr)
+  await run(`${rows} -1 --set mail=10115 --set tags=[1] --set tags.1:=2 -y`)
+  t.equal(await db.get(`!orders!${orders.keyOf(-1)}`), `${stored.slice(0, -1)},"mail":"10115","tags":[1,2]}`)
+  t.match((await run(`${rows} --lte 1,000`)).stderr, /'1,000' is not a number: write it without separators/)
+  await orders.insert({ id: 'a' })
+  t.match((await run(`${rows} --lte 17::number`)).stderr, /^Warning: The bound is a number, but 'id' is text in the row "a"/)
+})
+
+test('rows changes a row once through a proxy that repeats requests, and on a node without typed fields', { timeout }, async (t) => {
+  const { run, node, orders } = await start(t)
+  const ends: string[] = []
+  const proxy = await serve(t, async (request, response) => {
+    const body = await text(request)
+    const send = async () => (await fetch(`http://${node}${request.url}`, { method: 'POST', headers: { [TOKEN_HEADER]: TOKEN }, body })).text()
+    response.setHeader('content-type', CONTENT_TYPE)
+    if (body.includes('"typed":[')) {
+      response.writeHead(400).end(`${JSON.stringify({ error: { code: 'LEVEL_PROTOCOL_ERROR', message: 'This node knows no field "typed"' } })}\n`)
+      return
+    }
+    if (body.includes('"log":true')) ends.push(...await Promise.all([send(), send(), send()]))
+    response.end(await send())
+  })
+  t.equal((await run(`rows ${proxy} orders 17 --set total=31 -y`)).stdout, 'Changed the row 17\n')
+  t.deepEqual(ends.map(end => Object.keys(JSON.parse(end).end ?? {})).sort(), [['repeated'], ['repeated'], ['results']])
+  t.equal((await orders.get(17))!.total, 31)
 })
 
 test('put, del and load name the repair, and tables does it', { timeout }, async (t) => {

@@ -1,0 +1,61 @@
+/** Reads dates and times in the usual forms of ISO 8601, which `Date.parse()` reads partly, and in the local zone. */
+
+const DATE = String.raw`(\d{4})(?:-(\d\d)(?:-(\d\d)`
+const CLOCK = String.raw`[T ](\d\d)(?::(\d\d)(?::(\d\d)(?:[.,](\d{1,12}))?)?)?`
+const ZONE = String.raw` ?(Z|UTC|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?)`
+const PERIOD = new RegExp(`^${DATE}(?:${CLOCK}(?:${ZONE})?)?)?)?$`, 'i')
+/** An index with `lower` has it in lower case. */
+const STORED_FORM = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d\.\d{3}[Zz]$/
+
+/** Numbers in this range are taken for times where a time is asked for: in milliseconds, the years 1973 to 5138. */
+export const MILLISECONDS = { gte: 1e11, lt: 1e14 } as const
+export const TIME_EXAMPLE = '2026-01-31T09:30:00Z'
+
+/** A year, a month, a day, or one millisecond. Without a zone, it is in UTC. */
+export interface Period {
+  readonly unit: 'year' | 'month' | 'day' | 'time'
+  /** Its first and last millisecond. */
+  readonly first: number
+  readonly last: number
+  readonly hasZone: boolean
+}
+
+/** Undefined for any other value, and for a date that does not exist. Digits after the milliseconds are dropped. */
+export function periodOf (value: unknown): Period | undefined {
+  const match = typeof value === 'string' ? PERIOD.exec(value) : null
+  if (match === null) return undefined
+  const [, year, month, day, hour, minute = '00', second = '00', fraction = '', ...offset] = match
+  const [zone, sign, hours = 0, minutes = 0] = offset
+  const clock = `${hour ?? '00'}:${minute}:${second}.${fraction.padEnd(3, '0').slice(0, 3)}`
+  const text = `${year}-${month ?? '01'}-${day ?? '01'}T${clock}Z`
+  const date = new Date(text)
+  if (date.toJSON() !== text) return undefined
+  const first = date.getTime() - (sign === '-' ? -1 : 1) * (60 * Number(hours) + Number(minutes)) * 60_000
+  if (hour !== undefined) return { unit: 'time', first, last: first, hasZone: zone !== undefined }
+  const unit = day !== undefined ? 'day' : month !== undefined ? 'month' : 'year'
+  const end = unit === 'day'
+    ? date.setUTCDate(date.getUTCDate() + 1)
+    : date.setUTCMonth(date.getUTCMonth() + (unit === 'month' ? 1 : 12))
+  return { unit, first, last: end - 1, hasZone: false }
+}
+
+/** The first millisecond of a day or a time. A stored `2026` or `2026-01` may well be something else. */
+export function instantOf (value: unknown): number | undefined {
+  const period = periodOf(value)
+  return period?.unit === 'time' || period?.unit === 'day' ? period.first : undefined
+}
+
+/** The form in which JSON stores a `Date`. Only times in one form sort rightly as text. */
+export function storedFormOf (milliseconds: number): string {
+  return new Date(milliseconds).toISOString()
+}
+
+export function hasStoredForm (value: unknown): boolean {
+  return typeof value === 'string' && STORED_FORM.test(value)
+}
+
+/** The stored form of a time with a zone; undefined for any other value. */
+export function normalTimeOf (value: unknown): string | undefined {
+  const period = periodOf(value)
+  return period?.hasZone === true ? storedFormOf(period.first) : undefined
+}

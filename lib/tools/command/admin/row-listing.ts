@@ -1,0 +1,99 @@
+/** Reads the rows that the command `rows` lists or searches, and prints them with their stored digits. */
+import { inexactNumberOf, quoteNumbers } from '../../../add-ons/monitor/admin/json-numbers.ts'
+import type { FoundRow, Replies, Warning } from '../../../add-ons/monitor/admin/protocol.ts'
+import { adminLimits } from '../../../add-ons/monitor/admin/protocol.ts'
+import { counted, decimal } from '../../../add-ons/monitor/format.ts'
+import type { Output } from '../output.ts'
+import { printableInLine, printableJson, printableJsonText } from '../printable.ts'
+import type { Row, RowFormat } from '../rows-output.ts'
+import { printRows } from '../rows-output.ts'
+import type { AdminClient } from './client.ts'
+
+/** In a table without key fields, a listed row gets this field. */
+const KEY_FIELD = '(key)'
+
+type Pages = AsyncIterable<readonly FoundRow[]> | Iterable<readonly FoundRow[]>
+
+/** The rows of one query, or of all steps of a search. */
+export class RowListing {
+  /** Where the listing goes on; null once it has reached the end. */
+  cursor: string | null = null
+  /** The rows that a search has read. */
+  examined = 0
+  readonly warnings: Warning[] = []
+  readonly #client: AdminClient
+  readonly #query: object
+
+  /** `query`: the fields of the route `find`, without `limit` and `all`. */
+  constructor (client: AdminClient, query: object) {
+    this.#client = client
+    this.#query = query
+  }
+
+  list (limit: number): AsyncGenerator<FoundRow[]> {
+    return this.#request(limit === Infinity ? { all: true } : { limit })
+  }
+
+  /** Sends one step after the other, until `limit` rows have matched or `stop` aborts. */
+  async * search (limit: number, output: Output, stop: AbortSignal): AsyncGenerator<FoundRow[]> {
+    let found = 0
+    do {
+      const step = { limit: Math.min(limit - found, adminLimits.searchRows), ...this.cursor && { after: this.cursor } }
+      for await (const page of this.#request(step)) {
+        found += page.length
+        yield page
+      }
+      output.count(() => `Searched ${counted(this.examined, 'row')}, found ${decimal(found)}. Ctrl-C stops.`)
+    } while (this.cursor !== null && found < limit && !stop.aborted)
+  }
+
+  async * #request (fields: object): AsyncGenerator<FoundRow[]> {
+    const end: Replies['find'][1] = yield * this.#client.stream('find', { ...this.#query, ...fields })
+    this.cursor = end.cursor
+    this.examined += end.examined ?? 0
+    this.warnings.push(...end.warnings ?? [])
+  }
+}
+
+export function printWarnings (output: Output, warnings: readonly Warning[]): void {
+  for (const warning of warnings) output.note(describeWarning(warning))
+}
+
+export function describeWarning ({ message }: Warning): string {
+  return `Warning: ${printableInLine(message)}`
+}
+
+/** Resolves with the number of rows. A number that no double holds is printed as it is stored. */
+export async function printFoundRows (
+  output: Output, format: RowFormat, pages: Pages, showsKey: boolean
+): Promise<number> {
+  const withKey = ({ key }: FoundRow, row: Row): Row => showsKey ? { [KEY_FIELD]: key?.[0], ...row } : row
+  if (format === 'json') {
+    const jsonOf = (found: FoundRow): string => {
+      const { exactJson, row } = found
+      if (exactJson === undefined) return printableJson(withKey(found, row))
+      const start = showsKey ? `{"${KEY_FIELD}":${JSON.stringify(found.key?.[0])},` : '{'
+      return printableJsonText(start + exactJson.trim().slice(1))
+    }
+    let count = 0
+    for await (const page of pages) {
+      await output.write(page.map(found => `${jsonOf(found)}\n`).join(''))
+      count += page.length
+    }
+    return count
+  }
+  let inexact: FoundRow | undefined
+  async function * rows (): AsyncGenerator<Row[]> {
+    for await (const page of pages) {
+      inexact ??= page.find(({ exactJson }) => exactJson !== undefined)
+      yield page.map(found => withKey(found, found.exactJson ? JSON.parse(quoteNumbers(found.exactJson)) : found.row))
+    }
+  }
+  const count = await printRows(output, format, rows())
+  if (inexact?.exactJson !== undefined && format !== 'table') {
+    const message = `The row ${inexact.key?.map(printableJson).join(' ')} has the number ` +
+      `${inexactNumberOf(inexact.exactJson)?.slice(0, 64)}, which a spreadsheet rounds. Import its column as text.`
+    printWarnings(output, [{ message }])
+  }
+  return count
+}
