@@ -30,14 +30,13 @@ async function start (t: Test, location: string, own: Mutators = mutators) {
   return { local, open }
 }
 
-test('a process that gets its document late, as under jsdom, hears of suspensions', (t) => {
+test('a process that gets its document late, as under jsdom, hears of suspensions', { timeout }, async (t) => {
   pageRunning()
   t.teardown(becomePage())
   const running = pageRunning()
   hidePage()
   showPage()
   t.true(running.aborted)
-  t.end()
 })
 
 test('mutations keep the order of their calls, wherever the page is suspended', { timeout }, async (t) => {
