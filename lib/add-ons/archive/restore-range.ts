@@ -47,6 +47,8 @@ type Put = Extract<Operation, { type: 'put' }>
 export interface Span {
   readonly gte: string
   readonly lt: string | null
+  /** Leaves out keys within the bounds. */
+  readonly includes?: (key: string) => boolean
 }
 
 interface SpanOptions extends Pick<RestoreRangeOptions, 'overwrite' | 'dryRun' | 'memoryBytes'> {
@@ -136,7 +138,7 @@ async function * entriesIn (
         for (const operation of operations) {
           const key = textOf(operation.key)
           if (key < pass.gte || (span.lt !== null && key >= span.lt)) continue
-          if (isArchiveKey(operation.key) || isHidden(operation.key)) continue
+          if (isArchiveKey(operation.key) || isHidden(operation.key) || span.includes?.(key) === false) continue
           rest ??= [key, key]
           if (key < rest[0]) rest[0] = key
           if (key > rest[1]) rest[1] = key

@@ -8,6 +8,12 @@ export const PREFIX_LENGTH_MAX = 4096
 const SUBLEVELS_MAX = 10_000
 const NAMED_MAX = 20
 
+/** For a token whose own sublevel is a table. It has no name, since a token does not learn where its sublevel is. */
+export const OWN_TABLE_WARNING =
+  `This token's sublevel is a table, and its indexes were not updated. ${repair(['TABLE'])}`
+export const UNKNOWN_TABLE_WARNING =
+  `If these keys are rows of a table, its indexes were not updated. ${repair(['TABLE'])}`
+
 export const metaPrefixOf = (prefix: string): string => prefix.slice(0, -1) + META_SUFFIX
 export const definitionsKeyOf = (prefix: string): string => `${metaPrefixOf(prefix)}definitions`
 export const descriptionKeyOf = (prefix: string): string => `${metaPrefixOf(prefix)}description`
@@ -35,7 +41,7 @@ export class WrittenTables {
     if (this.#prefixes.size === 0) return undefined
     const prefixes = [...this.#prefixes]
     const found = await exist(prefixes.map(definitionsKeyOf)).catch(() => null)
-    if (found === null) return `If these keys are rows of a table, its indexes were not updated. ${repair(['TABLE'])}`
+    if (found === null) return UNKNOWN_TABLE_WARNING
     const tables = prefixes.filter((_, i) => found[i])
     const lines = tables.slice(0, NAMED_MAX).map(sublevelNames)
       .map(names => `The indexes of the table ${quoted(names.join(' > '))} were not updated. ${repair(names)}`)

@@ -182,6 +182,18 @@ export interface RowResult {
   readonly warnings?: Warning[]
 }
 
+/** A row that the route `restore` has left out. */
+export interface RefusedRow {
+  /** As the request has given it. */
+  readonly storedKey: Bytes
+  readonly key: FoundRow['key']
+  readonly cause: 'duplicate' | 'size' | 'invalid'
+  readonly index?: string | undefined
+  /** For a duplicate: the row that has the value. */
+  readonly other?: FoundRow['key'] | undefined
+  readonly message: string
+}
+
 export interface FieldChange {
   readonly path: string
   readonly before?: unknown
@@ -216,9 +228,9 @@ export interface Replies {
   scan: [line: Put, end: object]
   snapshot: [line: Entry & { at: number }, end: object]
   watch: [line: Written, end: never]
-  put: [line: never, end: { written: number }]
-  del: [line: never, end: object]
-  clear: [line: { deleted: number }, end: { deleted: number }]
+  put: [line: never, end: { written: number, warning?: string }]
+  del: [line: never, end: { warning?: string }]
+  clear: [line: { deleted: number }, end: { deleted: number, warning?: string }]
   erase: [line: never, end: EraseReport]
   members: [line: never, end: Members]
   remove: [line: never, end: object]
@@ -237,6 +249,7 @@ export interface Replies {
   tables: [line: TableReport, end: object]
   row: [line: never, end: { [Field in keyof FoundRow]: FoundRow[Field] | null }]
   find: [line: FoundRow, end: { cursor: string | null, examined?: number, warnings?: Warning[] }]
+  restore: [line: { written: number, refused: RefusedRow[] }, end: object]
   check: [line: { rows: number, entries: number }, end: CheckReport]
   write: [line: never, end: { results?: Array<RowResult & { found?: boolean }>, repeated?: true }]
   scrub: [line: never, end: Omit<ScrubReport, 'differingKeys'> & { differingKeys: Bytes[] }]
@@ -249,8 +262,9 @@ export interface Replies {
 
 export type RouteName = keyof Replies
 
-export const changingRoutes: ReadonlySet<RouteName> =
-  new Set(['put', 'del', 'clear', 'erase', 'remove', 'recover', 'acknowledge', 'revive', 'discard', 'write', 'check'])
+export const changingRoutes: ReadonlySet<RouteName> = new Set([
+  'put', 'del', 'clear', 'erase', 'remove', 'recover', 'acknowledge', 'revive', 'discard', 'write', 'check', 'restore'
+])
 
 export function isChange (route: RouteName, { dryRun, repair }: { dryRun?: boolean, repair?: boolean }): boolean {
   return route === 'check' ? repair === true : changingRoutes.has(route) && dryRun !== true

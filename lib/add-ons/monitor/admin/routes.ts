@@ -4,6 +4,7 @@ import { object } from './fields.ts'
 import type { Route } from './job.ts'
 import type { RouteName } from './protocol.ts'
 import { counts, dead, discard, job, jobs, queues, revive, schedules } from './queue-routes.ts'
+import { restore } from './restore-route.ts'
 import { snapshot } from './snapshot-route.ts'
 import { check, find, row, tables } from './table-routes.ts'
 import { write } from './write-route.ts'
@@ -15,6 +16,7 @@ const token: Route = (_node, request, _root, rights) => {
 
 export const routes: Readonly<Record<RouteName, Route>> = {
   ...{ get, scan, watch, put, del, clear, erase, members, remove, recover, locks, scrub, overwritten, acknowledge },
+  restore,
   ...{ queues, counts, dead, revive, discard, job, jobs, schedules, token, tables, row, find, check, write, snapshot }
 }
 

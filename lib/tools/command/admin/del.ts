@@ -1,6 +1,6 @@
 import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
-import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
+import { UNKNOWN_TABLE_WARNING, WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
 import type { Given } from '../command.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
@@ -56,8 +56,8 @@ async function deleteKey (
   }
   const value = shortened(new Encoding('value-encoding').show(old.value))
   if (!await confirm(output, `This deletes ${keys.describe(key)}\n  value: ${value}`, yes)) return null
-  await client.call('del', { key: base64(key) })
-  await warnOfTables(client, new WrittenTables().add(key), output)
+  const { warning } = await client.call('del', { key: base64(key) })
+  await warnOfTables(client, new WrittenTables().add(key), output, [warning])
   return 1
 }
 
@@ -82,9 +82,13 @@ async function deleteRange (client: AdminClient, keys: Keys, options: Options, o
     `now ${counted(count, 'key')}\n  first: ${first}\n  last:  ${last}`
   if (!await confirm(output, plan, options.yes)) return null
   let done = 0
-  const { deleted } = await client.call('clear', { ...rangeFields(range), all: options.all }, ({ deleted }) => {
+  const end = await client.call('clear', { ...rangeFields(range), all: options.all }, ({ deleted }) => {
     output.progress('deleting', Math.min(1, (done = deleted) / count))
-  }).catch((error: unknown) => { throw afterPart(error, done, `it deleted ${counted(done, 'key')}`) })
-    .finally(() => warnOfTables(client, tables, output))
-  return deleted
+  }).catch(async (error: unknown) => {
+    // Without the end of the reply, nothing tells whether the token's own sublevel is a table.
+    await warnOfTables(client, tables, output, done > 0 ? [UNKNOWN_TABLE_WARNING] : [])
+    throw afterPart(error, done, `it deleted ${counted(done, 'key')}`)
+  })
+  await warnOfTables(client, tables, output, [end.warning])
+  return end.deleted
 }

@@ -44,10 +44,12 @@ export const load = command({
 
     let [entries, written, lostTtls] = [0, 0, 0]
     const tables = new WrittenTables()
+    const warnings = new Set<string | undefined>()
     const batches = new BatchWriter<Put>({
       async batch (entries) {
         const end = await client.call('put', { entries, ifAbsent })
         written += end.written
+        warnings.add(end.warning)
       }
     })
     try {
@@ -65,14 +67,14 @@ export const load = command({
       }
       await batches.flush()
     } catch (error) {
-      if (written > 0) await warnOfTables(client, tables, output)
+      if (written > 0) await warnOfTables(client, tables, output, warnings)
       throw afterPart(named(error, name), written, `it wrote ${entriesText(written)}`)
     }
     const kept = entries === written ? '' : `, and kept ${counted(entries - written, 'key')} that existed`
     const lost = lostTtls === 0 ? '' : `\nIgnored the TTL of ${entriesText(lostTtls)}: to keep it, add --ttl`
     const result = { entries, written, ...lostTtls > 0 && { lostTtls } }
     const report = `Wrote ${entriesText(written)}${kept}${lost}`
-    await output.tell(result, report + await warnOfTables(client, tables, output))
+    await output.tell(result, report + await warnOfTables(client, tables, output, warnings))
     return true
   }
 })

@@ -43,9 +43,9 @@ export const put = command({
       if (!await confirm(output, plan, options.yes)) return false
     }
     const entries = [{ key: base64(key), value: base64(value), ttlMs }]
-    const { written } = await client.call('put', { entries, ifAbsent })
+    const { written, warning } = await client.call('put', { entries, ifAbsent })
     await output.tell({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
-    if (written === 1) await warnOfTables(client, new WrittenTables().add(key), output)
+    if (written === 1) await warnOfTables(client, new WrittenTables().add(key), output, [warning])
     return written === 1
   }
 })

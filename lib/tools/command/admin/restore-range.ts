@@ -1,108 +1,127 @@
-import type { RangeTarget } from '../../../add-ons/archive/range-target.ts'
-import type { RestoredRange } from '../../../add-ons/archive/restore-range.ts'
+import type { RestoredRange, Span } from '../../../add-ons/archive/restore-range.ts'
 import { restoreSpan } from '../../../add-ons/archive/restore-range.ts'
 import type { SourceOptions } from '../../../add-ons/archive/source.ts'
 import { RestoreSource } from '../../../add-ons/archive/source.ts'
 import { ReplicatorError } from '../../../base/errors.ts'
-import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
-import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
 import { isAddress } from '../ask-monitor.ts'
 import { command, UsageError } from '../command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
+import { printableInLine } from '../printable.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
-import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
+import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { afterPart, confirm, yesOption } from './confirm.ts'
-import { boundOptions, keyOptions, Keys } from './keys.ts'
+import type { Selection } from './restore-selection.ts'
+import { assertSelection, selectionOptions, selectKeys, selectRows } from './restore-selection.ts'
+import { NodeTarget } from './restore-target.ts'
 import { warnOfTables } from './table-warning.ts'
 
 export const restoreRange = command({
-  summary: 'Brings deleted keys of a range back from an archive into the running cluster. It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The archive is read here, not by the node. ` +
-    'It does not update the indexes of tables.',
+  summary: 'Brings deleted keys of a range, or rows of a table, back from an archive into the running cluster. ' +
+    'It deletes nothing.',
+  notes: `${environmentHelp} ${nodeHelp} The archive is read here, not by the node. With --table, it keeps the ` +
+    'indexes right, and leaves out a row whose unique value is taken: the exit code is 1 then.',
   words: 'FOLDER NODE',
   options: {
     ...restore.options,
-    ...boundOptions,
-    ...keyOptions,
+    ...selectionOptions,
     overwrite: { what: 'also keys that have another value now' },
     'dry-run': { what: 'only count' },
     ...yesOption,
     ...nodeOptions
   },
   examples: [
-    ["restore-range /mnt/backup/shop db1:9000 --sublevel orders --to '10 minutes ago'", 'undoes a deletion'],
+    ["restore-range /mnt/backup/shop db1:9000 --table orders --eq acme --to '10 minutes ago'", 'the rows of a tenant'],
     ['restore-range s3://shop-backup/ db1:9000 --prefix prices/ --to before-import --overwrite', 'undoes an import']
   ],
   async run ([text = '', node = ''], options, output) {
     if (isAddress(text)) throw new UsageError('The folder comes first, then the node')
     const { to, branch, overwrite, yes } = options
-    const [keys, client] = [new Keys(options), await AdminClient.forChange(node, options)]
-    keys.refuseEmptyBound(options, 'To restore all keys, leave it out')
-    const { gte, lt } = keys.range(options)
-    const span = { gte: gte.toString('latin1'), lt: lt?.toString('latin1') ?? null }
+    const client = await AdminClient.forChange(node, options)
+    assertSelection(options)
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
     const archive = { folder, key, branch, allowUnencrypted: options['allow-unencrypted'] || undefined }
     // A wrong address or token shows before the archive is read.
     await client.call('members', {})
 
-    let written = 0
-    const tables = new WrittenTables()
-    const target = targetOf(client, tables, count => { written += count })
-    const pass = async (moment: Partial<SourceOptions>, dryRun: boolean): Promise<RestoredRange> =>
-      await restoreSpan(new RestoreSource({ ...archive, ...moment }), span, target, {
+    /** Without a target, it only counts. */
+    const pass = async (
+      moment: Partial<SourceOptions>, span: Span, what: string, target?: NodeTarget
+    ): Promise<RestoredRange> =>
+      await restoreSpan(new RestoreSource({ ...archive, ...moment }), span, target ?? new NodeTarget(client), {
         overwrite,
-        dryRun,
+        dryRun: target === undefined,
         onFile: (files, of) => { output.progress('checking', files / of) },
-        onCompared: count => { output.count(() => `${dryRun ? 'comparing' : 'restoring'}: ${counted(count, 'key')}`) }
+        onCompared: count => { output.count(() => `${what}: ${counted(count, 'key')}`) }
       })
-    const describe = ({ time, position, missing, changed, same }: RestoredRange): string =>
-      `At ${time.toISOString()} (position ${position}), there were ${counted(missing + changed + same, 'key')}` +
-      `${keys.describeRange(options)}. Now missing: ${decimal(missing)}, changed: ${decimal(changed)}`
 
+    let onError = (error: unknown): unknown => error
     try {
       const { reader } = new RestoreSource(archive)
       const moment = to === undefined ? to : await momentOf(to, archive, await reader.catalog(), output)
-      const preview = await pass({ to: moment }, true)
-      const isEmpty = preview.missing + preview.changed + preview.same === 0
+      const selection = options.table === undefined
+        ? await selectKeys(client, options)
+        : await selectRows(client, options, async span => countOf(await pass({ to: moment }, span, 'comparing')) > 0)
+      const { span, table, unit } = selection
+      const trial = table?.onRefusal === 'skip' ? new NodeTarget(client, table, true) : undefined
+      const preview = await pass({ to: moment }, span, 'comparing', trial)
+      const found = describe(preview, selection) + leftOut(trial, 'would be')
       if (options['dry-run'] || preview.written === 0) {
-        const verdict = options['dry-run'] ? `It would write ${counted(preview.written, 'key')}` : 'Nothing was written'
-        await output.tell(preview, `${describe(preview)}\n${verdict}`)
-        // Mostly a wrong range, or a moment after the deletion.
-        return !isEmpty
+        const verdict = options['dry-run'] ? `It would write ${counted(preview.written, unit)}` : 'Nothing was written'
+        await output.tell({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
+        // An empty range is mostly a wrong one, or a moment after the deletion.
+        return countOf(preview) > 0 && (trial?.refused ?? 0) === 0
       }
-      const plan = `This writes ${counted(preview.written, 'key')} on ${client.label}, ` +
+      const plan = `This writes ${counted(preview.written, unit)} on ${client.label}, ` +
         `and ${overwrite ? 'overwrites' : 'keeps'} the changed ones`
-      if (!await confirm(output, `${describe(preview)}\n${plan}`, yes)) return false
+      if (!await confirm(output, `${found}\n${plan}`, yes)) return false
+
       // The archive goes on growing, and a checkpoint's name may be given again.
       const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
-      const restored = await pass(shown, false)
-      const warning = await warnOfTables(client, tables, output)
-      await output.tell(restored, `Wrote ${counted(restored.written, 'key')}${warning}`)
+      const target = new NodeTarget(client, table)
+      onError = error => afterPart(error, target.written, `it wrote ${counted(target.written, unit)}`)
+      const restored = await pass(shown, span, 'restoring', target).catch(async (error: unknown) => {
+        await warnOfTables(client, target.bypassed, output)
+        output.note(`To go on, repeat the command with --to ${preview.position}`)
+        throw error
+      })
+      const wrote = `Wrote ${counted(restored.written, unit)}`
+      if (trial !== undefined) {
+        await output.tell({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
+        return target.refused === 0
+      }
+      if (target.refused > 0) output.note(`These rows were written without index entries:${listOf(target)}`)
+      await output.tell(restored, wrote + await warnOfTables(client, target.bypassed, output))
       return true
     } catch (error) {
       if (error instanceof ReplicatorError) error.message = withFlags(error.message)
-      throw afterPart(error, written, `it wrote ${counted(written, 'key')}`)
+      throw onError(error)
     }
   }
 })
 
-function targetOf (client: AdminClient, tables: WrittenTables, onWritten: (count: number) => void): RangeTarget {
-  return {
-    async getMany (keys) {
-      const values: Array<Uint8Array | undefined> = []
-      await client.call('get', { keys: keys.map(base64) }, ({ value }) => {
-        values.push(value === null ? undefined : bytesOf(value))
-      })
-      return values
-    },
-    async write (operations, overwrite) {
-      const puts = operations as ReadonlyArray<{ key: Uint8Array, value: Uint8Array, ttlMs?: number }>
-      for (const { key } of puts) tables.add(key)
-      const entries = puts.map(({ key, value, ttlMs }) => ({ key: base64(key), value: base64(value), ttlMs }))
-      const { written } = await client.call('put', { entries, ifAbsent: !overwrite })
-      onWritten(written)
-      return written
-    }
-  }
+function countOf ({ missing, changed, same }: RestoredRange): number {
+  return missing + changed + same
+}
+
+function describe (range: RestoredRange, { unit, description }: Selection): string {
+  const { time, position, missing, changed } = range
+  return `At ${time.toISOString()} (position ${position}), there were ${counted(countOf(range), unit)}` +
+    `${description}. Now missing: ${decimal(missing)}, changed: ${decimal(changed)}`
+}
+
+function refusalsOf (target: NodeTarget | undefined): object | undefined {
+  return target && { refused: target.refused, refusals: target.refusals.map(({ storedKey, ...row }) => row) }
+}
+
+function leftOut (target: NodeTarget | undefined, verb: string): string {
+  if (target === undefined || target.refused === 0) return ''
+  const hasDuplicate = target.refusals.some(({ cause }) => cause === 'duplicate')
+  return `\nThese rows ${verb} left out:${listOf(target)}` +
+    (hasDuplicate ? '\nTo get such a row back, change or delete the one that has its value, and restore again' : '')
+}
+
+function listOf ({ refused, refusals }: NodeTarget): string {
+  const more = refused > refusals.length ? [`and ${decimal(refused - refusals.length)} more`] : []
+  return [...refusals.map(({ message }) => printableInLine(message)), ...more].map(line => `\n  ${line}`).join('')
 }

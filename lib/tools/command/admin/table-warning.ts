@@ -1,12 +1,17 @@
 import type { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
+import { OWN_TABLE_WARNING, UNKNOWN_TABLE_WARNING } from '../../../add-ons/table/table-prefixes.ts'
 import type { Output } from '../output.ts'
 import type { AdminClient } from './client.ts'
 
 /**
  * Names the tables whose indexes a command has not updated, and their repair, on standard error. It looks them up
- * itself, as older nodes do not tell. Resolves with a summary to append to a report; empty if there is no such table.
+ * itself, as older nodes do not tell. But only the node knows whether the token's own sublevel is a table, so that is
+ * taken from `told`, the warnings of its replies. Resolves with a summary to append to a report; empty if it has found
+ * no table.
  */
-export async function warnOfTables (client: AdminClient, tables: WrittenTables, output: Output): Promise<string> {
+export async function warnOfTables (
+  client: AdminClient, tables: WrittenTables, output: Output, told: Iterable<string | undefined> = []
+): Promise<string> {
   let count = 0
   const warning = await tables.warning(async keys => {
     const found: boolean[] = []
@@ -14,6 +19,8 @@ export async function warnOfTables (client: AdminClient, tables: WrittenTables, 
     count = found.filter(Boolean).length
     return found
   })
+  const own = [OWN_TABLE_WARNING, UNKNOWN_TABLE_WARNING].find(line => [...told].some(text => text?.startsWith(line)))
+  if (own !== undefined && own !== warning) output.note(own)
   if (warning === undefined) return ''
   output.note(warning)
   if (count === 0) return '\nIf these keys are rows of a table, its indexes were not updated: call its check()'

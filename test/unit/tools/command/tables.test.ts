@@ -1,6 +1,10 @@
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import test from 'tape'
+import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
-import { deskOf, startNode, valuesOf } from '../../../support/admin.ts'
+import { deskOf, serve, startNode, valuesOf } from '../../../support/admin.ts'
+import { runCommand } from '../../../support/run-command.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 
 const timeout = 30_000
@@ -38,4 +42,23 @@ test('tables tells a failed build from an unfinished one', { timeout }, async (t
   await next.ready()
   t.equal(await state(), 'ready')
   t.deepEqual(await next.check({ repair: false }), { rows: 59, missing: 0, stale: 0, duplicates: [], invalid: [] })
+})
+
+test('raw writes warn with a token whose own sublevel is the table', { timeout }, async (t) => {
+  const { replicator } = await startNode(t)
+  const { folder } = await deskOf(t)
+  await table(replicator, 'users', { indexes: { byMail: ['mail'] } }).ready()
+  await table(replicator, 'plain').ready()
+  const sublevels = ['users', 'users.table', 'plain', 'other']
+  const dataTokens = sublevels.map(sublevel => ({ token: `the-data-token-of-the-sublevel-${sublevel}`, sublevel }))
+  const node = await serve(t, monitor(replicator, { dataTokens }))
+  for (const { token, sublevel } of dataTokens) {
+    const file = join(folder, sublevel)
+    await writeFile(file, token)
+    for (const line of ['put NODE a {}', 'del NODE a', 'load NODE -', 'del NODE --prefix b']) {
+      const words = [...line.replace('NODE', node).split(' '), '-y', '--token-file', file]
+      const { code, stderr } = await runCommand(words, false, '{"key":"b","value":"{}"}\n')
+      t.deepEqual([code, stderr.match(/indexes were not updated.*--repair/g)?.length], [0, sublevel.startsWith('users') ? 1 : undefined], `${sublevel}: ${line}`)
+    }
+  }
 })

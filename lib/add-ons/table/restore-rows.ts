@@ -1,0 +1,112 @@
+/** Writes rows of a backup byte for byte, each in one transaction with its entries. */
+import { codes } from '../../base/errors.ts'
+import { quoted } from '../../base/quoted.ts'
+import { nameOf } from '../../database/conditions.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { liveEntries } from './entries.ts'
+import type { EntryPlan, Owners } from './entry-plan.ts'
+import { planEntries } from './entry-plan.ts'
+import { describeKey, TableError } from './errors.ts'
+import type { Index, Row } from './keys.ts'
+import { isRowKey, keyOfRow, parseRow } from './keys.ts'
+import { entriesOf } from './row-entries.ts'
+import { STEP_SIZE } from './steps.ts'
+import type { TableStorage } from './storage.ts'
+import { DEFINITIONS, entryAt, rowAt } from './storage.ts'
+
+export interface OldRow {
+  readonly key: string
+  readonly text: string
+  readonly ttlMs: number | undefined
+}
+
+/** Why a row was left out. */
+export interface Refusal {
+  readonly cause: 'duplicate' | 'size' | 'invalid'
+  readonly index?: string | undefined
+  /** For a duplicate: the key of the row that has the value. */
+  readonly owner?: string | undefined
+  /** A whole sentence, which names the row. */
+  readonly message: string
+}
+
+export interface RestoreStep {
+  /** How many of the given rows it has dealt with, from the first on. */
+  done: number
+  written: number
+  size: number
+  readonly refusals: Array<readonly [OldRow, Refusal]>
+}
+
+/**
+ * One step, which is safe to repeat. A row that exists with another value stays, unless `overwrite` is set. A dry run
+ * writes nothing, so it finds no duplicates among the given rows themselves.
+ */
+export async function restoreRows (
+  storage: TableStorage, tx: Transaction, rows: readonly OldRow[], options: { overwrite: boolean, dryRun: boolean }
+): Promise<RestoreStep> {
+  const [head, ...texts] = await storage.read(tx, [DEFINITIONS, ...rows.map(({ key }) => rowAt(key))])
+  const indexes = storage.definitionsOf(head)?.indexes
+  if (indexes === undefined) throw new TableError(codes.notSupported, `There is no table ${storage.name}`)
+  const step: RestoreStep = { done: 0, written: 0, size: 0, refusals: [] }
+  for (const [i, old] of rows.entries()) {
+    if (step.size > STEP_SIZE) break
+    const { key, text, ttlMs } = old
+    const present = texts[i]
+    step.done++
+    step.size += key.length + text.length + (present?.length ?? 0)
+    // An equal row may be that of an earlier run of this step, whose outcome was unknown.
+    if (present !== undefined && present !== text && !options.overwrite) continue
+    const plan = await planRow(storage, tx, indexes, old, present)
+    if ('cause' in plan) {
+      step.refusals.push([old, plan])
+      continue
+    }
+    step.written++
+    for (const [entry] of plan.entries) step.size += entry.length
+    if (options.dryRun || (present === text && !options.overwrite)) continue
+    const ttl = ttlMs === undefined ? null : { leftMs: ttlMs }
+    await Promise.all([
+      tx.put(key, text, { db: storage.level('rows'), valueEncoding: 'utf8', ...ttl && { ttlMs } }),
+      ...plan.entries.map(([entry, owner]) =>
+        owner === undefined ? storage.del(tx, entryAt(entry)) : storage.put(tx, entryAt(entry), owner, ttl))
+    ])
+  }
+  return step
+}
+
+async function planRow (
+  storage: TableStorage, tx: Transaction, indexes: readonly Index[], { key, text }: OldRow, present: string | undefined
+): Promise<EntryPlan | Refusal> {
+  const fields = storage.declared.key
+  const row = parseRow(text)
+  if (row === undefined || !isRowKey(key) || (fields !== null && keyOfRow(fields, row) !== key)) {
+    return { cause: 'invalid', message: `The value at ${nameOf(key)} is no JSON object, or lies under the wrong key` }
+  }
+  const owners: Owners = new Map()
+  const change = { writes: [{ key, row }], stored: [parseRow(present)] }
+  try {
+    const plan = await planEntries(storage, tx, { ...change, indexes, owners, rewritesAll: true, toClean: undefined })
+    if (plan.refusal === undefined) return plan
+    const index = indexes.find(({ name }) => name === plan.refusal?.index) as Index
+    return await duplicateOf(storage, tx, index, { key, row }, owners)
+  } catch (error) {
+    if (!(error instanceof TableError) || error.code !== codes.tooLarge) throw error
+    return { cause: 'size', index: error.index, message: error.message }
+  }
+}
+
+/** `owners` has the exclusive entries of the row, of which another row holds one. */
+async function duplicateOf (
+  storage: TableStorage, tx: Transaction, index: Index, { key, row }: { key: string, row: Row }, owners: Owners
+): Promise<Refusal> {
+  const entries = entriesOf([index], key, row)
+  const stored = [...entries.keys()].map(entry => [entry, owners.get(entry) ?? key] as const)
+  const { live } = await liveEntries(storage, tx, [index], stored.filter(([, owner]) => owner !== key))
+  const [entry = ''] = live
+  const owner = owners.get(entry) as string
+  const message = `The row ${describeKey(storage.declared, key)} collides with the row ` +
+    `${describeKey(storage.declared, owner)}: both have ${entries.get(entry)?.terms.map(nameOf).join(', ')} ` +
+    `in the unique index ${quoted(index.name)}`
+  return { cause: 'duplicate', index: index.name, owner, message }
+}

@@ -1,0 +1,90 @@
+/** Where `restore-range` writes: bytes, or rows with their index entries. */
+import type { RangeTarget } from '../../../add-ons/archive/range-target.ts'
+import type { Operations } from '../../../add-ons/archive/batches.ts'
+import type { RefusedRow } from '../../../add-ons/monitor/admin/protocol.ts'
+import { bytesOf } from '../../../add-ons/monitor/admin/protocol.ts'
+import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
+import type { AdminClient } from './client.ts'
+import { base64 } from './client.ts'
+import type { TableAddress } from './tables.ts'
+
+const LISTED_MAX = 100
+
+interface Put {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  readonly ttlMs?: number
+}
+
+export interface TargetTable {
+  readonly address: TableAddress
+  /** That of its rows in the database. */
+  readonly prefix: string
+  /** What becomes of a row that the table refuses: it is left out, or written without entries. */
+  readonly onRefusal: 'skip' | 'write'
+}
+
+/** The cluster behind a node, for one pass over a range. With a table, all keys of the range are in its sublevel. */
+export class NodeTarget implements RangeTarget {
+  /** Counts only what is known to be committed. */
+  written = 0
+  refused = 0
+  /** The first of the refused rows. */
+  readonly refusals: RefusedRow[] = []
+  /** The sublevels that have got keys without index entries. */
+  readonly bypassed = new WrittenTables()
+  readonly #client: AdminClient
+  readonly #table: TargetTable | undefined
+  readonly #isDryRun: boolean
+
+  /** A dry run is for a table that skips refused rows: `write()` then only asks which ones it would take. */
+  constructor (client: AdminClient, table?: TargetTable, isDryRun = false) {
+    this.#client = client
+    this.#table = table
+    this.#isDryRun = isDryRun
+  }
+
+  async getMany (keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+    const values: Array<Uint8Array | undefined> = []
+    await this.#client.call('get', { keys: keys.map(base64) }, ({ value }) => {
+      values.push(value === null ? undefined : bytesOf(value))
+    })
+    return values
+  }
+
+  async write (operations: Operations, overwrite: boolean): Promise<number> {
+    const before = this.written
+    const puts = operations as readonly Put[]
+    const rest = this.#table === undefined ? puts : await this.#writeRows(this.#table, puts, overwrite)
+    if (rest.length > 0) await this.#writeBytes(rest, overwrite)
+    return this.written - before
+  }
+
+  /** Resolves with the entries that are left to be written as bytes. */
+  async #writeRows (table: TargetTable, puts: readonly Put[], overwrite: boolean): Promise<Put[]> {
+    const { address, prefix, onRefusal } = table
+    const local = (key: Uint8Array): Uint8Array => key.subarray(prefix.length)
+    const left = new Set<string>()
+    const entries = puts.map(put => entryOf({ ...put, key: local(put.key) }))
+    await this.#client.call('restore', { ...address, entries, overwrite, dryRun: this.#isDryRun }, step => {
+      this.written += step.written
+      for (const row of step.refused) {
+        if (onRefusal === 'write') left.add(bytesOf(row.storedKey).toString('latin1'))
+        // Beside its rows, a sublevel may have other keys, which a restore of bytes is meant to write.
+        if (onRefusal === 'write' && row.cause === 'invalid') continue
+        if (this.refused++ < LISTED_MAX) this.refusals.push(row)
+      }
+    })
+    return puts.filter(({ key }) => left.has(Buffer.from(local(key)).toString('latin1')))
+  }
+
+  async #writeBytes (puts: readonly Put[], overwrite: boolean): Promise<void> {
+    for (const { key } of puts) this.bypassed.add(key)
+    const { written } = await this.#client.call('put', { entries: puts.map(entryOf), ifAbsent: !overwrite })
+    this.written += written
+  }
+}
+
+function entryOf ({ key, value, ttlMs }: Put): object {
+  return { key: base64(key), value: base64(value), ttlMs }
+}
