@@ -16,7 +16,7 @@ test('a restore beside a writer, on a node that dies, gives no unique value twic
     const random = cluster.world.random.fork()
     const slots = table(a.replicator, 'slots', { key: ['id'], indexes: { byStart: { fields: ['start'], unique: true } } })
     await until(slots.ready())
-    const stored = storedTable('!slots!', await until(a.db.get('!slots.table!definitions')))
+    const stored = storedTable('!slots!', await until(a.db.get('!slots.table!definitions')), undefined)
     const rows = Array.from({ length: ROWS }, (_, id) => ({ key: slots.keyOf(id), text: JSON.stringify({ id, start: id }), ttlMs: undefined }))
     let restored = 0
     async function restore ({ replicator }: SimMachine): Promise<void> {
@@ -29,7 +29,7 @@ test('a restore beside a writer, on a node that dies, gives no unique value twic
         seen.refused += step.refusals.length
       }
     }
-    const written: Array<{ id: number }> = []
+    const written: any[] = []
     async function write (): Promise<void> {
       for (let i = 0; i < 20; i++) {
         await slots.insert({ id: random.below(2 * ROWS), start: random.below(ROWS), isNew: true }).then(row => written.push(row), error => {

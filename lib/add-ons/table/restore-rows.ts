@@ -4,7 +4,7 @@ import { quoted } from '../../base/quoted.ts'
 import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { liveEntries } from './entries.ts'
-import type { EntryPlan, Owners } from './entry-plan.ts'
+import type { EntryPlan, Owners, PlanRequest } from './entry-plan.ts'
 import { planEntries } from './entry-plan.ts'
 import { describeKey, TableError } from './errors.ts'
 import type { Index, Row } from './keys.ts'
@@ -48,6 +48,7 @@ export async function restoreRows (
   const [head, ...texts] = await storage.read(tx, [DEFINITIONS, ...rows.map(({ key }) => rowAt(key))])
   const indexes = storage.definitionsOf(head)?.indexes
   if (indexes === undefined) throw new TableError(codes.notSupported, `There is no table ${storage.name}`)
+  const owners = await readOwners(storage, tx, indexes, rows)
   const step: RestoreStep = { done: 0, written: 0, size: 0, refusals: [] }
   for (const [i, old] of rows.entries()) {
     if (step.size > STEP_SIZE) break
@@ -57,7 +58,7 @@ export async function restoreRows (
     step.size += key.length + text.length + (present?.length ?? 0)
     // An equal row may be that of an earlier run of this step, whose outcome was unknown.
     if (present !== undefined && present !== text && !options.overwrite) continue
-    const plan = await planRow(storage, tx, indexes, old, present)
+    const plan = await planRow(storage, tx, old, { indexes, owners, stored: [parseRow(present)] })
     if ('cause' in plan) {
       step.refusals.push([old, plan])
       continue
@@ -65,31 +66,42 @@ export async function restoreRows (
     step.written++
     for (const [entry] of plan.entries) step.size += entry.length
     if (options.dryRun || (present === text && !options.overwrite)) continue
-    const ttl = ttlMs === undefined ? null : { leftMs: ttlMs }
+    for (const [entry, owner] of plan.owners) owners.set(entry, owner)
     await Promise.all([
-      tx.put(key, text, { db: storage.level('rows'), valueEncoding: 'utf8', ...ttl && { ttlMs } }),
-      ...plan.entries.map(([entry, owner]) =>
-        owner === undefined ? storage.del(tx, entryAt(entry)) : storage.put(tx, entryAt(entry), owner, ttl))
+      tx.put(key, text, { db: storage.level('rows'), valueEncoding: 'utf8', ...ttlMs !== undefined && { ttlMs } }),
+      storage.batch(tx, 'meta', plan.entries, ttlMs)
     ])
   }
   return step
 }
 
+/** Reads the rows' exclusive entries in one call. Those of arrays may be very many, and are left to each plan. */
+async function readOwners (
+  storage: TableStorage, tx: Transaction, indexes: readonly Index[], rows: readonly OldRow[]
+): Promise<Owners> {
+  const unique = indexes.filter(({ unique, each }) => unique && each === undefined)
+  const entries = unique.length === 0
+    ? []
+    : rows.flatMap(({ key, text }) => [...entriesOf(unique, key, parseRow(text)).keys()])
+  const values = await storage.read(tx, entries.map(entryAt))
+  return new Map(entries.map((entry, i) => [entry, values[i]]))
+}
+
 async function planRow (
-  storage: TableStorage, tx: Transaction, indexes: readonly Index[], { key, text }: OldRow, present: string | undefined
+  storage: TableStorage, tx: Transaction, { key, text }: OldRow,
+  read: Pick<PlanRequest, 'indexes' | 'owners' | 'stored'>
 ): Promise<EntryPlan | Refusal> {
   const fields = storage.declared.key
   const row = parseRow(text)
   if (row === undefined || !isRowKey(key) || (fields !== null && keyOfRow(fields, row) !== key)) {
     return { cause: 'invalid', message: `The value at ${nameOf(key)} is no JSON object, or lies under the wrong key` }
   }
-  const owners: Owners = new Map()
-  const change = { writes: [{ key, row }], stored: [parseRow(present)] }
   try {
-    const plan = await planEntries(storage, tx, { ...change, indexes, owners, rewritesAll: true, toClean: undefined })
+    const request = { ...read, writes: [{ key, row }], rewritesAll: true, toClean: undefined }
+    const plan = await planEntries(storage, tx, request)
     if (plan.refusal === undefined) return plan
-    const index = indexes.find(({ name }) => name === plan.refusal?.index) as Index
-    return await duplicateOf(storage, tx, index, { key, row }, owners)
+    const index = read.indexes.find(({ name }) => name === plan.refusal?.index) as Index
+    return await duplicateOf(storage, tx, index, { key, row }, read.owners)
   } catch (error) {
     if (!(error instanceof TableError) || error.code !== codes.tooLarge) throw error
     return { cause: 'size', index: error.index, message: error.message }

@@ -22,11 +22,13 @@ export class TableSteps {
   lastMs = 0
   readonly #storage: TableStorage
   readonly #signal: AbortSignal | undefined
+  readonly #pauseFactor: number
   #keys = FIRST_KEYS
   #pauseMs = 0
   #isFirst = true
 
-  constructor (storage: TableStorage, signal: AbortSignal | undefined) {
+  constructor (storage: TableStorage, signal: AbortSignal | undefined, pauseFactor = PAUSE_FACTOR) {
+    this.#pauseFactor = pauseFactor
     this.#storage = storage
     this.#signal = signal
   }
@@ -62,7 +64,7 @@ export class TableSteps {
     }, { when, pause: backoff(env, 50, 2000), signal })
     this.#isFirst = false
     this.lastMs = Math.ceil(env.now() - started)
-    this.#pauseMs = Math.min(5000, this.lastMs * PAUSE_FACTOR)
+    this.#pauseMs = Math.min(5000, this.lastMs * this.#pauseFactor)
     const fitting = Math.ceil(this.#keys * STEP_SIZE / Math.max(1, result.size))
     this.#keys = Math.min(KEYS_MAX, fitting, runs > 1 || result.size === 0 ? this.#keys : this.#keys * 2)
     return result

@@ -32,7 +32,7 @@ export const restore: Route = ({ replicator }, request, root) => {
     ...!dryRun && { change: { table: sublevelNames(prefix).join(' > '), rows: entries.length, overwrite } },
     async * run (signal) {
       const text = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
-      const table = storedTable(prefix, await replicator.db.get(definitionsKeyOf(prefix), text))
+      const table = storedTable(prefix, await replicator.db.get(definitionsKeyOf(prefix), text), undefined)
       const report = ([{ key }, { owner, ...refusal }]: readonly [OldRow, Refusal]): RefusedRow => {
         const other = owner === undefined ? undefined : decodeKey(table.key, owner)
         return { storedKey: key, key: decodeKey(table.key, key), other, ...refusal }
@@ -40,7 +40,8 @@ export const restore: Route = ({ replicator }, request, root) => {
       // After the first yield, an error has the outcome 'unknown', as some steps may commit.
       yield [{ written: 0, refused: binary }]
       const storage = new TemporaryStorage(replicator, table)
-      const steps = new TableSteps(storage, signal)
+      // The steps have no pauses, because the application lacks these rows until they are back.
+      const steps = new TableSteps(storage, signal, 0)
       try {
         await storage.open()
         for (let at = 0; at < rows.length;) {

@@ -81,7 +81,7 @@ export async function selectRows (
   const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
   await client.call('restore', { ...address, entries: [], dryRun: true })
   const definitions = await dataOf(client).get(Buffer.from(definitionsKeyOf(prefix)))
-  const table = storedTable(prefix, definitions?.value as string | undefined)
+  const table = storedTable(prefix, definitions?.value as string | undefined, undefined)
   if (options.eq.length > (table.key?.length ?? 1)) {
     throw new UsageError(`There are more --eq than fields in the key: ${table.key?.join(', ') ?? 'one string'}`)
   }

@@ -40,7 +40,8 @@ test('the runbook of the manual brings back one tenant', { timeout }, async (t) 
   }
   await backup.flush()
   await backup.checkpoint('earlier')
-  for (const rows of [bookings, patients]) await rows.delMany('primary', {})
+  await bookings.delMany('primary', {})
+  await patients.delMany('primary', {})
   await bookings.insert({ clinic: 'south', id: 'b9', start: '10:00' })
   await save()
 
@@ -119,10 +120,23 @@ test('rows keep their bytes and TTLs, get the entries of newer indexes, and repl
   const [{ written, refused, refusals }] = valuesOf(result)
   t.deepEqual([result.code, written, refused], [1, 2, 4])
   t.deepEqual(refusals.map(({ cause }: any) => cause), ['invalid', 'size', 'invalid', 'invalid'])
-  t.deepEqual([await db.get('!bookings!a/big'), (await bookings.get(['a', 'moved'])).start, await check()], [exact, 3, clean])
+  t.deepEqual([await db.get('!bookings!a/big'), (await bookings.get(['a', 'moved']))!.start, await check()], [exact, 3, clean])
   t.ok(await replicator.timeLeft('!bookings!a/brief'))
   t.equal((await run(`${line} --table bookings --eq a --eq moved --overwrite -y`)).stdout, 'Wrote 1 row\n')
-  t.deepEqual([(await bookings.getBy('bySlot', ['a', 2])).id, await check()], ['moved', clean])
+  t.deepEqual([(await bookings.getBy('bySlot', ['a', 2]))!.id, await check()], ['moved', clean])
+})
+
+test('of restored rows that collide with each other in a newer index, the first comes back', { timeout }, async (t) => {
+  const { replicator, run, line, bookings, save, check } = await start(t)
+  await bookings.putMany([1, 2].map(id => ({ clinic: 'a', id, tags: ['x', `own${id}`], mail: 'm' })))
+  await save()
+  for (const index of [{ fields: ['mail'] }, { fields: ['tags'], each: 'tags' }]) {
+    await bookings.delMany('primary', {})
+    await table(replicator, 'bookings', { key: ['clinic', 'id'], indexes: { newer: { ...index, unique: true } } }).ready()
+    const [{ written, refusals: [{ key, other }] }] = valuesOf(await run(`${line} --table bookings -y --json`))
+    t.deepEqual([written, key, other, await check()], [1, ['a', 2], ['a', 1], clean])
+    await bookings.drop('newer')
+  }
 })
 
 test('a range within a table gets its entries, and still writes every key', { timeout }, async (t) => {
