@@ -45,6 +45,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/exchange-rollbacks',
   'sim/founding',
   'sim/hidden',
+  'sim/idle-time',
   'sim/probes',
   'sim/queue-results',
   'sim/queues',
