@@ -5,7 +5,7 @@
  * coordinator. In phase 1 it sends a write to the members (PREPARE), which store it in their logs and vote. In phase 2
  * it announces the decision (COMMIT), and they apply the write. When a node fails, a majority agrees on a new view.
  *
- * To use it, start with `README.md` and `docs/api.md`. To read the code, start with `spec/architecture.md`, then
+ * To use it, start with `README.md` and `docs/README.md`. To read the code, start with `spec/architecture.md`, then
  * `lib/replicator/replicator.ts` (the API), `lib/replicator/runner.ts` (its parts) and `lib/core/core.ts` (the
  * protocol, which `spec/protocol.md` specifies).
  */

@@ -1,4 +1,4 @@
-# For Prometheus: see monitor.md, "Metrics". `severity: page` is for what users notice by now.
+# For Prometheus: see "Metrics" in docs/monitor.md. `severity: page` is for what users notice by now.
 groups:
   - name: quorum-level
     rules:

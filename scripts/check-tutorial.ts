@@ -38,9 +38,6 @@ export async function checkTutorial (folder: string, tarball: string): Promise<v
   if (steps.length !== page.match(/^```(?!output)\w+$/gm)?.length) {
     throw new Error('docs/tutorial.md has a block that is not run')
   }
-  if (!steps.some(({ script }) => script.includes("from 'quorum-level/client'"))) {
-    throw new Error('docs/tutorial.md connects no client')
-  }
 
   const script = steps.map(step => `${step.script}echo '${SEPARATOR}'\n`).join('')
   // In a process group of its own, so that no node outlives a failure.

@@ -1,4 +1,4 @@
-/** The fields of a line in a structured log, beside its message. `docs/deploying.md` lists the events. */
+/** The fields of a line in a structured log, beside its message. `docs/reference/logs.md` lists the events. */
 export interface LogFields {
   readonly event: string
   readonly [field: string]: unknown

@@ -29,38 +29,57 @@ export interface Logger {
 }
 
 export interface AutopilotOptions {
-  /** How many nodes you run between deployments, from 3 to 63. */
+  /**
+   * How many nodes you run between deployments, from 3 to 63. While nodes differ, the largest counts: lower it on those
+   * that stay before you stop the others.
+   */
   members: number
   /**
    * A member that has been disconnected for this many milliseconds is removed, once `members` others are live.
-   * @defaultValue 600_000
+   * @defaultValue 600,000
    */
   deadAfterMs?: number | undefined
 }
 
 export interface ReplicatorOptions {
-  /** Where other nodes can dial this one. Default: learned from the nodes that dial it. */
+  /**
+   * Where other nodes dial this one. Any port may be a string of digits, such as `process.env.PORT`. `port` alone means
+   * `localhost`, which, like `0.0.0.0`, counts only until a peer has seen a better address.
+   * @defaultValue learned from the peers
+   */
   host?: string | undefined
   port?: number | string | undefined
   /**
-   * The other nodes, or at least one of them: `'host:port'` or `{ host, port }`; `{ dns, port }`: every address of that
-   * name; `{ srv }`: every target of the SRV records of that name. Names are looked up again and again. Default: none.
+   * Some or all nodes: `'db1:3000'`, `'[::1]:3000'` or `{ host, port }`. `{ dns, port }` stands for all addresses of a
+   * name, and `{ srv }` for its SRV targets; both are looked up repeatedly. Without a `transport`, a host is a bare
+   * name or IP address. Repetitions and the node itself are ignored.
+   * @defaultValue none
    */
   peers?: ReadonlyArray<PeerAddress | PeerName | { readonly dns: string, readonly port: string }> | undefined
   /**
-   * How many live peers must hold a write that is called here, beside this node. It is ready while that many are live
-   * and a majority of the members takes part. Each node may have its own. Default: the number of configured peers until
-   * a cluster has formed, then all other members that hold the data. A cluster is founded by more than that many nodes.
+   * How many **other** live members must hold a write that is called on this node, from 0 to 63: see
+   * docs/guarantees.md#when-a-node-dies. Each node may have its own value, and `autopilot` sets it. The node is ready
+   * while so many are live and a majority of the members takes part. A cluster forms only with more nodes than this.
+   * With too few, the node is never ready.
+   * @defaultValue the number of `peers` until a cluster has formed, then all other members that hold data
    */
   minConsensus?: number | undefined
   /**
-   * `'strong'`: all guarantees of docs/guarantees.md. `'eventual'`: each node writes alone, and all converge; see
-   * docs/eventual.md. Default: eventual with `minConsensus: 0` and peers, else strong.
+   * With `'strong'`, docs/guarantees.md applies. With `'eventual'`, each node writes alone, and all converge: see
+   * docs/eventual.md.
+   * @defaultValue `'eventual'` with `minConsensus: 0` and `peers`, else `'strong'`
    */
   consistency?: 'strong' | 'eventual' | undefined
-  /** After this many failed attempts in a row to reach a peer, `fail` is emitted; dialling goes on. Default 16. */
+  /**
+   * After so many failed dials of a peer in a row, the node emits `fail`, and goes on dialling. If too few peers are
+   * left then, writes reject at once. It may be `Infinity`.
+   * @defaultValue 16
+   */
   failAfter?: number | undefined
-  /** Replaces plain TCP on the dialling side. */
+  /**
+   * Dials a peer, as `(port, host) => stream`: see docs/reference/transports.md.
+   * @defaultValue TCP
+   */
   transport?: Transport | undefined
   /**
    * Encrypts the connections that this node dials, and those that `listen()` accepts: see docs/tls.md. It takes the
@@ -69,148 +88,196 @@ export interface ReplicatorOptions {
    */
   tls?: TlsOption | undefined
   /**
-   * At least 16 random bytes (a string counts in UTF-8) that all nodes of the cluster share. A node refuses peers that
-   * do not prove that they have them. With an array, the node dials with the first and accepts all: see
-   * docs/security.md for a rotation. Default: none: any peer that can connect can join.
+   * At least 16 random bytes (a string counts in UTF-8) that all nodes share: see docs/security.md. A node refuses
+   * peers that do not prove that they have them. For a rotation, give an array of up to 8: the node dials with the
+   * first, and accepts all.
+   * @defaultValue none, so any peer that can connect can join
    */
   secret?: string | Uint8Array | ReadonlyArray<string | Uint8Array> | undefined
   /**
-   * `'disk'` (default): a write is on stable storage on every live member when its promise resolves. `'memory'`: it is
-   * with the operating system of every live member; that survives killed processes, but not a power cut.
+   * `'memory'` skips the fsync, so a write survives killed processes, but not a power cut of all machines: see
+   * docs/reference/database.md#durability.
+   * @defaultValue `'disk'`
    */
   durability?: 'disk' | 'memory' | undefined
   /**
-   * `'consistent'` (default): reads wait until they are certain to see every write that was acknowledged before.
-   * `'local'`: reads answer at once from what is applied here.
+   * Consistent reads wait until they are certain to see every write that was acknowledged before. Local reads never
+   * wait, and may be stale.
+   * @defaultValue `'consistent'`
    */
   reads?: 'consistent' | 'local' | undefined
-  /** After this many milliseconds a write rejects. Default 10,000. */
+  /**
+   * How long a write may wait before it rejects.
+   * @defaultValue 10,000
+   */
   writeTimeoutMs?: number | undefined
-  /** After this many milliseconds a read that waits rejects. Default 10,000. */
+  /**
+   * How long a read may wait before it rejects.
+   * @defaultValue 10,000
+   */
   readTimeoutMs?: number | undefined
-  /** For this many milliseconds a graceful shutdown waits for tasks and hooks. Default 10,000. */
+  /**
+   * How long a graceful shutdown waits for hooks and tasks.
+   * @defaultValue 10,000
+   */
   drainTimeoutMs?: number | undefined
   /**
-   * A peer that is silent for this long, in milliseconds, is disconnected, and the cluster goes on without it. Default
-   * 5,000.
+   * How long a peer may be silent before it is disconnected, and the cluster goes on without it. Heartbeats go at least
+   * five times as often. Too low a value is safe, but excludes nodes that are only slow: see
+   * docs/performance.md#choosing-failuretimeoutms.
+   * @defaultValue 5,000
    */
   failureTimeoutMs?: number | undefined
-  /** How many writes may wait, queued or undecided. Default 100,000. */
+  /**
+   * How many writes may wait, queued or undecided, and how many reads.
+   * @defaultValue 100,000
+   */
   queueMax?: number | undefined
-  /** How many bytes of writes may wait. Default 64 MiB. */
+  /**
+   * How many bytes of writes may wait.
+   * @defaultValue 64 MiB
+   */
   queueBytesMax?: number | undefined
-  /** The largest write, a batch as a whole, in bytes. Default 16 MiB. */
+  /**
+   * The largest write, batch or transaction, in bytes.
+   * @defaultValue 16 MiB
+   */
   writeBytesMax?: number | undefined
-  /** The largest key, in bytes. Default 64 KiB. */
+  /**
+   * The largest key, in bytes.
+   * @defaultValue 64 KiB
+   */
   keyBytesMax?: number | undefined
-  /** The largest value, in bytes. Default: as large as a write. */
+  /**
+   * The largest value, in bytes.
+   * @defaultValue as large as a write
+   */
   valueBytesMax?: number | undefined
   /**
    * How many bytes of the log this node keeps for members that are away, from 64 KiB. A member that lacks more gets a
-   * copy of the data when it returns. Default 256 MiB.
+   * snapshot transfer when it returns.
+   * @defaultValue 256 MiB
    */
   logBytesMax?: number | undefined
   /**
-   * `'files'` (default): where the database is a directory (it has a `location`, like those of classic-level) and
-   * `durability` is `'disk'`, the log is in files in it, which is faster. `'store'`: it is in the database itself. The
-   * node moves it when that changes.
+   * Where the log is. Files in the subdirectory `quorum-level` are faster. They need `durability: 'disk'`, and a
+   * database with a `location`, such as classic-level. Otherwise, or with `'store'`, the log is in the database. After
+   * a change, the next start moves it.
+   * @defaultValue `'files'`
    */
   log?: 'files' | 'store' | undefined
   /**
-   * How often this node checks its data, after it has done so at its start: see docs/scrub.md. `Infinity` switches
-   * that off; the node still takes part in the scrubs of others.
-   *
+   * How often this node checks its data, at least 1,000: see docs/scrub.md. The first scrub begins a second after each
+   * start. With `Infinity`, the node starts none, but takes part in those of others.
    * @defaultValue 86,400,000, a day
    */
   scrubIntervalMs?: number | undefined
   /**
-   * How many bytes of data a scrub that this node leads compares in a second; a third of that while writes
-   * commit. Files are checked four times as fast.
-   *
+   * The budget of a comparison that this node leads: at least 64 KiB, or `Infinity`. Each entry counts 64 bytes more.
+   * Files are checked four times as fast. While writes commit, a scrub uses a third of the budget.
    * @defaultValue 2 MiB
    */
   scrubBytesPerSecond?: number | undefined
-  /** How many observers may be connected to this node, from 0 to 10,000. Default 100. */
+  /**
+   * How many observers may be connected to this node, from 0 to 10,000.
+   * @defaultValue 100
+   */
   observersMax?: number | undefined
-  /** How many events are kept in memory for `trace()`, from 0 to 65,536. Default 512. */
+  /**
+   * How many events are kept in memory for `trace()`, from 0 to 65,536.
+   * @defaultValue 512
+   */
   traceMax?: number | undefined
   /**
-   * A name for people, at most 64 characters, which no other member has. A member keeps the one with which it joined.
-   * Default: none.
+   * A name for people and commands, of at most 64 characters, which no other member has. **A member keeps the name with
+   * which it joined.** Whitespace around it counts as part of it, and gets a warning.
+   * @defaultValue `''`
    */
   name?: string | undefined
   /**
-   * `'member'` (default): holds a full copy of the data. `'witness'`: votes on who takes part, and holds no data: with
-   * two members and a witness, any one of the three may fail. Its database is for a few records of its own, and can be
-   * neither read nor written. `'observer'`: not a member, however many there are: follows the cluster with a copy of
-   * the data, answers reads from it, and forwards writes.
+   * A member holds all data, and votes. A witness only votes, and its database can be neither read nor written: see
+   * docs/without-autopilot.md#a-witness. An observer follows the cluster without a vote, and forwards its writes: see
+   * docs/observers.md. It takes no `minConsensus`, `founders`, `replaces` or `observersMax`.
+   * @defaultValue `'member'`
    */
   role?: 'member' | 'witness' | 'observer' | undefined
   /**
-   * For an observer that holds only one sublevel: its name, or the names along the way to it. Reads of anything else
-   * find nothing, and writes are refused. For sublevels with the default separator. Default: all data.
+   * For an observer that holds only one sublevel: its name, or the names along the way to it, with the default
+   * separator. Reads of anything else find nothing, and writes are refused.
+   * @defaultValue all data
    */
   sublevel?: string | readonly string[] | undefined
   /**
-   * The id of the cluster that this node joins, as `stats().cluster` tells it. It founds no cluster, and joins no
-   * other. Default: any.
+   * Join only the cluster with this `stats().cluster`, or its successor by `recover()`, and found none.
+   * @defaultValue any
    */
   cluster?: string | undefined
   /**
-   * How many nodes found a cluster together, at least. If a peer is given by `dns` or `srv`, a node needs this option
-   * to found a cluster: start just as many nodes. If all peers are given by their addresses, and `minConsensus` is set:
-   * so many begin without the missing ones, if they are more than half of all and hold no data. Default: as many as
-   * have each other among their peers.
+   * How many nodes must be there to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or `srv`
+   * peers, a node without it only joins; start just so many nodes. With addresses, it needs `minConsensus` and disables
+   * `overwrite`, and so many begin without the missing ones if they are a majority and hold no data.
+   * @defaultValue all peers
    */
   founders?: number | undefined
   /**
-   * The cluster looks after its members: a node that has lost or damaged its data gets a new copy, and dead or surplus
-   * members are removed. Needs `name`, and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
+   * The cluster admits, replaces and removes its members by itself: see docs/reference/autopilot.md. It needs `name`,
+   * and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
+   * @defaultValue none
    * @example { members: 3 }
    */
   autopilot?: AutopilotOptions | undefined
   /**
-   * For this many milliseconds a node waits while another process has its directory or its port, as during a reload.
-   * Without this option, a job that has no peers does not wait.
-   * Without this option or `autopilot`, it waits for the port only if it has had to wait for the directory.
-   * @defaultValue 30_000
+   * How long the node waits while another process has its directory or its port, as during a reload; 0 fails at once.
+   * See docs/reference/replicator.md#a-directory-or-port-that-is-in-use.
+   * @defaultValue 30,000 for a service, and no wait for a job
    */
   busyTimeoutMs?: number | undefined
-  /** If this node joins a cluster: true deletes the data that it brings along. Default false: it refuses to join. */
+  /**
+   * Deletes this node's own data when it joins a cluster. Otherwise a node with data refuses to join.
+   * @defaultValue false
+   */
   overwrite?: boolean | undefined
   /**
-   * If this node joins a cluster: the name or id of a member that is gone for good, and that it replaces. Never name a
-   * live member: the cluster cannot always detect that, and the live member may then answer stale reads.
+   * The name or id of a member that is gone for good, whose place this node takes when it joins: see
+   * docs/without-autopilot.md#replace-a-machine. Never name a live member: the cluster cannot always detect that, and
+   * the live member may then answer stale reads.
+   * @defaultValue none
    */
   replaces?: string | undefined
   /**
-   * `'auto'` (default): while this node coordinates, it hands over to the member where most writes come from, or to
-   * one that reaches a member which it has lost. `'fixed'`: it does not.
+   * The role of the coordinator moves to a node that makes two thirds of the writes for some seconds, which saves a
+   * round trip, or that reaches a member which the coordinator has lost. With `'fixed'`, this node keeps it.
+   * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**
-   * `'auto'` (default): when this member is slow and `minConsensus` lets it be away, writes stop waiting for it, and it
-   * serves its callers through the other members. `'off'`: it is waited for, up to `failureTimeoutMs`.
+   * When this member is slow, writes stop waiting for it, and it serves its callers through the others: see
+   * docs/slow-members.md. With `'off'`, its reads stay local, and writes wait for it for up to `failureTimeoutMs`.
+   * @defaultValue `'auto'`
    */
   demotion?: 'auto' | 'off' | undefined
   /**
-   * `'auto'` (default): between two nodes on classic-level, a copy of the data is sent as LevelDB's files, where that
-   * is safe. `'entries'`: this node gives and takes copies entry by entry.
+   * A node that needs all data gets LevelDB's files, where that is safe: see
+   * docs/operations.md#how-a-new-node-gets-the-data. With `'entries'`, this node gives and takes them entry by entry.
+   * @defaultValue `'auto'`
    */
   snapshotTransfer?: 'auto' | 'entries' | undefined
   /**
-   * The level of the protocol: the cluster rises to it once all members can, goes no further, and never goes back.
-   * Default: a new cluster starts at the newest level; an existing one rises to 2, and to 3 when a feature needs that.
+   * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. It is a request and a cap: the cluster rises to
+   * it once all members know it, and never beyond it while this member has the option.
+   * @defaultValue the newest for a new cluster; an existing one rises to 2, and to 3 when a feature needs that
    */
   level?: number | undefined
   /**
-   * The versions of your data that this program can read and write: the cluster uses the newest that all members can. A
-   * number means that version and all before. Default: 1.
+   * The versions of your data that this program reads and writes: see docs/migrations.md. A number means that version
+   * and all before. The cluster uses the newest that all members handle.
+   * @defaultValue 1
    */
   schema?: number | { newest: number, oldest: number } | undefined
   /**
-   * Gets the events of this node, as lines of text, and the errors that have no listener. Default: none; then the
-   * errors go to the console, which is standard error.
+   * An object with `debug`, `info`, `warn` and `error`, such as `console`, pino or winston. It gets events, warnings
+   * and the errors that have no listener, as lines of text, and never keys or values.
+   * @defaultValue none, so those errors go to the console
    */
   logger?: Logger | undefined
 }

@@ -17,14 +17,13 @@ export type TlsMode = 'allow' | 'prefer' | 'require'
  */
 export interface TlsOptions
   extends Pick<SecureContextOptions, Extract<typeof contextOptionNames[number], keyof SecureContextOptions>> {
-  /** A PEM file in place of `cert`. When it changes, new connections use the new content. */
+  /** Paths of PEM files, in place of `cert`, `key` and `ca`. When a file changes, new connections use it. */
   certFile?: string | undefined
-  /** The same for `key`. */
   keyFile?: string | undefined
-  /** The same for `ca`. */
   caFile?: string | undefined
   /**
-   * Whoever connects to this node must present a certificate that `ca` has issued.
+   * Whoever connects, member or client, needs a certificate that `ca` has issued. Those of nodes must then allow both
+   * `serverAuth` and `clientAuth`.
    * @defaultValue false
    */
   requestCert?: boolean | undefined
@@ -33,7 +32,7 @@ export interface TlsOptions
   /** Replaces the check of that name, as in `tls.connect()`. */
   checkServerIdentity?: ConnectionOptions['checkServerIdentity']
   /**
-   * False accepts any certificate, on both sides, so an attacker on the path can read the data.
+   * False verifies nothing, on either side, so an attacker on the path can read the data. It gets a warning.
    * @defaultValue true
    */
   rejectUnauthorized?: boolean | undefined
@@ -44,7 +43,7 @@ export interface TlsOptions
    */
   mode?: TlsMode | undefined
   /**
-   * How many milliseconds before the certificate expires the warnings begin.
+   * How long before the certificate expires the warnings begin. Lower it for short-lived certificates.
    * @defaultValue 14 days
    */
   expiryWarningMs?: number | undefined

@@ -6,12 +6,10 @@ import { TTL_MS_MAX } from '../wire/operations.ts'
 /** What put(), del(), batch() and the write() of a chained batch take beside the options of the database. */
 export interface WriteOptions {
   /**
-   * Makes it safe to call a write again, on any node: of all writes under the same key only the first takes effect, and
-   * the others resolve like it. A non-empty string of at most 128 bytes in UTF-8, chosen by the caller, different for
-   * each write. The cluster remembers it for ten minutes, unless 131,072 others come meanwhile, and then until 16,384
-   * others have come.
-   *
-   * Errors: LEVEL_KEY_REUSED if another write (other operations) has the key.
+   * Makes it safe to repeat a write, on any node. Of all writes with this key, one takes effect, and the others resolve
+   * like it. It is a non-empty string of at most 128 bytes in UTF-8, and stands for one write: with other operations,
+   * the call rejects with LEVEL_KEY_REUSED. **Retry within ten minutes**: see
+   * docs/reference/database.md#how-long-an-idempotency-key-is-kept.
    */
   idempotencyKey?: string | undefined
 }
@@ -19,31 +17,38 @@ export interface WriteOptions {
 /** What a put takes, also in a batch. */
 export interface PutOptions {
   /**
-   * The key expires after so many milliseconds, on all nodes at once, unless it is written again before. A whole number
-   * from 1 to 2^48.
+   * The key expires after so many milliseconds, on all nodes at once, unless it is written again before. It is a whole
+   * number from 1 to 2^48. The TTL runs on through restarts and failovers, and depends on wall clocks only while no
+   * node is up.
    */
   ttlMs?: number | undefined
   /**
-   * The key belongs to this start of this node, and is deleted with it, on all nodes at once: when the replicator
-   * closes, or when the cluster has not heard of it for three times its `failureTimeoutMs`, at least 10 s.
+   * The key is deleted when its owner is gone: this run of this node, or this client. See
+   * docs/reference/database.md#ephemeral-keys.
    */
   ephemeral?: boolean | undefined
-  /** The key keeps its deadline. `ttlMs` beside it applies if the key has no TTL, or is absent. */
+  /**
+   * The key keeps its deadline. If it has none, the put is a plain one, or sets `ttlMs` if you give both. If the
+   * deadline has passed at commit, the key is deleted. Such a put is a small transaction.
+   */
   keepTtl?: boolean | undefined
 }
 
 /** When a write takes place. Otherwise it rejects with LEVEL_CONDITION_FAILED. */
 export interface ConditionOptions<V> {
-  /** Only if the key is not there. */
+  /** The write happens only if the key is absent. */
   ifAbsent?: boolean | undefined
-  /** Only if the key has this value: compared as it is stored. `undefined`: only if it is absent. */
+  /**
+   * The write happens only if the key has this value; with `undefined`, only if it is absent. Values are compared as
+   * they are stored, in the encoding of the write: the same JSON with its keys in another order is another value.
+   */
   ifValue?: V | undefined
 }
 
 /** In which database: the one that is replicated, or a sublevel of it. */
 export interface In<K, V> {
+  /** The sublevel to act on. Both names mean the same. */
   db?: AnyLevel<K, V> | undefined
-  /** The same as `db`. */
   sublevel?: AnyLevel<K, V> | undefined
 }
 
@@ -64,7 +69,7 @@ interface Rule {
 type WriteOption =
   keyof (WriteOptions & PutOptions & ConditionOptions<any> & In<any, any>) | 'keyEncoding' | 'valueEncoding' | 'sync'
 
-/** Every option of a write. docs/api.md has the same table. */
+/** Every option of a write. docs/reference/database.md has the same table. */
 export const writeRules: Readonly<Record<WriteOption, Rule>> = {
   ifAbsent: { del: 'use', clear: 'refuse', write: 'refuse' },
   ifValue: { del: 'use', clear: 'refuse', write: 'refuse' },

@@ -26,7 +26,7 @@ export interface WritePause {
 /**
  * The one state behind `status`, the events `ready` and `notready`, `stats().pause`, and so the probes and the monitor.
  * A node stays ready during a failover: it would be no use to send its requests to another node. The rule is the table
- * under `replicator.status` in `docs/api.md`.
+ * under `replicator.status` in `docs/reference/replicator.md`.
  *
  * Times are those of `Core.awake`, so a process that stood still hears from its peers before it judges.
  */

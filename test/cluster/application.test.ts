@@ -84,7 +84,7 @@ async function project (t: Test) {
 
   /** The URL that a block exports. */
   async function urlOf (block: string): Promise<string> {
-    const url = await sh(page.block(block).replace('node main.mjs', 'printf %s "$QUORUM_LEVEL_URL"'))
+    const url = await sh(`${block.replace('node main.mjs', '')}printf %s "$QUORUM_LEVEL_URL"`)
     return url.replace('?ca=', `?ca=${cwd}/`)
   }
 
@@ -106,21 +106,31 @@ test('the README stores a row and runs a job, on the node for development', { ti
   // At its first start, a node is ready a moment before it has made the clients' secret.
   await eventually(async () => (await sh('cat node.log')).includes('quorum-level-client-secret'))
   const sent: unknown[] = []
-  const given = { process: { env: { QUORUM_LEVEL_URL: await urlOf('development') } }, console: { log: (...words: string[]) => { sent.push(words.join(' ')) } } }
+  const given = { process: { env: { QUORUM_LEVEL_URL: await urlOf(page.block('development')) } }, console: { log: (...words: string[]) => { sent.push(words.join(' ')) } } }
   const { db, users } = await load('application', given, '{ db, users }', manual('README.md'))
   defer(t, () => db.close())
   t.deepEqual(await eventually(() => sent[0]), 'Mail to ann@example.org')
   t.equal((await users.find('byEmail', { eq: ['ann@example.org'] })).rows.length, 1)
 })
 
-test('the application answers as printed, on three nodes with TLS of which one is killed', { timeout }, async (t) => {
+test('docs/tls.md: a client reaches a node with its certificates, flags and URL', { timeout }, async (t) => {
+  const { sh, startNodes, urlOf } = await project(t)
+  const tls = manual('docs/tls.md')
+  await sh(manual('docs/deploying.md').block('secrets') + tls.block('certificates'))
+  const node = `${page.block('one node').trim()} --port 3000 --monitor 9000 --clients-file secrets/clients`
+  await startNodes(`${node} ${tls.block('flags')}`, ['9000'])
+  const db = patientConnect(await urlOf(tls.block('url').replace('db1,db2,db3', '127.0.0.1:3000')))
+  defer(t, () => db.close())
+  t.equal(await db.increment('visits'), 1)
+})
+
+test('the application answers as printed, on three nodes of which one is killed', { timeout }, async (t) => {
   const { local, sh, startNodes, urlOf } = await project(t)
-  await sh(manual('docs/deploying.md').block('secrets'))
   await startNodes(page.block('three nodes'), ['9001', '9002', '9003'])
 
   const lines: string[] = []
   let terminate = (): void => {}
-  const env = { QUORUM_LEVEL_URL: await urlOf('production'), COOKIE_SECRET: 'signs the cookies', PORT: local('8080') }
+  const env = { QUORUM_LEVEL_URL: await urlOf(page.block('production')), COOKIE_SECRET: 'signs the cookies', PORT: local('8080') }
   const { db } = await load('main.mjs', {
     process: { env, once: (_: string, listener: () => void) => { terminate = listener } },
     console: { log: (line: string) => lines.push(line) }

@@ -1,4 +1,4 @@
-/** The recipes of docs/deploying.md, as they are printed, on machines in this process. */
+/** The recipes of docs/embedding.md and docs/scripts.md, as they are printed, on machines in this process. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { EventEmitter } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -14,9 +14,11 @@ import { servedCluster } from '../support/served.ts'
 import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 240_000
-const path = 'docs/deploying.md'
-const page = manual(path)
-const unused = new Set(readFileSync(path, 'utf8').match(/(?<=<!-- runs: )\w+/g))
+const page = manual('docs/embedding.md')
+const scripts = manual('docs/scripts.md')
+const text = readFileSync('docs/embedding.md', 'utf8') + readFileSync('docs/scripts.md', 'utf8')
+const unused = new Set(text.match(/(?<=<!-- runs: )\w+/g))
+const otherPages: Record<string, typeof page> = { dns: manual('examples/data-nodes/kubernetes.md'), observer: scripts }
 const trio = ['db1', 'db2', 'db3']
 
 interface Setup {
@@ -30,7 +32,7 @@ interface Setup {
 async function run (name: string, machine: Machine, { scope, options }: Setup = {}): Promise<EventEmitter> {
   unused.delete(name)
   const process = new EventEmitter()
-  await (name === 'dns' ? manual('examples/data-nodes/kubernetes.md') : page).run(name, {
+  await (otherPages[name] ?? page).run(name, {
     host: machine.host,
     name: machine.host.split('.')[0],
     secret: 'what only the nodes know of',
@@ -142,7 +144,7 @@ test('a script that is a client goes on when it loses its node', { timeout }, as
   await users.batch(Array.from({ length: 40 }, (_, i) => ({ type: 'put', key: String(i).padStart(20_000), value: ' Ann ' })))
   const db = client()
   db.once('write', () => { for (const wire of wires) wire.dropNode() })
-  await page.run('migration', { connect: () => db })
+  await scripts.run('migration', { connect: () => db })
   t.ok(wires.length > 1, 'it has connected again')
   t.deepEqual(await users.values().all(), Array(40).fill('Ann'))
 })
@@ -158,12 +160,12 @@ test('a script that is a client reads a page of keys again when its iterator is 
   }
   subscribe('tracing:quorum-level:client:asyncEnd', onEnd)
   defer(t, () => { unsubscribe('tracing:quorum-level:client:asyncEnd', onEnd) })
-  await page.run('migration', { connect: () => client() })
+  await scripts.run('migration', { connect: () => client() })
   t.deepEqual(codes.filter(Boolean), ['LEVEL_SNAPSHOT_LOST'])
   t.deepEqual(await users.values().all(), Array(130).fill('Ann'))
 })
 
-test('all code of the page was run', { timeout }, async (t) => {
-  t.deepEqual([...unused], ['secrets', 'admin', 'worker', 'ecosystem'], 'but for what recipes.test.ts and workers.test.ts run')
-  t.doesNotMatch(readFileSync(path, 'utf8'), /(?<!-->)\n```js\n/, 'all of it is marked')
+test('all code of the pages was run', { timeout }, async (t) => {
+  t.deepEqual([...unused], [])
+  t.doesNotMatch(text, /(?<!-->)\n```js\n/, 'all of it is marked')
 })

@@ -1,6 +1,6 @@
 /**
- * What the manual shows: the README's example, the first program, the demo's session, and the code of
- * docs/operations.md, which is marked there with what it does.
+ * What the manual shows: the README's example, three nodes in one process, the demo's session, and the code of
+ * the pages on operations, which is marked there with what it does.
  */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +23,8 @@ import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 import { npmStart, runPrompt } from './run-prompt.ts'
 
 const timeout = 120_000
-const operations = readFileSync('docs/operations.md', 'utf8')
+const operations = ['without-autopilot', 'upgrade', 'migrations', 'observers', 'recovery']
+  .map((name) => readFileSync(`docs/${name}.md`, 'utf8')).join('')
 const blocks = new Map([...operations.matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 const unused = new Set(blocks.keys())
 const schemaEntry = new URL('../../lib/add-ons/schema.ts', import.meta.url).href
@@ -31,7 +32,7 @@ const schemaEntry = new URL('../../lib/add-ons/schema.ts', import.meta.url).href
 /** Runs a block on a machine, as it stands there. `options`: more for its replicator; `given`: what earlier blocks have made. Gives the `result` that the block has made. */
 async function run (name: string, machine: Machine, { options = {}, given = {}, result = '' }: { options?: ReplicatorOptions, given?: object, result?: string } = {}): Promise<unknown> {
   const code = blocks.get(name)
-  if (code === undefined) throw new RangeError(`docs/operations.md does not say how to ${name}`)
+  if (code === undefined) throw new RangeError(`The manual does not say how to ${name}`)
   unused.delete(name)
   const { host, db } = machine
   const Replicator = (db: Machine['db'], own: ReplicatorOptions): Machine['replicator'] => machine.Replicator(db, { ...own, ...options })
@@ -91,9 +92,8 @@ test('the README: three processes share their keys, and one may be killed', { ti
   t.ok(await start(ports[0]).prints('ready', 'meanwhile'), 'which catches up')
 })
 
-test('docs/install.md: the first program prints what stands there', { timeout }, async (t) => {
-  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('docs/install.md', 'utf8')) ?? []
-  t.ok(code.includes('MemoryLevel'), 'there is an example')
+test('examples/one-process.js: a node reads the writes of the others', { timeout }, async (t) => {
+  const code = readFileSync('examples/one-process.js', 'utf8')
   const folder = await mkdtemp(join(tmpdir(), 'quorum-level-readme-'))
   t.teardown(async () => { await rm(folder, { recursive: true, force: true }) })
 
@@ -105,7 +105,7 @@ test('docs/install.md: the first program prints what stands there', { timeout },
     .replace('3001, 3002, 3003', ports.join(', '))
   await writeFile(join(folder, 'try.mjs'), program)
   const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', join(folder, 'try.mjs')])
-  t.equal(stdout, output)
+  t.equal(stdout, 'c reads: written on a\na is gone, c reads: written on b\n')
 })
 
 test('docs/command.md: the session of the demo prints what stands there', { timeout }, async (t) => {
@@ -125,7 +125,7 @@ test('docs/command.md: the session of the demo prints what stands there', { time
   t.deepEqual(printed.filter(comparable).map(withoutTime), lines.filter(comparable).map(withoutTime), stderr)
 })
 
-test('docs/operations.md: start, grow, shrink, replace, remove, upgrade', { timeout }, async (t) => {
+test('docs/without-autopilot.md: start, grow, shrink, replace, remove, upgrade', { timeout }, async (t) => {
   const machines = await Machines.create(t, ['db1', 'db2', 'db3'])
   const [db1, db2, db3] = ['db1', 'db2', 'db3'].map((host) => machines.machine(host)) as [Machine, Machine, Machine]
   await Promise.all([db1, db2, db3].map((machine) => run('start', machine)))
@@ -158,7 +158,7 @@ test('docs/operations.md: start, grow, shrink, replace, remove, upgrade', { time
   }
 })
 
-test('docs/operations.md: change the shape of your data', { timeout }, async (t) => {
+test('docs/migrations.md: change the shape of your data', { timeout }, async (t) => {
   const machines = await Machines.create(t, ['db1', 'db2', 'db3'])
   const [db1, ...old] = ['db1', 'db2', 'db3'].map((host) => machines.machine(host)) as [Machine, Machine, Machine]
   const newProgram = { options: { schema: 2 } }
@@ -188,7 +188,7 @@ test('docs/operations.md: change the shape of your data', { timeout }, async (t)
   t.deepEqual(await people.getMany(['ada', 'grace']), [ada, grace])
 })
 
-test('docs/operations.md: two nodes and a witness', { timeout }, async (t) => {
+test('docs/without-autopilot.md: two nodes and a witness', { timeout }, async (t) => {
   const machines = await Machines.create(t, ['db1', 'db2', 'db3'])
   const [db1, db2, db3] = ['db1', 'db2', 'db3'].map((host) => machines.machine(host)) as [Machine, Machine, Machine]
   await Promise.all([db1, db2, db3].map((machine) => run('witness', machine)))
@@ -200,7 +200,7 @@ test('docs/operations.md: two nodes and a witness', { timeout }, async (t) => {
   t.equal(await db2.db.get('x'), '2', 'one of them goes on with it')
 })
 
-test('docs/operations.md: an observer', { timeout }, async (t) => {
+test('docs/observers.md: an observer', { timeout }, async (t) => {
   const machines = await Machines.create(t, ['db1', 'db2', 'db3'])
   const members = ['db1', 'db2', 'db3'].map((host) => machines.machine(host)) as [Machine, Machine, Machine]
   await Promise.all(members.map((machine) => run('start', machine)))
@@ -212,7 +212,7 @@ test('docs/operations.md: an observer', { timeout }, async (t) => {
   t.equal(members[0].replicator.stats().members.length, 3)
 })
 
-test('docs/operations.md: when a majority is gone for good', { timeout }, async (t) => {
+test('docs/recovery.md: when a majority is gone for good', { timeout }, async (t) => {
   const hosts = ['db1', 'db2', 'db3', 'db4', 'db5']
   const machines = await Machines.create(t, hosts)
   const all = hosts.map((host) => machines.machine(host)) as [Machine, Machine, ...Machine[]]
@@ -236,7 +236,7 @@ test('docs/operations.md: when a majority is gone for good', { timeout }, async 
 })
 
 // What it does when a disk fails, is seen in `test/unit/replicator/failure.test.ts`.
-test('docs/operations.md: when a disk fails', { timeout }, async (t) => {
+test('docs/recovery.md: when a disk fails', { timeout }, async (t) => {
   const machines = await Machines.create(t, ['db1', 'db2', 'db3'])
   const all = ['db1', 'db2', 'db3'].map((host) => machines.machine(host)) as [Machine, ...Machine[]]
   await Promise.all(all.map((machine) => run('start', machine)))
@@ -247,7 +247,7 @@ test('docs/operations.md: when a disk fails', { timeout }, async (t) => {
   await assertAllWrite(t, all, 'watched')
 })
 
-test('docs/operations.md: all code was run', { timeout }, async (t) => {
+test('all code of these pages was run', { timeout }, async (t) => {
   t.ok(blocks.size > 0, 'there is some')
   t.deepEqual([...unused], [], 'nothing is left')
   t.equal(operations.split('```js\n').length - 1, blocks.size, 'all of it is marked')

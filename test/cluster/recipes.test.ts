@@ -11,7 +11,7 @@ import { connect } from '../../lib/add-ons/client/index.ts'
 import { compileCommand } from '../support/cluster/compile.ts'
 import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
-const page = manual('docs/deploying.md')
+const page = manual('docs/tls.md')
 const [unit = '', compose = '', restore = ''] = ['quorum-level.service', 'compose.yaml', 'restore.yaml']
   .map(name => readFileSync(join('examples/data-nodes', name), 'utf8'))
 
@@ -70,7 +70,7 @@ test('a cluster of the Compose file is restored by the pod, and started by the u
     return db
   }
 
-  await run('sh', '-ec', page.block('secrets'))
+  await run('sh', '-ec', manual('docs/deploying.md').block('secrets') + page.block('certificates'))
   t.match((await run('openssl', 'verify', '-x509_strict', '-CAfile', 'secrets/ca.crt', 'secrets/tls.crt')).stdout, /OK/)
   const admin = page.block('admin').replace('npx ', '').replace('db1:9000', `${hosts[0]}:${monitorPort}`)
   const greeting = async () => (await run('sh', '-ec', `${admin.replace('members', 'get').trim()} greeting`)).stdout

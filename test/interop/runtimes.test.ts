@@ -1,4 +1,4 @@
-/** The first program of docs/install.md, with the compiled package, on the other runtimes that the page names. */
+/** `examples/one-process.js`, with the compiled package, on the other runtimes that docs/support.md names. */
 import { execFile, execFileSync } from 'node:child_process'
 import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -23,16 +23,17 @@ function makeProject (): string {
   return project
 }
 
-test('the first program prints what stands there on each runtime', { timeout }, async (t) => {
-  const [, code = '', output = ''] = /```js\n(.*?)```.*?```\n(.*?)```/s.exec(readFileSync('docs/install.md', 'utf8')) ?? []
-  t.ok(code.includes('3001, 3002, 3003') && output !== '', 'there is a program')
+test('three nodes in one process work on each runtime', { timeout }, async (t) => {
+  const code = readFileSync('examples/one-process.js', 'utf8')
+  const output = 'c reads: written on a\na is gone, c reads: written on b\n'
+  t.ok(code.includes('3001, 3002, 3003'), 'it has the ports that this test replaces')
   const programs = JSON.parse(execFileSync(process.execPath, ['scripts/install-runtimes.js'], { encoding: 'utf8' })) as Record<string, string | null>
   const project = makeProject()
   t.teardown(() => { rmSync(project, { recursive: true }) })
   const env = { ...process.env, DENO_DIR: join(project, 'deno'), DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
 
   for (const [name, program] of Object.entries(programs)) {
-    t.ok(readFileSync('docs/install.md', 'utf8').includes(name), `the manual names ${name}`)
+    t.ok(readFileSync('docs/support.md', 'utf8').includes(name), `the manual names ${name}`)
     if (program === null) {
       t.fail(`${name} is missing: see test/README.md`)
       continue

@@ -1,4 +1,4 @@
-/** The table under `replicator.status` in docs/api.md: what the events, `/readyz` and the page say when nodes fail. */
+/** The table under `replicator.status` in docs/reference/replicator.md: what the events, `/readyz` and the page say when nodes fail. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import tape from 'tape'
 import type { Test } from 'tape'

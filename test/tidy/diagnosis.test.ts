@@ -6,9 +6,9 @@ import { readSource, walk } from './source.ts'
 
 const timeout = 30_000
 
-/** The section of docs/api.md with this heading. */
+/** The section of docs/reference/stats.md with this heading. */
 function section (heading: string): string {
-  const page = readFileSync('docs/api.md', 'utf8')
+  const page = readFileSync('docs/reference/stats.md', 'utf8')
   const start = page.indexOf(`\n${heading}\n`)
   return start === -1 ? '' : page.slice(start + heading.length + 2).split(/\n##+ /)[0] ?? ''
 }
@@ -23,7 +23,7 @@ function membersOf (path: string, name: string): Map<string, ts.TypeElement> {
   return members
 }
 
-test('docs/api.md has all that stats() gives', { timeout }, async (t) => {
+test('docs/reference/stats.md has all that stats() gives', { timeout }, async (t) => {
   const text = section('## `replicator.stats()`')
   const stats = [...membersOf('lib/replicator/stats.ts', 'ReplicatorStats').keys()]
   t.ok(stats.length > 20, `${stats.length} fields`)
@@ -34,7 +34,7 @@ test('docs/api.md has all that stats() gives', { timeout }, async (t) => {
   t.deepEqual(fieldsOf('disk'), [...membersOf('lib/node/tracer.ts', 'DiskPace').keys()], 'those of the disk')
 })
 
-test('docs/api.md has all events of trace(), with their fields, and no others', { timeout }, async (t) => {
+test('docs/reference/stats.md has all events of trace(), with their fields, and no others', { timeout }, async (t) => {
   const text = section('## `replicator.trace()`').split('\n').filter((line) => line.startsWith('- ')).join('\n')
   const shapes = membersOf('lib/node/trace.ts', 'TraceShapes')
   t.ok(shapes.size > 20, `${shapes.size} events`)

@@ -10,7 +10,11 @@ import { duration, failFastAfterMs, AdapterTable, tableName } from './table.ts'
 export type { FastifyStoreClass }
 
 export interface RateLimitStoreOptions extends StoreOptions {
-  /** The name of its sublevel. Limiters with the same name share their counts. Default: `rate-limit`. */
+  /**
+   * The name of the sublevel. **Give each store its own**, or they share their counts. Within one `fastifyStore()`,
+   * each route with its own `rateLimit` counts apart.
+   * @defaultValue `'rate-limit'`
+   */
   name?: string | undefined
   /** The timeout of each transaction. A hit waits for two at most. Default: `writeTimeoutMs`. */
   timeoutMs?: number | undefined

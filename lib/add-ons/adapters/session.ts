@@ -5,15 +5,31 @@ import type { Backend, StoreOptions } from './table.ts'
 import { duration, failFastAfterMs, AdapterTable, tableName, toTtl } from './table.ts'
 
 export interface SessionStoreOptions extends StoreOptions {
-  /** The module express-session, whose classes a store has to use. Not for @fastify/session. */
+  /**
+   * The module `express-session`. It is required with that library, whose classes a store has to use, and not with
+   * `@fastify/session`.
+   */
   session?: { Store: { prototype: ExpressMethods } } | undefined
-  /** The name of its sublevel. Default: `sessions`. */
+  /**
+   * The name of the sublevel, which is also `store.db`. Tombstones are in `NAME~destroyed`.
+   * @defaultValue `'sessions'`
+   */
   name?: string | undefined
-  /** The TTL of a session whose cookie has no expiry. Default: a day. */
+  /**
+   * The TTL of a session whose cookie has no expiry, as with `cookie.expires = false`. Others expire with their cookie.
+   * @defaultValue a day
+   */
   ttlMs?: number | undefined
-  /** An unchanged session is written once its deadline moves by this, or a tenth of its TTL. Default: 60 s. */
+  /**
+   * An unchanged session is written only when its deadline moves by more than this, or than a tenth of its TTL. So an
+   * idle session may end that much early.
+   * @defaultValue 60,000
+   */
   touchAfterMs?: number | undefined
-  /** How long a request waits for the cluster. Default: `writeTimeoutMs`. */
+  /**
+   * How long each read or write of a session waits for the cluster.
+   * @defaultValue `writeTimeoutMs`
+   */
   timeoutMs?: number | undefined
 }
 

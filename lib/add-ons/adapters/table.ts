@@ -16,9 +16,13 @@ export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
 /** The options that all stores take. */
 export interface StoreOptions {
   /**
-   * Once the node has been `notready` for this many milliseconds, or the client has reached no node, the store rejects
-   * at once what cannot be served. `Infinity`: each call waits for its timeout. Default: 2,000 for rate limits; for
-   * sessions and Keyv, as long as a write waits.
+   * Once the node has been `notready` for so long, or no node has admitted the client, the store rejects at once what
+   * cannot be served, with LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts, and with
+   * `Infinity` all calls do.
+   *
+   * Rate limits fail sooner than the others, because they stand in front of every request. Sessions and Keyv wait out a
+   * restart as a write would.
+   * @defaultValue 2,000 for rate limits; else the longest of `writeTimeoutMs`, the store's `timeoutMs` and 2 s
    */
   failFastAfterMs?: number | undefined
 }

@@ -1,15 +1,26 @@
 import type { Key } from '../folders/seal.ts'
 
 export interface ArchiveOptions {
-  /** Encrypts the files: 32 bytes, or 64 hex digits. Only with it can they be restored. */
+  /**
+   * Encrypts the files with AES-256-GCM: 32 bytes, or 64 hex digits, also as read from a file, with its newline. **Keep
+   * it elsewhere**: a restore needs it. A new key needs a new folder.
+   * @defaultValue none
+   */
   key?: Key | undefined
-  /** How long a write may wait until it is put into the folder, together with others. Default: 10 s. */
+  /**
+   * How long writes are collected for one file.
+   * @defaultValue 10 s
+   */
   delayMs?: number | undefined
-  /** How often the archive copies all data into the folder, if anything has changed. Default: once a day. */
+  /**
+   * The interval of full snapshots, if anything has changed.
+   * @defaultValue a day
+   */
   stateEveryMs?: number | undefined
   /**
-   * Moments that are older are deleted, a day after a new copy of all data has made that possible. Default: none. See
-   * `prune()`.
+   * The retention. `prune()` runs after each snapshot, and deletes older moments a day after a new snapshot has made
+   * that possible.
+   * @defaultValue all are kept
    */
   keepMs?: number | undefined
   /**

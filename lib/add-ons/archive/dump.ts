@@ -14,14 +14,15 @@ interface Replicated {
 }
 
 export interface Range {
-  /** Only this sublevel of the source. The keys and the bounds are without its prefix. */
+  /** Only this sublevel, such as one tenant. Keys and bounds are without its prefix. */
   db?: AnyLevel | undefined
+  /** The range, as text or bytes. */
   gt?: string | Uint8Array
   gte?: string | Uint8Array
   lt?: string | Uint8Array
   lte?: string | Uint8Array
   /**
-   * Adds `ttlMs`, the time left, to each entry that expires.
+   * Adds `"ttlMs"`, the time left, to each entry that expires. A client asks its node once for each key.
    * @defaultValue false
    */
   ttl?: boolean | undefined
@@ -29,7 +30,8 @@ export interface Range {
 
 export interface LoadOptions {
   /**
-   * Gives each key the `ttlMs` of its entry. The database must be replicated, or a client.
+   * Gives each key the `ttlMs` of its entry, counted from the load. That is a `TypeError` unless the database is
+   * replicated or a client. Without it, `ttlMs` is ignored.
    * @defaultValue false
    */
   ttl?: boolean | undefined

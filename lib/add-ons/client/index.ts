@@ -20,13 +20,16 @@ export type { ClientOrReplicator } from '../../replicator/client-or-replicator.t
 /** What `connect()` takes. */
 export interface ConnectOptions<K = string, V = string>
   extends Pick<AbstractDatabaseOptions<K, V>, 'keyEncoding' | 'valueEncoding'> {
-  /** Some members of the cluster, as for a replicator. Needed, unless `transport` knows where to go. */
+  /**
+   * Some members, in the forms that a replicator takes, `{ dns, port }` and `{ srv }` included. Needed, unless
+   * `transport` knows where to go.
+   */
   peers?: ReplicatorOptions['peers']
   /** One of the secrets that the members have given to `serve()`. */
   secret: string | Uint8Array
   /**
-   * Opens a connection, as for a replicator.
-   *
+   * Opens a connection, such as a WebSocket or a Unix socket: see docs/reference/transports.md. Beside it, `tls` has no
+   * effect, and gets a warning.
    * @defaultValue TCP
    */
   transport?: ReplicatorOptions['transport']
@@ -49,8 +52,8 @@ export interface ConnectOptions<K = string, V = string>
    */
   failureTimeoutMs?: number | undefined
   /**
-   * Refuses all writes with LEVEL_UNAUTHORIZED, whatever the secret allows.
-   *
+   * The client rejects its own writes with LEVEL_UNAUTHORIZED. Against a program that you do not trust, use a read-only
+   * secret.
    * @defaultValue false
    */
   readOnly?: boolean | undefined

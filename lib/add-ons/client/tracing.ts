@@ -1,4 +1,4 @@
-/** Publishes the calls of clients on a tracing channel of `node:diagnostics_channel`. See `docs/client.md`. */
+/** Publishes the calls of clients with `node:diagnostics_channel`. See "Tracing" in `docs/reference/client.md`. */
 
 export type TracedOperation =
   'get' | 'getMany' | 'hasMany' | 'iterator' | 'write' | 'transaction' | 'increment' | 'timeLeft' | 'sync' | 'ready'

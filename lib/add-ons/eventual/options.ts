@@ -12,7 +12,9 @@ const clusterOptions = [
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**
    * Makes one value of several that were written concurrently, the oldest first. It gets them in the encodings of the
-   * wrapped database. It must be synchronous, deterministic, and the same on all nodes. Default: the last write wins.
+   * wrapped database, and the keys of sublevels with their prefix. It must be synchronous, deterministic, and the same
+   * on all nodes.
+   * @defaultValue the last write wins
    */
   merge?: ExchangeOptions['merge']
 }

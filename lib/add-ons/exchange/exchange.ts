@@ -280,7 +280,7 @@ function plain (error: (Error & { code?: unknown }) | null): ExchangeStats['erro
 /** The number is rounded, so that the warning comes again as it grows. */
 function writersWarning (name: string, writers: number): string {
   return `The exchange ${JSON.stringify(name)} has had ${writers - writers % WRITERS_WARNED} writers or more. ` +
-    `It stops at ${WRITERS_MAX}, and at 100000 for sites of 0.3.0: see "Starts" in docs/exchange.md`
+    `It stops at ${WRITERS_MAX}, and at 100000 for sites of 0.3.0: see "Starts" in docs/reference/exchange.md`
 }
 
 function closedError (): ReplicatorError {

@@ -26,16 +26,27 @@ export interface ExchangeOptions<K = any, V = any>
   name?: string | undefined
   /** Labels the writes of this site. Default: the first digits of its cluster's id. */
   site?: string | undefined
-  /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
+  /**
+   * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. It holds one exchange,
+   * and is cleaned up by itself.
+   */
   folder?: FolderOptions['folder'] | undefined
-  /** `'push'`: this site only sends. `'pull'`: it only receives. Default: `'both'`. */
+  /**
+   * `'push'` only sends. `'pull'` only receives, but reports damaged files through the folder if it may write there.
+   * @defaultValue `'both'`
+   */
   direction?: Direction | undefined
   /**
-   * Makes one value of several that were written concurrently, the oldest first. It must be synchronous, deterministic,
-   * and the same at all sites. Default: the last write wins.
+   * Makes one value of the different values that were written concurrently. It gets them with the oldest first, and
+   * never gets its own results. It must be synchronous, deterministic, and the same at all sites. If it throws, the
+   * last write wins, and the error is reported.
+   * @defaultValue the last write wins, by the clocks of the sites
    */
   merge?: ((key: K, values: V[]) => V) | undefined
-  /** How long deleted keys are remembered. A site that is away for longer gets all keys listed. Default: 30 days. */
+  /**
+   * How long the tombstones of deleted keys are kept. A site that is away for longer gets a list of all keys.
+   * @defaultValue 30 days
+   */
   keepMs?: number | undefined
   /** How long other sites keep an ephemeral key without hearing from this one. Default: 60,000. */
   leaseMs?: number | undefined

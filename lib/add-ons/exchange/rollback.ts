@@ -62,7 +62,7 @@ function lowered (vector: Vector, writer: string, counter: number): Vector {
   return result
 }
 
-const SEE = 'see "A rolled-back machine" in docs/exchange.md'
+const SEE = 'see "A rolled-back machine" in docs/reference/exchange.md'
 
 export function rollbackError (name: string, { id, isShared }: Writer): ReplicatorError {
   const outcome = isShared

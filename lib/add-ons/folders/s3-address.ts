@@ -1,15 +1,21 @@
 /** Where the requests for a bucket go. Pure: nothing here connects. */
 
 export interface Address {
-  /** Its name. */
+  /** The bucket's name. With an `endpoint`, it may have capitals and underscores. */
   bucket: string
-  /** Of the service, like `https://s3.example.com`, if it is not Amazon's. */
+  /** A service other than Amazon's, like `https://s3.example.com`. */
   endpoint?: string | undefined
-  /** Default: `us-east-1`. If the service names another region for the bucket, that one is used. */
+  /**
+   * If the service names another region for the bucket, that one is used. It must be set in China.
+   * @defaultValue `'us-east-1'`
+   */
   region?: string | undefined
-  /** What the names of all files begin with, like a directory: `shop/`. */
+  /** What the names of all files begin with, like `shop/`: letters, digits and `_.=-/`, ending in a slash. */
   prefix?: string | undefined
-  /** Whether the bucket is named in the path or in the host name. Default: what the service needs, where known. */
+  /**
+   * Whether the bucket is named in the path or in the host name.
+   * @defaultValue `'virtual'` for Amazon unless the name has dots, Alibaba OSS and Tencent COS; else `'path'`
+   */
   addressing?: 'path' | 'virtual' | undefined
 }
 

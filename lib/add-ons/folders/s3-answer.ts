@@ -11,7 +11,10 @@ export interface Answer {
 /** A request for a bucket has failed. */
 export class BucketError extends Error {
   override name = 'BucketError'
-  /** That of the service, like `AccessDenied`, or of the system, like `ECONNREFUSED`: see docs/backup.md. */
+  /**
+   * That of the service, like `AccessDenied`, or of the system, like `ECONNREFUSED`.
+   * See docs/reference/archive.md#retries-and-errors.
+   */
   readonly code: string
 
   constructor (code: string, message: string, options?: ErrorOptions) {

@@ -15,9 +15,15 @@ export interface Credentials {
 }
 
 export interface BucketOptions extends Address {
-  /** Or a function that returns them, or a promise of them, like the AWS SDK's providers: called for each request. */
+  /**
+   * `{ accessKeyId, secretAccessKey, sessionToken }`, or a function that gives them for each request. It may be
+   * asynchronous, like the providers of the AWS SDK.
+   */
   credentials: Credentials | (() => Credentials | Promise<Credentials>)
-  /** The timeout of the credentials, of an answer, and of each piece of it. Default: 60 s. */
+  /**
+   * The timeout of the credentials, of a response, and of each chunk of it. Uploads get 16 s more per MB.
+   * @defaultValue 60,000
+   */
   timeoutMs?: number | undefined
 }
 

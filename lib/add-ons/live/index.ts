@@ -27,30 +27,61 @@ export type {
 } from './transaction.ts'
 
 export interface LiveOptions {
-  /** Protects the positions that clients hold. At least 16 bytes, and the same on all nodes. */
+  /**
+   * At least 16 bytes, and the same on all servers. It encrypts and authenticates the positions that pages hold. A
+   * server with another secret sends the whole range again.
+   */
   secret: string | Uint8Array
-  /** A sublevel outside all streams, where the last mutation of each device is recorded. `mutators` need it. */
+  /**
+   * A sublevel for the last mutation of each device, which `mutators` need. A stream whose range includes it is a
+   * `TypeError`. On an eventual node, `live()` throws LEVEL_NOT_SUPPORTED.
+   * @defaultValue none
+   */
   devices?: AnyLevel | undefined
-  /** A mutator that runs for longer is rejected, and reported to `onError`. Default: 5,000. */
+  /**
+   * A mutator that runs for longer is rejected, and reported to `onError`, unless the database has stalled. A loop that
+   * never yields cannot be interrupted.
+   * @defaultValue 5,000
+   */
   mutatorTimeoutMs?: number | undefined
   /**
-   * A mutation that keeps failing for so long, and five times, while the database takes other writes, is rejected.
-   * Default: 30,000.
+   * A mutation that meets errors of the database for so long, and five times, is rejected. An attempt counts only if
+   * the database takes another write right after it, so an outage rejects nothing.
+   * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
-  /** Other origins whose pages may send mutations, such as 'https://example.com'. Default: none. */
+  /**
+   * Other origins whose pages may write, such as `'https://example.com'`. They also need CORS for POST and
+   * `Content-Type`. See docs/reference/live.md#other-origins.
+   * @defaultValue none
+   */
   origins?: readonly string[] | undefined
-  /** The origins of the site itself, for browsers that send no `Sec-Fetch-Site`. Default: not known. */
+  /**
+   * The origins of the site itself. They make the check of origins strict over plain HTTP, and for browsers that send
+   * no `Sec-Fetch-Site`.
+   * @defaultValue none
+   */
   ownOrigins?: readonly string[] | undefined
-  /** How often the node checks that it is up to date, and tells its clients. Default: 5,000. */
+  /**
+   * How often the server checks with `sync()` that it is up to date, and tells its pages. If the check fails, its
+   * streams end. Keep it below the idle timeout of your proxies.
+   * @defaultValue 5,000
+   */
   heartbeatMs?: number | undefined
-  /** Further requests get 503. Default: 10,000. */
+  /**
+   * How many streams may be open. Further requests get 503.
+   * @defaultValue 10,000
+   */
   streamsMax?: number | undefined
-  /** Further requests of a user other than '' get 429. Default: 100. */
+  /**
+   * How many streams a user may have open. Further requests get 429. The user `''` is exempt.
+   * @defaultValue 100
+   */
   streamsPerUserMax?: number | undefined
   /**
-   * Gets the errors of mutators, and what has ended a stream, other than a shutdown or a cluster that is away.
-   * Default: `console.error`.
+   * Gets the errors of mutators, and what has ended a stream, other than a shutdown or a cluster that is away. Pages
+   * never see them.
+   * @defaultValue `console.error`
    */
   onError?: ((error: Error) => void) | undefined
 }

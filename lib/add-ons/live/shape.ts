@@ -14,21 +14,34 @@ export interface MutatorContext {
 
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
-  /** Whose stream it is; '' for public data. The client is told, and must expect the same. */
+  /** Whose stream it is, or `''` for public data. The page is told, and must expect the same, so use no secret here. */
   user: string
-  /** A sublevel, or the replicated database itself. */
+  /** A sublevel, or the database. Its own sublevels are included. */
   db: AnyLevel<K>
+  /**
+   * A range within `db`. A bound that is `undefined` or `null` is a `TypeError`, so that a mistake cannot widen the
+   * range.
+   */
   gt?: K
   gte?: K
   lt?: K
   lte?: K
-  /** Of the bounds. Default: that of `db`. */
+  /**
+   * The encoding of the bounds.
+   * @defaultValue that of `db`
+   */
   keyEncoding?: any
-  /** The stream ends when this key is deleted or expires, on any node. If it is absent, the answer is 401. */
+  /**
+   * `{ db, key }`. If the key is absent, the answer is 401. The stream ends soon after the key is deleted or expires,
+   * on any node; a write just after that may still be sent.
+   */
   session?: { db: AnyLevel, key: unknown } | undefined
-  /** What a POST may run, on this range. Needs `devices` of `live()`. Without it, a POST gets 405. */
+  /**
+   * What the page may run on this range: see docs/offline-writes.md. It needs `devices` of `live()`, and a `user` other
+   * than `''`. Without it, a POST gets 405.
+   */
   mutators?: Mutators<MutatorContext> | undefined
-  /** Ends the stream. */
+  /** Ends the stream. With `AbortSignal.timeout()`, pages are authenticated again at that interval. */
   signal?: AbortSignal | undefined
 }
 

@@ -15,8 +15,9 @@ export interface LockOptions {
   /** Ends the waiting with LEVEL_ABORTED. */
   signal?: AbortSignal | undefined
   /**
-   * Lets several callers on this node wait in line. Without it, the second gets LEVEL_LOCK_HELD: it might wait for
-   * itself.
+   * Lets several callers on one client or node wait in line. Without it, the second gets LEVEL_LOCK_HELD, since locks
+   * are not reentrant and it might wait for itself.
+   * @defaultValue false
    */
   queue?: boolean | undefined
 }
@@ -26,7 +27,7 @@ export interface RunOnOneOptions extends LockOptions {
    * How the call ends when the replicator or client is closed: it resolves with `undefined`, or rejects with
    * LEVEL_REPLICATOR_CLOSED. A call that is made after the close always rejects.
    *
-   * @defaultValue 'reject' for a replicator, 'resolve' for a client
+   * @defaultValue `'reject'` for a replicator, `'resolve'` for a client
    */
   onClose?: 'resolve' | 'reject' | undefined
 }

@@ -39,11 +39,15 @@ export interface MonitorOptions {
    */
   path?: string | undefined
   /**
-   * The URLs of the monitors of the other nodes, which tell what this one cannot know. This node's own may be among
-   * them. The host `{host}` stands for the host of each present member: `'http://{host}:9000'`.
+   * The URLs of all monitors, each of which is asked with a timeout of a second. This node's own may be among them.
+   * `{host}` stands for the host of each connected member: `'http://{host}:9000'`. A login in a URL, as in
+   * `https://user:password@db1`, is never shown.
    */
   others?: readonly string[] | undefined
-  /** An archive of `quorum-level/archive`: then the page tells how far it is. */
+  /**
+   * This node's `archive()`. The page warns if that fails, has no writer, shares its folder with another cluster, or is
+   * five minutes behind.
+   */
   archive?: Archive | undefined
   /**
    * A registry of prom-client or `@prometheus-io/client`. It gets the metrics of the replicator, and `/metrics` serves
@@ -53,8 +57,10 @@ export interface MonitorOptions {
   /** The label `level_database` of all metrics, which tells the databases of one process apart. */
   database?: string | undefined
   /**
-   * Switches on the admin routes, with which `quorum-level get`, `put`, `remove` and the like reach this node. Whoever
-   * has this token can read and change everything. At least 16 characters. Default: there are no such routes.
+   * Switches on `/admin/…` for the admin commands. Whoever has this token can read and change everything: see
+   * docs/security.md#the-admin-token. It has 16 to 1,024 ASCII characters without spaces; whitespace around it is
+   * ignored. The routes take POST requests, so mount the monitor before anything that reads their body.
+   * @defaultValue none, and there are no such routes
    */
   adminToken?: string | Uint8Array | undefined
   /**

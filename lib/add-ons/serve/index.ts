@@ -24,18 +24,21 @@ export interface ClientAccess {
   /** At least 16 bytes, and not one of the members' secrets. */
   secret: string | Uint8Array
   /**
-   * The name of the sublevel that these clients see as their whole database, or the names of nested ones.
-   *
+   * The name of a sublevel, or the names of nested ones. These clients see it as their whole database, and have their
+   * own locks and idempotency keys.
    * @defaultValue the whole database
    */
   sublevel?: string | readonly string[] | undefined
-  /** @defaultValue false */
+  /**
+   * These clients cannot write.
+   * @defaultValue false
+   */
   readOnly?: boolean | undefined
 }
 
 /** What `serve()` takes. */
 export interface ServeOptions {
-  /** Who may connect. Give every member the same list. */
+  /** Who may connect: up to 64 entries of `{ secret, sublevel, readOnly }`. Give every member the same list. */
   clients: readonly ClientAccess[]
   /**
    * How many clients may be connected to this node.
@@ -49,6 +52,10 @@ export interface ServeOptions {
 export interface ClientServer {
   /** Replaces the option `clients`. Clients whose secret is gone, or has other rights now, are disconnected. */
   update (clients: readonly ClientAccess[]): void
+  /**
+   * Has the `clients` that are connected now, also for each of the `secrets`; `pending` calls and open `handles`; and
+   * counts of `connections`, `calls` and `refusals`.
+   */
   stats (): ClientStats
   /** Disconnects the clients, which move to other nodes. Closing the replicator does the same. */
   close (): Promise<void>

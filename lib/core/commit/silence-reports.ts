@@ -9,7 +9,7 @@ import { isLive } from '../model/view.ts'
 /**
  * Tells the live members which owners are silent, so that the next coordinator goes on counting.
  * A report is a promise not to answer these owners. So one that comes back is answered only when every member that may
- * have heard of its silence has noted a report without it. See `spec/protocol.md`, "Keys that go by themselves".
+ * have heard of its silence has noted a report without it. See `spec/protocol.md`, "Silent owners".
  */
 export class SilenceReports {
   readonly #host: Host

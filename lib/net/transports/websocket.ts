@@ -19,7 +19,11 @@ export interface WebSocketLike {
 export interface WebSocketTransportOptions {
   /** The URL of the WebSocket server of the node at that address. Default: `ws://host:port`. */
   url?: ((port: number, host: string) => string) | undefined
-  /** The class. Default: the global one, of browsers and of Node.js from version 22 on. */
+  /**
+   * The class of the sockets. The global one of Node.js 22 keeps the process alive beside a hung peer, so prefer that
+   * of the package `ws`, or call `process.exit()`.
+   * @defaultValue the global one, of browsers and of Node.js from version 22 on
+   */
   WebSocket?: (new (url: string) => WebSocketLike) | undefined
 }
 

@@ -25,23 +25,32 @@ import { decodePlace, encodePlace } from './place.ts'
 
 /** What `changes()` takes. Bounds and encodings are as for an iterator. */
 export interface ChangesOptions<K, V> {
-  /** A sublevel of the database. Default: the database itself. */
+  /**
+   * The sublevel to follow. Both names mean the same.
+   * @defaultValue the whole database
+   */
   db?: AnyLevel<K, V> | undefined
-  /** The same as `db`. */
   sublevel?: AnyLevel<K, V> | undefined
+  /** The range, as for an iterator. */
   gt?: K
   gte?: K
   lt?: K
   lte?: K
+  /** The encodings, as for an iterator. */
   keyEncoding?: any
   valueEncoding?: any
   /**
-   * The `position` of the last item handled, on any node: the feed goes on after it. Default: the present state first.
+   * The `position` of the last item that was handled, on any node, for the same range. The feed resumes after it.
+   * @defaultValue none, so the feed begins with the present state
    */
   since?: string | undefined
-  /** False: it ends when it has given all that can be read here. Default: it waits for more. */
+  /**
+   * With `false`, the feed ends at the present, and times out like a read. Otherwise it waits for more, also while the
+   * cluster is away.
+   * @defaultValue true
+   */
   live?: boolean | undefined
-  /** Ends the iteration with LEVEL_ABORTED. */
+  /** Ends the feed with LEVEL_ABORTED. Closing the database ends it with LEVEL_REPLICATOR_CLOSED. */
   signal?: AbortSignal | undefined
 }
 

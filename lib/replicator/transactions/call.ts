@@ -12,13 +12,16 @@ import type { Transaction } from './transaction.ts'
 /** What `transaction()` takes beside its function. */
 export interface TransactionOptions {
   /**
-   * As of a write: of all transactions and writes under the same key only the first takes effect. For one that had
-   * taken effect before, `transaction()` resolves with `undefined`.
+   * Of all transactions and writes with this key, only one takes effect. A repeated call does not run the function, and
+   * resolves with `undefined`, since results are not kept. If you need the result, store it in the same transaction.
    */
   idempotencyKey?: string | undefined
-  /** How long it may take in all, in milliseconds. Default: `writeTimeoutMs`. */
+  /**
+   * How long all runs may take together.
+   * @defaultValue the client's `timeoutMs`, or the node's `writeTimeoutMs`: 10 s
+   */
   timeoutMs?: number | undefined
-  /** Ends it, unless its writes are submitted already. */
+  /** Ends the transaction with LEVEL_ABORTED. If its commit is under way, the call waits for the outcome. */
   signal?: AbortSignal | undefined
 }
 

@@ -23,18 +23,25 @@ export type { Mutation } from './outbox.ts'
 export type { CopyError, Mutators, OutboxContents }
 
 export interface MirrorOptions<M extends Mutators = Mutators> {
-  /** The `user` that the server names for this stream; '' for public data. */
+  /**
+   * Must equal the server's `user`, which is `''` for public data. So a login in another tab cannot put its data into
+   * this user's copy.
+   */
   user: string
-  /** What `mutate()` can run. The server needs functions of the same names. */
+  /** What `mutate()` can run. It needs a `user` other than `''`, and the server needs functions of the same names. */
   mutators?: M | undefined
   /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
   fetch?: Fetch | undefined
   /**
-   * Called after a 401 or 403, to renew the credentials; then the request is repeated. The copy is emptied if that one
-   * is refused, too, or if this returns false, unless it was a push. If it throws, the client tries again later.
+   * Called after a 401 or 403, in the tab that has the connection, to renew the credentials. The request is then
+   * repeated. Return `false` if the user is logged out; throw if that is unknown, and the page tries again later. The
+   * copy is emptied after `false` or a second refusal, unless the request was a push.
    */
   renew?: (() => unknown) | undefined
-  /** How long the server or a mutator may take, and a heartbeat may be late. Default: 15,000. */
+  /**
+   * How long the server, `renew()` or a mutator may take, and how late a heartbeat may be.
+   * @defaultValue 15,000
+   */
   timeoutMs?: number | undefined
 }
 

@@ -1,4 +1,4 @@
-/** The log of `quorum-level serve`. See "Logs" in `docs/deploying.md`. */
+/** The log of `quorum-level serve`. See `docs/reference/logs.md`. */
 import type { Logger, ReplicatorStats } from '../../../../index.ts'
 import type { LogFields } from '../../../base/log-fields.ts'
 import { TAKES_FIELDS } from '../../../base/log-fields.ts'

@@ -1,6 +1,6 @@
 /**
  * Runs generated programs on a node, and through a client of another node, and compares each result and error.
- * What is left out of the comparison cites its row of "What differs from a node" in `docs/client.md`.
+ * What is left out of the comparison cites its row of "What differs from a node" in `docs/reference/client.md`.
  */
 import { join } from 'node:path'
 import { mock } from 'node:test'

@@ -332,7 +332,7 @@ test('a node that is restored from its archive keeps its versions, so later edit
   t.equal((await failure(restore({ folder, into: used })))?.code, 'LEVEL_HAS_DATA', 'a node with versions is refused')
 })
 
-test('docs/exchange.md, "Starts": a purged node keeps its data, and forgets all writers', { timeout }, async (t) => {
+test('docs/reference/exchange.md, "Starts": a purged node keeps its data, and forgets all writers', { timeout }, async (t) => {
   const [server, page] = await pair(t)
   await Promise.all([server, page].map(({ db, exchange }) => exchange.counters(db.sublevel('counters')).increment('visits')))
   await page.exchange.flush()

@@ -1,0 +1,47 @@
+/** The commands, from the declarations that their `--help` prints. */
+import { commands } from '../../bin/commands.ts'
+import type { Command, Option } from '../../lib/tools/command/command.ts'
+import type { Section } from './markdown.ts'
+
+/** An option that so many commands have, with the same text, is described once. */
+const SHARED_MIN = 6
+
+export async function commandSections (): Promise<Section[]> {
+  const all = await Promise.all(Object.entries(commands).map(async ([name, load]) => ({ name, ...await load() })))
+  const rows = all.flatMap(({ options }) => rowsOf(options))
+  const shared = [...new Set(rows)].filter(row => rows.filter(other => other === row).length >= SHARED_MIN)
+  return [
+    ...all.map(({ name, ...command }) => ({ title: `\`${name}\``, body: bodyOf(name, command, shared) })),
+    { title: 'Shared options', body: tableOf(shared) }
+  ]
+}
+
+function bodyOf (name: string, { summary, notes = '', words, options, examples }: Command, shared: string[]): string {
+  const rows = rowsOf(options)
+  const own = rows.filter(row => !shared.includes(row))
+  const others = rows.filter(row => shared.includes(row)).map(row => `\`${/--[\w-]+/.exec(row)?.[0]}\``)
+  return [
+    `\`quorum-level ${`${name} ${words}`.trim()} [OPTIONS]\``,
+    escaped(summary),
+    escaped(notes),
+    own.length === 0 ? '' : tableOf(own),
+    others.length === 0 ? '' : `[Shared options](#shared-options): ${others.join(', ')}.`,
+    `\`\`\`sh\n${examples.map(([line, what]) => `# ${what}\nnpx quorum-level ${line}`).join('\n')}\n\`\`\``
+  ].filter(part => part !== '').join('\n\n')
+}
+
+function rowsOf (options: Record<string, Option>): string[] {
+  return Object.entries(options).map(([name, { value, what }]) => {
+    const flag = `--${name}${value === undefined ? '' : ` ${value}`}`
+    return `| \`${flag.replaceAll('|', '\\|')}\` | ${escaped(what)} |`
+  })
+}
+
+function tableOf (rows: readonly string[]): string {
+  return ['| option | |', '|---|---|', ...rows].join('\n')
+}
+
+/** Help is plain text, wrapped for a terminal. */
+function escaped (text: string): string {
+  return text.replace(/[\\`*<|[]/g, '\\$&').replace(/(?<!\n)\n(?!\n) */g, ' ')
+}

@@ -1,0 +1,44 @@
+/**
+ * A page of the reference is written by hand, except for its regions from `<!-- generated: SOURCE -->` to
+ * `<!-- end -->`. SOURCE is `commands`, or `FILE TYPE [PREFIX]` for the members of an interface.
+ */
+import { readdirSync, readFileSync } from 'node:fs'
+import { commandSections } from './commands.ts'
+import type { Section } from './markdown.ts'
+import { FOLDER, headingsOf } from './markdown.ts'
+import { memberSections } from './members.ts'
+
+const REGION = /(^<!-- generated: .*? -->\n.*?^<!-- end -->$)/ms
+
+/** The text that each page should have, by its path. */
+export async function currentPages (): Promise<Map<string, string>> {
+  const pages = new Map<string, string>()
+  for (const name of readdirSync(FOLDER).filter(name => name.endsWith('.md'))) {
+    const path = `${FOLDER}/${name}`
+    pages.set(path, await regenerated(readFileSync(path, 'utf8')))
+  }
+  return pages
+}
+
+/** The sections of a region are one level below the last handwritten heading before it. */
+export async function regenerated (page: string): Promise<string> {
+  let level = 1
+  let text = ''
+  for (const part of page.split(REGION)) {
+    const [marker, source] = /^<!-- generated: (.*?) -->/.exec(part) ?? []
+    if (source === undefined) {
+      level = headingsOf(part).at(-1)?.level ?? level
+      text += part
+    } else {
+      const sections = (await sectionsOf(source)).map(({ title, body }) => `${'#'.repeat(level + 1)} ${title}\n\n${body}`)
+      text += `${marker}\n\n${sections.join('\n\n')}\n\n<!-- end -->`
+    }
+  }
+  return text
+}
+
+async function sectionsOf (source: string): Promise<Section[]> {
+  if (source === 'commands') return await commandSections()
+  const [file = '', type = '', prefix = ''] = source.split(' ')
+  return memberSections(file, type, prefix)
+}
