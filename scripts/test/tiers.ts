@@ -90,6 +90,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/tools/command/directories',
   'unit/tools/command/log',
   'unit/tools/command/restore',
+  'unit/tools/command/restore-rows',
   'unit/tools/command/run',
   'unit/tools/command/sql',
   'unit/tools/transport-suite',
