@@ -51,15 +51,23 @@ export class CsvWriter {
   /** Null and undefined are empty; objects and arrays are JSON. */
   field (value: unknown, isNumeric = false): string {
     if (value === null || value === undefined) return ''
-    const isJson = typeof value === 'object'
-    const text = isJson ? JSON.stringify(value) : String(value)
+    if (typeof value === 'object') return this.jsonField(JSON.stringify(value))
+    const text = String(value)
     if (NUMBER.test(text)) {
       const number = isNumeric || typeof value !== 'string' ? text.replace('.', this.#decimalMark) : text
       return number.includes(this.separator) ? `"${number}"` : number
     }
-    const field = this.#isVerbatim ? text : isJson ? jsonWithoutFormulas(text) : textWithoutFormulas(text)
-    return NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field
+    return quotedIfNeeded(this.#isVerbatim ? text : textWithoutFormulas(text))
   }
+
+  /** The field of an object or an array, from its JSON. */
+  jsonField (json: string): string {
+    return quotedIfNeeded(this.#isVerbatim ? json : jsonWithoutFormulas(json))
+  }
+}
+
+function quotedIfNeeded (field: string): string {
+  return NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field
 }
 
 function textWithoutFormulas (text: string): string {

@@ -117,7 +117,7 @@ export const costs: Readonly<Record<'quick' | 'rest', Readonly<Record<string, nu
   rest: {
     'browser/board': 195,
     'browser/contract': 15,
-    'browser/data-page': 40,
+    'browser/data-page': 55,
     'browser/deployment': 16,
     'browser/insecure': 23,
     'browser/live': 32,

@@ -17,8 +17,8 @@ export const ENGINE_TURNS = 8
 
 /** The tests that are left out in an engine. `test/README.md` has the reasons. */
 const excluded: Record<string, readonly string[]> = {
-  firefox: ['board', 'data-page', 'monitor'],
-  webkit: ['board', 'data-page', 'monitor', 'todos']
+  firefox: ['board', 'monitor'],
+  webkit: ['board', 'monitor', 'todos']
 }
 
 /** Named as `nameOf()` names files, such as `browser/firefox/tabs`. */

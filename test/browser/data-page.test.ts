@@ -1,4 +1,7 @@
-/** The monitor's data page in Chromium: from the built package, from source, and from a bundled server. */
+/**
+ * The monitor's data page: from the built package, from source, and from a bundled server. Only the first test runs in
+ * Firefox and WebKit, too.
+ */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -6,19 +9,30 @@ import { build } from 'esbuild'
 import type { Page } from 'playwright-core'
 import test from 'tape'
 import type { Test } from 'tape'
+import { z } from 'zod'
+import { adminLimits } from '../../lib/add-ons/monitor/admin/protocol.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { Prompt } from '../cluster/run-prompt.ts'
 import { serve, startNode, TOKEN } from '../support/admin.ts'
 import { builtPackage } from '../support/built-package.ts'
-import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
+import { engine, startEngine } from './engines.ts'
 import { startBrowser } from './playwright.ts'
 
 const timeout = 180_000
 /** Where to put pictures of the page, as `docs/` has one. */
 const { SCREENSHOTS } = process.env
-const desktop = { width: 1280, height: 590 }
+const desktop = { width: 1280, height: 660 }
+
+const LONG_TEXT = 'Please leave the parcel with the neighbour. '.repeat(9)
+const BIG = '1234567890123456789'
+const AMOUNT = '1234567.123456789012345678'
+
+function inChromium (name: string, run: (t: Test) => Promise<void>) {
+  if (engine === 'chromium') test(name, { timeout }, run)
+}
 
 async function newPage (t: Test) {
   const page = await (await startBrowser(t)).newPage()
@@ -50,7 +64,23 @@ async function fitsScreens (t: Test, page: Page, name: string) {
   }
 }
 
-test('a support case in the shop of the demo, on three processes, with the keyboard', { timeout }, async (t) => {
+test('a row shows all of a long text and all digits of a number, at a link without its last slash', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  const notes = table(replicator, 'notes', {})
+  await notes.ready()
+  await notes.rows.put('a', `{"text":"${LONG_TEXT}","user":${BIG}}`, { valueEncoding: 'utf8' })
+  const tab = await (await startEngine(t)).open(`http://${node}/admin#table=notes&key=["a"]`, error => { t.error(error) })
+  await tab.evaluate(`void Object.assign(document.querySelector('input'), { value: '${TOKEN}' }).form.requestSubmit()`)
+  await tab.waitForFunction("document.querySelector('[aria-label=user]')?.value")
+  const text = "document.querySelector('[aria-label=text]')"
+  const hiddenHeight = () => tab.evaluate<number>(`${text}.scrollHeight - ${text}.clientHeight`)
+  t.ok(await hiddenHeight() <= 1, 'the stored text is in sight')
+  await tab.evaluate(`void Object.assign(${text}, { value: ${text}.value + '\\nmore\\n' }).dispatchEvent(new Event('input'))`)
+  t.ok(await hiddenHeight() <= 1, 'so is a typed one')
+  t.equal(await tab.evaluate("document.querySelector('[aria-label=user]').value"), BIG)
+})
+
+inChromium('a support case in the shop of the demo, on three processes, with the keyboard', async (t) => {
   const prompt = new Prompt(await tempDirectory(t), [], [process.execPath, join(builtPackage(), 'examples/cluster/main.js')])
   defer(t, () => prompt.end())
   for (const line of ['shop a', 'shop b', 'page c']) prompt.send(line)
@@ -90,7 +120,7 @@ test('a support case in the shop of the demo, on three processes, with the keybo
   await field('zip').fill('69002')
   await fitsScreens(t, page, 'row')
   await enter('customer', '4')
-  await shows('schema has not checked')
+  await shows('not checked this change')
   t.deepEqual(await page.locator('dialog td').allTextContents(), ['customer', '3', '4', 'zip', '"6900"', '"69002"'])
   await fitsScreens(t, page, 'review')
   await page.keyboard.press('Tab')
@@ -113,7 +143,7 @@ test('a support case in the shop of the demo, on three processes, with the keybo
   t.equal((await prompt.end(['check'])).code, 0, 'the replicas are identical, and the demo ends')
 })
 
-test('odd data, mistakes, conflicts and a read-only token, behind a proxy with a prefix', { timeout }, async (t) => {
+inChromium('odd data, mistakes, conflicts and a read-only token, behind a proxy with a prefix', async (t) => {
   const { replicator, logged } = await startNode(t)
   const notes = table(replicator, 'notes', { key: ['id'], indexes: { byCount: ['count'] } })
   const loose = table(replicator, 'loose', {})
@@ -164,9 +194,12 @@ test('odd data, mistakes, conflicts and a read-only token, behind a proxy with a
   await confirm('Save')
   await shows(/HTTP 502.*may have been made/)
   isDown = false
+  // A browser sends a request again if its connection breaks before the reply.
+  await page.route('**/write', async route => { await route.fetch().then(() => route.continue()) })
   await press('Review changes')
   await confirm('Save')
   await shows('Saved.')
+  await page.unroute('**/write')
   t.deepEqual(await notes.get(17), { ...original, count: 6 }, 'the other fields are as they were')
   t.ok(logged.some(line => line.includes('notes')) && !logged.join().includes('Jörg'), 'it is logged without values')
   const addressOfRow = page.url()
@@ -218,7 +251,145 @@ test('odd data, mistakes, conflicts and a read-only token, behind a proxy with a
   t.deepEqual(await buttons(), ['Download CSV', 'Download JSON', 'Find'])
 })
 
-test('a bundled server has the same page, and a monitor without tokens has none', { timeout }, async (t) => {
+inChromium('a wide table with a description, a search for text, exact numbers, and a queue', async (t) => {
+  const { replicator, node } = await startNode(t)
+  const wide = Object.fromEntries(Array.from({ length: 55 }, (_, i) => [`custom${i}`, i]))
+  const schema = z.looseObject({
+    id: z.uuid(),
+    start: z.coerce.date().readonly(),
+    status: z.enum(['booked', 'cancelled']),
+    seats: z.int(),
+    confirmationLastSentAt: z.coerce.date().nullable(),
+    note: z.string().optional()
+  })
+  const options = { strict: true, schema, key: ['id'], indexes: { byStart: ['start'], byStatus: ['status', 'seats'] } } as const
+  const bookings = table(replicator, 'bookings', options)
+  const payments = table(replicator, 'payments', { indexes: { byAt: ['at'] } })
+  await Promise.all([bookings.ready(), payments.ready()])
+  const idOf = (i: number) => `${String(i).padStart(8, '0')}-aaaa-4aaa-8aaa-aaaaaaaaaaaa`
+  await bookings.putMany(Array.from({ length: 30 }, (_, i) => ({
+    id: idOf(i), start: new Date(Date.UTC(2027, 3, 1 + i, 9)), status: 'booked' as const, seats: 2, confirmationLastSentAt: null, note: i % 10 === 5 ? LONG_TEXT : '', ...wide
+  })))
+  const unique = { ...options.indexes, bySeats: { fields: ['seats'], unique: true } } as const
+  t.ok(await errorCode(table(replicator, 'bookings', { ...options, indexes: unique }).ready()), 'the build of an index fails')
+
+  const { page, field, shows, press, follow, confirm, enter, download } = await newPage(t)
+  await page.goto(`http://${node}/admin/#table=bookings`)
+  await enter('Token', TOKEN)
+  await shows(/index bySeats has failed: the rows .* have duplicate values/)
+  t.equal(await page.locator('main th').count(), 61, 'each field has a column')
+  t.deepEqual(await page.locator('td a').first().evaluate(link => [link.scrollWidth > link.clientWidth, getComputedStyle(link).textOverflow, link.getAttribute('title')]), [true, 'ellipsis', idOf(0)])
+  await fitsScreens(t, page, 'wide')
+  await field('Search by').selectOption('byStart')
+  await field('start from').fill('2027-04-06')
+  await enter('start to', '2027-04-07')
+  await shows('2 rows on this page')
+  await field('Search by').selectOption('byStatus')
+  await enter('seats', '2')
+  await shows('Fill in "status" too')
+  t.equal(await page.locator('main table').count(), 0, 'an error replaces the rows')
+
+  const { searchRows } = adminLimits
+  defer(t, () => { Object.assign(adminLimits, { searchRows }) })
+  Object.assign(adminLimits, { searchRows: 10 })
+  await follow('bookings')
+  await shows('30 rows on this page')
+  // The second step of the search gets no reply.
+  await page.route('**/find', async route => { if (route.request().postDataJSON().after === null) await route.continue() })
+  await enter('Contains', 'PARCEL')
+  await shows('Searching: 1 match in 10 rows')
+  await press('Stop')
+  await shows('Stopped with 1 match in 10 rows')
+  await press('Download JSON')
+  await shows('1 row so far')
+  await press('Stop')
+  await shows('Nothing was downloaded')
+  await page.unroute('**/find')
+  await press('Continue')
+  await shows('3 rows on this page, of 30 rows searched')
+  t.deepEqual(JSON.parse(await download('Download JSON')).map(({ id }: any) => id), [5, 15, 25].map(idOf))
+  await enter('In field', 'notes')
+  await shows(/The field .notes. is not in the first/)
+  await download('Download CSV')
+  await shows(/Downloaded 0 rows.*is not in the first/)
+  await enter('In field', 'note')
+
+  await follow(idOf(5))
+  t.deepEqual([await field('start').isEditable(), await field('status').locator('option').allTextContents()], [false, ['booked', 'cancelled']])
+  await enter('seats', 'many')
+  await shows(/seats.*Nothing was changed/)
+  await field('seats').fill('3')
+  await field('status').selectOption('cancelled')
+  await fitsScreens(t, page, 'described')
+  await enter('confirmationLastSentAt', '2027-04-01 12:00+02:00')
+  await shows("Checked against the table's description")
+  await fitsScreens(t, page, 'checked')
+  const lineCounts = await page.locator('dialog td:first-child').evaluateAll(cells => cells.map(cell => {
+    const range = new Range()
+    range.selectNodeContents(cell)
+    return range.getClientRects().length
+  }))
+  t.deepEqual(lineCounts, [1, 1, 1], 'no name is broken')
+  await confirm('Save')
+  await shows('Saved.')
+  const { status, seats, confirmationLastSentAt } = await bookings.rows.get(bookings.keyOf(idOf(5))) as any
+  t.deepEqual([status, seats, confirmationLastSentAt], ['cancelled', 3, '2027-04-01T10:00:00.000Z'])
+
+  await follow('bookings')
+  await press('Add row')
+  await shows('New row')
+  for (const [name, text] of [['id', idOf(99)], ['start', '2027-05-01T09:00Z']] as const) await field(name).fill(text)
+  await enter('seats', '9')
+  await shows(/status.*missing/)
+  await field('status').selectOption('booked')
+  await press('Review changes')
+  await confirm('Save')
+  await shows('Saved.')
+  t.deepEqual(await bookings.get(idOf(99)), { id: idOf(99), start: '2027-05-01T09:00:00.000Z', status: 'booked', seats: 9, confirmationLastSentAt: null })
+
+  const stored = (note: string) => `{"user":${BIG},"amount":${AMOUNT},"parts":[-${BIG},"a,=b"],"note":"${note}"}`
+  await payments.rows.put('p', stored('old'), { valueEncoding: 'utf8' })
+  await follow('payments')
+  await shows(AMOUNT)
+  await field('Separator and decimal mark of CSV').selectOption('CSV: semicolons, 1,5')
+  t.equal(await download('Download CSV'), `\ufeff(key);user;amount;parts;note\r\np;${BIG};${AMOUNT.replace('.', ',')};"[-${BIG},""a,\\u003db""]";old\r\n`)
+  t.equal((await download('Download JSON')).replace(/\s/g, ''), `[{"key":"p","row":${stored('old')}}]`)
+  await follow('p')
+  await enter('user', `${BIG}1`)
+  await shows('too large')
+  await field('user').fill(BIG)
+  await field('note').fill('new')
+  await press('Edit as JSON')
+  await press('Review changes')
+  await confirm('Save')
+  await shows('Saved.')
+  t.equal(await payments.rows.get('p', { valueEncoding: 'utf8' }), stored('new'), 'an edit changes no digit of another field')
+
+  const mails = queue(replicator, 'mails', { attempts: 1 })
+  for (let i = 0; i < 20; i++) await mails.add(i, { id: `mail/${i}` })
+  const worker = mails.work(() => { throw new Error('bounced') }, { concurrency: 20, onError () {} })
+  await eventually(async () => (await mails.counts()).dead === 20)
+  await worker.close()
+  await mails.add('again', { id: 'mail/12', delayMs: 86_400_000 })
+  for (let i = 0; i < 6; i++) await mails.schedule(`report/${i}`, '0 3 29 2 *', null, { timeZone: 'Europe/Berlin' })
+  await page.goto(`http://${node}/admin/#queue=mails`)
+  await shows('Europe/Berlin')
+  await fitsScreens(t, page, 'schedules')
+  await page.route('**/write', async route => { await route.fetch().then(() => route.continue()) })
+  await press('Retry all dead jobs')
+  await confirm('Retry all')
+  await shows('Queued 19 jobs. Skipped 1 job')
+  t.deepEqual([(await mails.counts()).waiting, (await mails.list('dead')).map(({ id }) => id)], [20, ['mail/12']])
+  await follow(/^Waiting/)
+  await page.getByRole('article', { name: 'mail/12' }).getByRole('button', { name: 'Run now' }).click()
+  await confirm('Run now')
+  await shows('Ended the delay of job mail/12.')
+  t.ok((await mails.get('mail/12'))!.dueAt! < Date.now() + 3_600_000, 'the job is due')
+  await follow('All schedules')
+  await shows('6 schedules on this page')
+})
+
+inChromium('a bundled server has the same page, and a monitor without tokens has none', async (t) => {
   const outfile = join(await tempDirectory(t), 'server.cjs')
   const contents = "export { MemoryLevel } from 'memory-level'; export { Replicator } from './index.js'; export { monitor } from './lib/add-ons/monitor/index.js'"
   await build({ stdin: { contents, resolveDir: builtPackage() }, outfile, bundle: true, minify: true, platform: 'node' })

@@ -28,17 +28,22 @@ export function heading (title: Content, ...buttons: Content[]): HTMLElement {
   return box('heading', element('h1', { tabIndex: -1 }, title), box('buttons', buttons))
 }
 
-export function labelled (label: string, control: HTMLElement): HTMLElement {
+/** `content` contains the control. */
+export function labelled (label: string, control: HTMLElement, content: Content = control): HTMLElement {
   control.ariaLabel = label
-  return element('label', {}, element('span', {}, label), control)
+  return element('label', {}, element('span', {}, label), content)
+}
+
+export function textInput (value?: string | null): HTMLInputElement {
+  return element('input', { value: value ?? '', autocapitalize: 'off', spellcheck: false })
 }
 
 export function select (options: ReadonlyArray<readonly [string, string]>, value: string): HTMLSelectElement {
   return element('select', { value }, options.map(([value, text]) => element('option', { value }, text)))
 }
 
-export function grid (columns: readonly string[], rows: readonly Content[][]): HTMLElement {
-  return box('grid card', element('table', {},
+export function grid (columns: readonly string[], rows: readonly Content[][], className = ''): HTMLElement {
+  return box(`grid card ${className}`, element('table', {},
     element('thead', {}, element('tr', {}, columns.map(name => element('th', { scope: 'col' }, name)))),
     element('tbody', {}, rows.map(cells => element('tr', {}, cells.map(cell => element('td', {}, cell)))))))
 }
@@ -55,13 +60,29 @@ export function submit (text: string): HTMLButtonElement {
   return element('button', { className: 'primary' }, text)
 }
 
-/** The result of the last action. A click dismisses it. */
-export const messages = element('div', { id: 'messages', role: 'status', onclick: () => { tell('') } })
+/** The result of the last action, or the progress of one. */
+export const messages = element('div', { id: 'messages', role: 'status' })
 
-export function tell (message: string | Error): void {
+/** A click dismisses the message. */
+export function tell (message: string | Error, color = 'good'): void {
+  const onclick = (): void => { tell('') }
   fill(messages, message instanceof Error
-    ? element('p', { className: 'bad', role: 'alert' }, message.message)
-    : message !== '' && note(message, 'good'))
+    ? element('p', { className: 'bad', role: 'alert', onclick }, message.message)
+    : message !== '' && element('p', { className: color, onclick }, message))
+}
+
+/** Shows what a long action reports, beside a button that aborts its signal. */
+export async function withProgress<Result> (
+  action: (report: (text: string) => void, signal: AbortSignal) => Promise<Result>
+): Promise<Result> {
+  const stop = new AbortController()
+  const status = element('span')
+  const progress = element('p', { className: 'progress' }, status, button('Stop', () => { stop.abort() }))
+  const report = (text: string): void => {
+    fill(status, text)
+    if (!progress.isConnected) fill(messages, progress)
+  }
+  return await action(report, stop.signal).finally(() => { progress.remove() })
 }
 
 /** Runs one action at a time, so that a double click changes nothing twice, and shows its error. */

@@ -2,7 +2,7 @@
 import { decimal } from '../../format.ts'
 import type { QueueReport } from '../../queues.ts'
 import type { ListedTable, Named, RouteError } from './api.ts'
-import { call, hasToken, setToken } from './api.ts'
+import { call, hasToken, setToken, targetOf } from './api.ts'
 import type { Content } from './dom.ts'
 import { box, button, element, fill, form, heading, labelled, messages, note, submit, tell } from './dom.ts'
 import { queueView } from './queue-view.ts'
@@ -12,27 +12,30 @@ import type { View } from './view.ts'
 import { addressOf, titleOf } from './view.ts'
 
 const root = box('')
-/** Counts the calls of `show()`, so that a slow view does not replace a later one. */
-let latest = 0
+/** Belongs to the latest call of `show()`, so that a slow view does not replace a later one. */
+let latest = new AbortController()
 /** Listing and counting take many reads, so the views of a table reuse the last result. */
-let listed: Promise<[{ lines: ListedTable[] }, { lines: QueueReport[], end: { isPartial?: boolean } }]> | undefined
+let listed: Promise<[{ lines: Named[] }, { lines: QueueReport[], end: { isPartial?: boolean } }]> | undefined
 
-async function show ({ address = location.hash, message = '' } = {}): Promise<void> {
+async function show ({ address = location.hash, message = '' }: Parameters<View['show']>[0] = {}): Promise<void> {
   if (address !== location.hash) history.pushState(null, '', address)
-  const turn = ++latest
+  latest.abort()
+  latest = new AbortController()
+  const { signal } = latest
   root.querySelector('main')?.setAttribute('aria-busy', 'true')
   const content = !hasToken()
     ? signIn()
-    : await load().catch((error: RouteError) => {
+    : await load(signal).catch((error: RouteError) => {
       if (error.code !== 'LEVEL_UNAUTHORIZED') return layout(false, [], failure(error))
-      if (turn === latest) setToken('')
+      if (!signal.aborted) setToken('')
       return signIn('This node does not accept the token.')
     })
-  if (turn !== latest) return
+  if (signal.aborted) return
   fill(root, content)
   tell(message)
   document.title = `${root.querySelector('h1')?.textContent} · quorum-level`
   root.querySelector<HTMLElement>(hasToken() ? 'h1' : 'input')?.focus({ preventScroll: true })
+  root.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })
   window.scrollTo(0, 0)
 }
 
@@ -52,11 +55,11 @@ function signIn (problem?: string): Content {
     submit('Sign in')))
 }
 
-async function load (): Promise<Content> {
+async function load (signal: AbortSignal): Promise<Content> {
   const params = new URLSearchParams(location.hash.slice(1))
   const { end: { rights } } = await call<never, { rights: string }>('token')
   if (listed === undefined || !params.has('table')) {
-    listed = Promise.all([call<ListedTable>('tables'), call<QueueReport, object>('counts')])
+    listed = Promise.all([call<Named>('tables'), call<QueueReport, object>('counts')])
   }
   const [{ lines: tables }, { lines: queues, end: { isPartial } }] = await listed
   const isStart = !params.has('table') && !params.has('queue')
@@ -66,8 +69,9 @@ async function load (): Promise<Content> {
   const queue = queues.find(queue => isNamed('queue', queue))
   const link = (kind: 'table' | 'queue', named: Named, dead = 0): Content =>
     element('a', { href: addressOf(kind, named), ariaCurrent: isNamed(kind, named) ? 'page' : null },
-      titleOf(named), dead > 0 && element('span', { className: 'tag bad' }, `${decimal(dead)} dead`))
-  const view = { params, canWrite: rights !== 'read', show }
+      element('span', { title: titleOf(named) }, titleOf(named)),
+      dead > 0 && element('span', { className: 'tag bad' }, `${decimal(dead)} dead`))
+  const view = { params, canWrite: rights !== 'read', signal, show }
   return layout(!view.canWrite, [
     tables.length > 0 && [element('h2', {}, 'Tables'), tables.map(table => link('table', table))],
     queues.length > 0 && [element('h2', {}, 'Queues'), queues.map(queue => link('queue', queue, queue.dead))],
@@ -79,10 +83,11 @@ function start (count: number): Content {
   return [heading('Tables and queues'), note(count > 0 ? 'Choose one to browse it.' : 'This token reaches none.')]
 }
 
-async function contentOf (view: View, table?: ListedTable, queue?: QueueReport): Promise<Content> {
+async function contentOf (view: View, named?: Named, queue?: QueueReport): Promise<Content> {
   if (queue !== undefined) return await queueView(view, queue)
-  if (table === undefined) throw new Error('This token reaches no table or queue with that name.')
-  if (table.unreadable !== undefined) throw new Error(table.unreadable)
+  if (named === undefined) throw new Error('This token reaches no table or queue with that name.')
+  // The list may be old, and a build of an index or a deployment may have ended since.
+  const [table] = (await call<ListedTable>('tables', targetOf('table', named))).lines as [ListedTable]
   if (view.params.has('new') && view.canWrite) return await newRowView(view, table)
   return view.params.has('key') ? await rowView(view, table) : await tableView(view, table)
 }
