@@ -3,19 +3,30 @@ import { buffer } from 'node:stream/consumers'
 import { whyInexact } from '../../../add-ons/monitor/admin/json-numbers.ts'
 import type { TypedField } from '../../../add-ons/monitor/admin/protocol.ts'
 import { setAt, valueAt } from '../../../add-ons/monitor/admin/row-paths.ts'
+import { nameOfType, typeOf } from '../../../add-ons/monitor/admin/typed-values.ts'
 import type { Row } from '../../../add-ons/table/keys.ts'
 import { isObject } from '../../../add-ons/table/keys.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
+import { printableInLine } from '../printable.ts'
 import { textOf } from '../secret.ts'
 
 /** `given`: JSON, or `-` for standard input. */
 export async function readRow (given: string, output: Output): Promise<Row> {
   const text = given === '-' ? textOf(await buffer(output.input as AsyncIterable<Uint8Array>)) : given
   const row = parseJson(text ?? '')
-  if (!isObject(row)) throw new UsageError('A row is one JSON object, like \'{"id":17}\'')
-  return row
+  if (isObject(row)) return row
+  throw new UsageError(`A row is one JSON object, like '{"id":17}'. ${whyNoRow(text ?? '')}`)
+}
+
+function whyNoRow (text: string): string {
+  if (text.trim() === '') return 'The input has no text'
+  try {
+    return `This is ${nameOfType(typeOf(JSON.parse(text)))}`
+  } catch (error) {
+    return printableInLine((error as Error).message)
+  }
 }
 
 /**

@@ -68,7 +68,8 @@ test('rows changes nothing after bad input, or if the row has changed since it w
   for (const [words, message] of [
     ['17 --set id=3', /key cannot change/], ['17 --set mail==Zoë', /byMail/], ['17 --set status', /FIELD=VALUE/], ['17 --set a:=x', /not JSON/],
     ['17 --set total.a=1', /cannot have/], ['17 --set total=12345678901234567890', /too large/], ['17 --unset a', /no field/], ['17 1 --delete', /\[id\]/],
-    ['--delete', /the key/], ['17 --eq 1 --delete', /for listing/], ['17 --delete --set a=1', /only one/], ['--insert {"id":17}', /already/], ['--insert []', /JSON object/]
+    ['--delete', /the key/], ['17 --eq 1 --delete', /for listing/], ['17 --delete --set a=1', /only one/], ['--insert {"id":17}', /already/], ['--insert []', /JSON object.*This is an array/],
+    ['--insert {"id":1,}', /JSON object.*position 8/]
   ] as const) {
     const { code, stderr } = await run(`${rows} ${words} -y`)
     t.ok(code === 2 && message.test(stderr) && !stderr.includes('unknown'), stderr)
