@@ -11,7 +11,6 @@ import { valueAt } from './row-paths.ts'
 import { TableSnapshot } from './table-snapshot.ts'
 import { hasStoredForm, MILLISECONDS, normalTimeOf, periodOf, TIME_EXAMPLE } from './times.ts'
 import { excerptOf, typeOf } from './typed-values.ts'
-import type { WriteContext } from './write-context.ts'
 
 /** The rows that are read at each end of a table: for a change by a person, and for any other. */
 export const SAMPLE_ROWS = { typed: 100, plain: 2 } as const
@@ -83,7 +82,8 @@ export function warningAbout (table: StoredTable, key: string, write: (row: stri
 
 /** Warns of a new time that sorts wrongly among those of other rows. A dry run looks beyond the indexed fields. */
 export async function timeFormWarnings (
-  { samples, isDryRun }: WriteContext, table: StoredTable, before: Row | undefined, row: Row
+  { samples, isDryRun }: { readonly samples: FieldSamples, readonly isDryRun: boolean },
+  table: StoredTable, before: Row | undefined, row: Row
 ): Promise<Warning[]> {
   const indexed = [...table.key ?? [], ...table.indexes.flatMap(({ fields }) => fields)]
   const paths = [...new Set([...indexed, ...isDryRun ? Object.keys(row) : []])].map(field => field.split('.'))
