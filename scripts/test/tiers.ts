@@ -74,6 +74,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/queue/deaths',
   'unit/add-ons/queue/operator',
   'unit/add-ons/queue/order',
+  'unit/add-ons/queue/pairs',
   'unit/add-ons/queue/repeats',
   'unit/add-ons/queue/workers',
   'unit/add-ons/table/erasure',

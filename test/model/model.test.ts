@@ -14,7 +14,7 @@ const timeout = 120_000
 const page = readFileSync('spec/model/README.md', 'utf8')
 
 test('each rule has a planted bug in the model and in the code, or the page names it', { timeout }, async (t) => {
-  const sources = readdirSync('spec/model').map(name => readFileSync(`spec/model/${name}`, 'utf8')).join('')
+  const sources = readdirSync('spec/model').filter(name => name.endsWith('.ts')).map(name => readFileSync(`spec/model/${name}`, 'utf8')).join('')
   const rules = [...new Set(sources.match(/(?<=this\.require\(')[\w-]+/g))]
   const exempt = /^These rules have no planted bug.*/m.exec(page)?.[0].match(/(?<=`)[\w-]+(?=`)/g) ?? []
   t.deepEqual(rules.filter(rule => !(rule in bugs)).sort(), [...exempt].sort())

@@ -2,7 +2,7 @@
 import test from 'tape'
 import type { Item } from '../../lib/add-ons/exchange/model/delta.ts'
 import type { Author, Row } from '../../lib/add-ons/exchange/model/row.ts'
-import { afterCollection, afterJoin, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, printOf, writeOf } from '../../lib/add-ons/exchange/model/row.ts'
+import { afterCollection, afterRemoteRow, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, printOf, writeOf } from '../../lib/add-ons/exchange/model/row.ts'
 import type { Dot, Vector } from '../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../lib/add-ons/exchange/model/vector.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
@@ -100,7 +100,7 @@ function run (seed: number): string | null {
     if (!covers(state.vector, since) || covers(state.vector, vector)) return
     const unlisted = covers(since, horizon) ? [] : KEYS.filter(key => !items.some(item => item.key === key))
     for (const { key, dots, write: added } of [...items, ...unlisted.map(key => ({ key, dots: [], write: null }))]) {
-      change(site, key, row => afterJoin(row, dots, added, vector, state.vector, clock))
+      change(site, key, row => afterRemoteRow(row, dots, added, vector, state.vector, clock))
       // A large delta takes several steps, with local writes between.
       if (random.chance(0.8)) show(site, key)
       if (random.chance(0.05)) write(site, random.pick(KEYS), random.chance(0.6))

@@ -9,7 +9,7 @@ import test from 'tape'
 import { sleep } from '../../lib/base/wait.ts'
 import { Counters, Sets } from '../../lib/add-ons/exchange/data-types.ts'
 import { isFull } from '../../lib/add-ons/exchange/model/delta.ts'
-import { isWhole } from '../../lib/add-ons/exchange/model/head.ts'
+import { isOneState } from '../../lib/add-ons/exchange/model/head.ts'
 import { covers } from '../../lib/add-ons/exchange/model/vector.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
@@ -103,7 +103,7 @@ async function run (seed: number): Promise<string[]> {
   const check = async (machine: SimMachine, { site, scope }: Running) => {
     const entries = await site.steps.read(async moment => {
       const head = (await site.steps.heads.at(moment))?.head
-      if (head === undefined || !moment.isIsolated || !isWhole(head) || head.lists.pending.count > 0) return null
+      if (head === undefined || !moment.isIsolated || !isOneState(head) || head.lists.pending.count > 0) return null
       return (await moment.entries(scope.range, Infinity)).entries
     })
     if (entries === null) return

@@ -114,7 +114,7 @@ for (const kind of ['client', 'replicator']) {
     await cluster.until(sleep(1000))
     t.deepEqual([signals.hangs?.aborted, signals.good?.aborted], [true, false], 'each has its own signal')
     await cluster.until(sleep(3000))
-    t.deepEqual(seen.attempts, { throws: [1], hangs: [1, 1, 1], slow: [1], swallows: [1], good: [1] })
+    t.deepEqual(seen.attempts, { throws: [1], hangs: [1, 2, 3], slow: [1], swallows: [1], good: [1] })
     t.deepEqual(seen.errors, { throws: 'planned', hangs: 'LEVEL_TIMEOUT', swallows: 'LEVEL_CONDITION_FAILED' })
     t.deepEqual([await stored('throws', 'hangs', 'swallows', 'slow'), emitted], [[undefined, undefined, undefined, 'x'], ['good', 'slow']])
   })

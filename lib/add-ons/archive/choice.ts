@@ -41,7 +41,7 @@ export interface Branch {
 }
 
 /** Nothing is missing between the first file of each history and its last. */
-export function isWhole (branches: readonly Branch[]): boolean {
+export function hasNoGaps (branches: readonly Branch[]): boolean {
   return branches.length > 0 && branches.flatMap(gapsOf).length === 0
 }
 

@@ -7,7 +7,7 @@ import { findValue, needed } from './draft.ts'
 import type { Header, Item, Remainder } from './model/delta.ts'
 import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
-import { isWhole } from './model/head.ts'
+import { isOneState } from './model/head.ts'
 import { after, decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
 import { finderOf, isLive, writeOf } from './model/row.ts'
@@ -184,7 +184,7 @@ export interface Latest {
 
 export function latestOf (before: Head, draft: StepDraft): Latest | null {
   const isSmall = draft.slots.size <= LATEST_KEYS && draft.hasRoom(0, PIECE_BYTES)
-  return isSmall && isWhole(before) && isWhole(draft.head) ? { before: before.vector, draft } : null
+  return isSmall && isOneState(before) && isOneState(draft.head) ? { before: before.vector, draft } : null
 }
 
 /** Null if the header asks for more than that. */

@@ -7,7 +7,7 @@ import type { Header, Item, Piece, Remainder } from './model/delta.ts'
 import { canContinue, damagedError, decodePiece, encodeHeader, isFull } from './model/delta.ts'
 import type { Inbox, Parked } from './model/head.ts'
 import { after } from './model/records.ts'
-import { afterJoin } from './model/row.ts'
+import { afterRemoteRow } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { covers, union } from './model/vector.ts'
 import {
@@ -65,7 +65,7 @@ async function storePiece (
 
   const phase = own === null ? remainder?.rest == null ? undefined : continued?.phase : own.phase
   // If the rest has come from a later snapshot, it lacks the versions that were replaced since: one more delta follows.
-  const isWhole = isLast &&
+  const hasAllPieces = isLast &&
     (phase === undefined || covers((await headerAt(snapshot, keys, head, phase)).vector, header.vector))
   const patienceMs = own === null ? 2 * (other?.patienceMs ?? 0) : own.patienceMs + now - own.at
   const first = own === null ? await makeRoom(draft, header, continued) : own.first ?? 0
@@ -75,11 +75,11 @@ async function storePiece (
     pieces: number + 1,
     at: now,
     patienceMs: Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS, patienceMs)),
-    key: isWhole ? range[0] : isFull(header) ? items.at(-1)?.key ?? before?.key ?? NOTHING : NOTHING,
-    next: isWhole ? { piece: startOf(first), item: 0 } : null,
+    key: hasAllPieces ? range[0] : isFull(header) ? items.at(-1)?.key ?? before?.key ?? NOTHING : NOTHING,
+    next: hasAllPieces ? { piece: startOf(first), item: 0 } : null,
     ...first > 0 && { first, phase: phase ?? first }
   }
-  return isWhole ? 'applied' : isLast ? 'stale' : 'stored'
+  return hasAllPieces ? 'applied' : isLast ? 'stale' : 'stored'
 }
 
 /** Moves a parked delta of one segment back to an empty inbox. Returns how many of its pieces the inbox has then. */
@@ -162,7 +162,7 @@ async function join (draft: StepDraft, { vector, since }: Header, items: readonl
   const slots = await draft.load(items.map(({ key }) => key), since.size === 0)
   items.forEach(({ dots, write }, i) => {
     const slot = slots[i] as Slot
-    const row = afterJoin(slot.row, dots, write, vector, draft.head.vector, draft.author.now)
+    const row = afterRemoteRow(slot.row, dots, write, vector, draft.head.vector, draft.author.now)
     draft.update(slot, row, write?.value == null ? undefined : { dot: dots[write.index] as Dot, value: write.value })
     if (row.isPending) draft.joined.add(slot)
   })

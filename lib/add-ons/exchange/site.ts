@@ -16,7 +16,7 @@ import { checkHeader, checkPiece } from './model/admission.ts'
 import type { Header, Remainder } from './model/delta.ts'
 import { canContinue, decodePiece, ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
-import { beginAudit, isWhole } from './model/head.ts'
+import { beginAudit, isOneState } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
@@ -288,7 +288,7 @@ export class Site implements Replica {
     return { head, snapshot, result }
   }
 
-  #isSettled (head: Head): boolean { return isWhole(head) && this.#reused.length === 0 }
+  #isSettled (head: Head): boolean { return isOneState(head) && this.#reused.length === 0 }
 
   async #runChecked (work: Work): Promise<StepDraft> {
     for (;;) {

@@ -5,9 +5,12 @@ import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { toHex } from '../../wire/hex.ts'
 import { keysToDie, setAside } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
-import type { Claim, JobEnding, JobEndings, Policy } from './endings.ts'
+import type { Claim, EndingRules, JobEnding, Policy } from './endings.ts'
 import type { StoredJob } from './job.ts'
-import { isDying, isExclusive, parseJob, parseWaiting, refunded, spentAttempts, suspectClassAt } from './job.ts'
+import {
+  idMark, isDying, isExclusive, parseJob, parseWaiting, refunded, spentAttempts, suspectClassAt
+} from './job.ts'
+import { latenessMarkAt } from './lateness.ts'
 import type { Lease, LeaseNotes } from './leases.ts'
 import { leaseKeys, RETURNED_MAX, returnJobs, runningPrefixes } from './leases.ts'
 import { loadEndings, putRunning } from './moves.ts'
@@ -16,8 +19,8 @@ import { RateWindow } from './rate.ts'
 import type { Verdict } from './recorded-run.ts'
 import { RecordedRun } from './recorded-run.ts'
 import type { Operation, OperationSink, Storage } from './storage.ts'
-import { digitsOf, isPlain, parseObject, within } from './storage.ts'
-import type { Results } from './types.ts'
+import { BATCH_CHARS, digitsOf, isPlain, parseObject, within } from './storage.ts'
+import type { Rate, Results } from './types.ts'
 
 /** What one transaction of a worker has done. */
 export interface BatchResult {
@@ -38,6 +41,22 @@ export interface BatchResult {
   waitMs: number
 }
 
+/** What a worker tells in its lease. */
+export interface LeaseSource {
+  notes (): LeaseNotes
+  /** One of the notes, which each claim compares with the stored one. */
+  hasNeighbours (): boolean
+}
+
+/** The wanted places that a rate leaves room for. */
+interface Admitted {
+  readonly window: RateWindow
+  readonly places: readonly string[]
+  readonly empty: readonly string[]
+}
+
+/** A worker that does not know the size of its jobs yet asks for so many. */
+const FIRST_CLAIMS = 16
 /** A claim that finds the queue paused is repeated after this time, unless the feed has shown the pause by then. */
 const PAUSED_MS = 100
 /** One in so many claims writes the fences. */
@@ -48,26 +67,30 @@ export class Claims {
   readonly worker: string
   /** The lease may be stored. */
   hasLease = false
+  /** The lease that was last stored says that neighbours may run jobs. */
+  hasNotedNeighbours = false
+  /** How many jobs fit into a transaction, judging by the last ones. Any more would be downloaded in vain. */
+  fitting = FIRST_CLAIMS
   readonly #storage: Storage
   readonly #policy: Policy
-  readonly #endings: JobEndings
-  readonly #notes: () => LeaseNotes
+  readonly #rules: EndingRules
+  readonly #lease: LeaseSource
   readonly #prefixes: [plain: string, other: string]
   /** The places of jobs that are claimed without their error. */
   readonly #shrunk = new Set<string>()
-  /** Has the second key from the first claim outside of the plain lane on. */
+  /** Has the second key from the first claim outside of the plain band on. */
   #leaseKeys: string[]
   #count = 0
   #renewals = 0
   /** The first number that a transaction with an unknown outcome may have given to a claim. */
   #doubted: number | null = null
 
-  constructor (storage: Storage, policy: Policy, endings: JobEndings, notes: () => LeaseNotes) {
+  constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
     this.worker = toHex(storage.env.randomBytes(8))
     this.#storage = storage
     this.#policy = policy
-    this.#endings = endings
-    this.#notes = notes
+    this.#rules = rules
+    this.#lease = lease
     this.#leaseKeys = leaseKeys(storage, this.worker).slice(0, 1)
     this.#prefixes = runningPrefixes(storage, this.worker)
   }
@@ -124,18 +147,27 @@ export class Claims {
     this.#count += places.length
     if (!places.every(isPlain)) this.#leaseKeys = leaseKeys(storage, this.worker)
     // One call costs less than two, although it brings the values of the jobs that end.
-    const keys = [...endings.map(({ key }) => key), ...places.map(place => storage.keyAt(place))]
+    const keys = endings.map(({ key }) => key)
+    const rate = places.length > 0 ? this.#policy.rate : undefined
+    const hasNeighbours = this.#lease.hasNeighbours()
+    if (rate === undefined) for (const place of places) keys.push(storage.keyAt(place))
     if (places.length > 0) keys.push(storage.pausedKey, ...this.#leaseKeys)
     const dying = endings.filter(({ to }) => to === 'dead').map(({ job }) => job.id)
     for (const id of dying) keys.push(...keysToDie(storage, id))
     try {
       const result = await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
-        const load = (): Promise<void> => loadEndings(draft, endings.map(({ job }) => job), keys)
-        // Both read in the same round trip. After that, `load()` has only the writes of the runs to look up.
-        const [verdicts] =
-          runs.length === 0 ? [[]] : await Promise.all([RecordedRun.adopt(storage, tx, runs, true), load()])
+        const load = (): Promise<void> => loadEndings(draft, endings, keys)
+        // All read in the same round trip. After that, `load()` has only the writes of the runs to look up.
+        const [verdicts = [], admitted] = runs.length === 0 && rate === undefined
+          ? []
+          : await Promise.all([
+            runs.length === 0 ? [] : RecordedRun.adopt(storage, tx, runs, true),
+            rate && this.#admit(draft, rate, places, slots),
+            load()
+          ])
         if (runs.length > 0) draft.forgetWritten()
         await load()
+        if (admitted !== undefined) await draft.load(admitted.places.map(place => storage.keyAt(place)))
         const result: BatchResult =
           { verdicts, ended: [], returned: [], claims: [], gone: [], wasRace: false, waitMs: 0 }
         const moving = dying.map(id => storage.deadPrefix + id).filter(key => draft.loaded(key) !== undefined)
@@ -143,17 +175,25 @@ export class Claims {
         for (const ending of endings) {
           if (!draft.hasRoom()) return result
           const isHeld = draft.loaded(ending.key) !== undefined
-          const writing = isHeld ? this.#endings.write(draft, ending) : undefined
+          const writing = isHeld ? this.#rules.write(draft, ending) : undefined
           const place = writing && await writing
           if (ending.to === 'returned' && typeof place === 'string') result.returned.push(place)
           result.ended.push(isHeld)
         }
         const hasSlots = verdicts.every(verdict => verdict === 'committed')
         if (draft.loaded(storage.pausedKey) !== undefined) result.waitMs = PAUSED_MS
-        else if (places.length > 0 && hasSlots) await this.#claim(draft, result, places, first, slots, lock)
+        else if (places.length > 0 && hasSlots) {
+          result.gone.push(...admitted?.empty ?? [])
+          result.wasRace = result.gone.length > 0
+          this.#claim(draft, result, admitted?.places ?? places, first, slots, lock)
+          if (result.claims.length > 0) admitted?.window.record(result.claims.length)
+          if (result.claims.length > 0) this.#secureClaims(draft, first, places.length, hasNeighbours)
+          result.waitMs = admitted?.window.waitMs ?? 0
+        }
         return result
       }))
       this.hasLease ||= result.claims.length > 0
+      if (result.claims.length > 0) this.hasNotedNeighbours = hasNeighbours
       for (const place of result.gone) this.#shrunk.delete(place)
       return result
     } catch (error) {
@@ -169,11 +209,13 @@ export class Claims {
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
     const ranges = this.#prefixes.map(prefix => ({ ...within(prefix), gte: prefix + digitsOf(this.#doubted ?? 0) }))
+    const hasNeighbours = this.#lease.hasNeighbours()
     const entries = await storage.transaction(async tx => {
       await storage.write(tx, this.#putLease<Operation[]>([]))
       return await Promise.all(ranges.map(range => storage.entries(tx, range)))
     })
     this.#doubted = null
+    this.hasNotedNeighbours = hasNeighbours
     return entries.flat().map(([key, text]) => ({ key, text, job: parseJob(key, text) }))
   }
 
@@ -189,20 +231,22 @@ export class Claims {
     tx: Transaction, ending: JobEnding, results: Results, holding: Promise<boolean | undefined>
   ): Promise<boolean> {
     const draft = new QueueDraft(this.#storage, tx)
-    const [isHeld] = await Promise.all([holding, loadEndings(draft, [ending.job], [])])
+    const [isHeld] = await Promise.all([holding, loadEndings(draft, [ending], [])])
     if (isHeld !== true) return false
     // First, so that the results can add a job with the same id.
-    await this.#endings.write(draft, ending)
+    await this.#rules.write(draft, ending)
     await draft.flush()
     await results(tx)
     return true
   }
 
   /** A plain write, which no challenge can make conflict. An idle worker does not register a removed queue again. */
-  renew (isBusy: boolean): Promise<void> {
+  async renew (isBusy: boolean): Promise<void> {
+    const hasNeighbours = this.#lease.hasNeighbours()
     const operations = this.#putLease<Operation[]>([])
     if (isBusy) this.#storage.register(operations)
-    return this.#storage.write(undefined, operations)
+    await this.#storage.write(undefined, operations)
+    this.hasNotedNeighbours = hasNeighbours
   }
 
   areHeld (keys: string[]): Promise<boolean[]> {
@@ -219,26 +263,44 @@ export class Claims {
     this.#doubted = null
   }
 
-  async #claim (
+  /** Reads no job. There is no room for prefetched ones, which would start later than the rate has counted them. */
+  async #admit (draft: QueueDraft, rate: Rate, places: readonly string[], slots: number): Promise<Admitted> {
+    const storage = this.#storage
+    const [window, areThere] = await Promise.all([
+      RateWindow.read(draft, rate), storage.has(draft.tx, places.map(place => storage.keyAt(place)))
+    ])
+    const room = Math.max(0, Math.min(slots, window.room, this.fitting))
+    return {
+      window,
+      places: places.filter((_, i) => areThere[i]).slice(0, room),
+      empty: places.filter((_, i) => areThere[i] !== true)
+    }
+  }
+
+  /** The jobs at these places must be loaded. */
+  #claim (
     draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
     lock: SuspectLock | undefined
-  ): Promise<void> {
+  ): void {
     const storage = this.#storage
-    const { attempts, rate } = this.#policy
+    const { attempts } = this.#policy
     const { claims, gone } = result
-    const window = rate && await RateWindow.read(draft, rate)
-    // A prefetched job would start later than the rate has counted it.
-    const room = window === undefined ? Infinity : Math.min(slots, window.room)
+    const texts = places.map(place => draft.loaded(storage.keyAt(place)))
+    const chars = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0)
+    const count = texts.filter(text => text !== undefined).length
+    if (chars > 0) this.fitting = Math.max(1, Math.floor(BATCH_CHARS * count / chars))
     let available = lock
     for (const [i, place] of places.entries()) {
-      const found = draft.loaded(storage.keyAt(place))
+      const found = texts[i]
       if (found === undefined) result.wasRace = true
       else {
-        if (claims.length >= room || !draft.hasRoom(found.length)) break
+        if (!draft.hasRoom(found.length)) break
         const waiting = parseWaiting(place, found)
         // A worker of 0.6.0 that revokes the lease counts the attempt of a prefetched job too.
-        if (claims.length >= slots && (waiting.attempts > 0 || attempts === 1)) break
-        const key = this.#prefixes[isPlain(place) ? 0 : 1] + digitsOf(first + i)
+        if (claims.length >= slots && waiting.attempts > 0) break
+        const key = isPlain(place)
+          ? this.#prefixes[0] + digitsOf(first + i) + idMark(waiting.id)
+          : this.#prefixes[1] + digitsOf(first + i) + latenessMarkAt(place)
         const job = this.#toRunning(waiting, place)
         if (lock !== undefined && suspectClassAt(place) !== undefined) {
           const needed = isExclusive(job, attempts) ? 'exclusive' : 'shared'
@@ -253,12 +315,14 @@ export class Claims {
       }
       gone.push(place)
     }
-    if (claims.length > 0) window?.record(claims.length)
-    result.waitMs = window?.waitMs ?? 0
-    if (claims.length === 0) return
-    if (first % FENCE_CLAIMS + places.length >= FENCE_CLAIMS) for (const key of storage.fences) draft.put(key, '')
-    // No job runs without a stored lease: that is how other workers find it.
-    if (this.#leaseKeys.some(key => parseObject(draft.loaded(key) ?? 'null')?.misses !== 0)) {
+  }
+
+  /** Writes what goes with claims. No job runs without a stored lease: that is how other workers find it. */
+  #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
+    const storage = this.#storage
+    if (first % FENCE_CLAIMS + count >= FENCE_CLAIMS) for (const key of storage.fences) draft.put(key, '')
+    const leases = this.#leaseKeys.map(key => parseObject(draft.loaded(key) ?? 'null'))
+    if (leases.some(lease => lease?.misses !== 0 || (lease.hasNeighbours === true) !== hasNeighbours)) {
       storage.register(this.#putLease(draft))
     }
   }
@@ -278,8 +342,8 @@ export class Claims {
   #putLease<Sink extends OperationSink>(sink: Sink): Sink {
     const { env, clock: { logTime } } = this.#storage
     const { leaseMs } = this.#policy
-    const lease: Lease =
-      { leaseMs, renewedAt: Math.floor(env.wall()), logTime, renewals: this.#renewals++, misses: 0, ...this.#notes() }
+    const renewedAt = Math.floor(env.wall())
+    const lease: Lease = { leaseMs, renewedAt, logTime, renewals: this.#renewals++, misses: 0, ...this.#lease.notes() }
     for (const key of this.#leaseKeys) sink.push({ type: 'put', key, value: JSON.stringify(lease) })
     return sink
   }

@@ -4,13 +4,15 @@
  * Each death has a cursor, which is its id and a suffix that orders the deaths of that id. A death keeps its cursor
  * when it moves. An id stands for its *latest* death, until that is revived by the id. The id then has none, and only
  * cursors lead to its earlier deaths, so that no call by id runs an old payload after a newer one.
+ *
+ * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
  */
 import { crc32c } from '../../wire/crc32c.ts'
 import type { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
 import { DEATH_SEPARATOR, parseJob, publicJob } from './job.ts'
 import type { Range, Storage } from './storage.ts'
-import { digitsOf, TEXT, timeOf, within } from './storage.ts'
+import { digitsOf, parseObject, TEXT, timeOf, within } from './storage.ts'
 
 export interface Death {
   readonly id: string
@@ -20,6 +22,13 @@ export interface Death {
   readonly job: StoredJob
 }
 
+interface Outlived {
+  /** The deaths of the id up to this suffix are outlived. */
+  readonly suffix: string
+  /** The id has a death that is not. */
+  readonly hasDiedSince?: boolean
+}
+
 const encoder = new TextEncoder()
 
 export const idOfDeath = (idOrCursor: string): string => idOrCursor.split(DEATH_SEPARATOR, 1)[0] as string
@@ -27,18 +36,48 @@ const isCursor = (idOrCursor: string): boolean => idOrCursor.includes(DEATH_SEPA
 const suffixOf = (cursor: string): string => cursor.slice(idOfDeath(cursor).length + DEATH_SEPARATOR.length)
 
 /** The keys that a death of this id reads first. */
-export const keysToDie = (storage: Storage, id: string): string[] => [storage.deadPrefix + id, storage.revivedKey(id)]
+export function keysToDie (storage: Storage, id: string): string[] {
+  return [storage.deadPrefix + id, storage.revivedKey(id), storage.outlivedKey(id)]
+}
 
 /** Stores the latest death of an id under that id, which is the only place where 0.6.0 looks for it. */
 export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: number): Promise<void> {
   const { storage } = draft
   await draft.load(keysToDie(storage, job.id))
   const previous = await setAside(draft, job.id)
-  const before = [previous?.cursor, draft.loaded(storage.revivedKey(job.id))].filter(cursor => cursor !== undefined)
+  const outlived = await readOutlived(draft, job.id)
+  const cursors = [previous?.cursor, draft.loaded(storage.revivedKey(job.id))].filter(cursor => cursor !== undefined)
+  const before = [...cursors.map(suffixOf), ...outlived === undefined ? [] : [outlived.suffix]]
   // The suffix sorts after those of the earlier deaths, whatever the clocks of their workers said.
-  const time = Math.max(storage.clock.now(), ...before.map(cursor => timeOf(suffixOf(cursor)) + 1))
+  const time = Math.max(storage.clock.now(), ...before.map(suffix => timeOf(suffix) + 1))
   const dead = { ...publicJob(job), ...before.length > 0 && { dueKey: storage.newKey(time) } }
   put(draft, storage.deadPrefix + job.id, JSON.stringify(dead), keepMs)
+  if (outlived === undefined) return
+  const key = storage.outlivedKey(job.id)
+  draft.put(key, JSON.stringify({ ...outlived, hasDiedSince: true }), Math.max(1, await draft.timeLeft(key)))
+}
+
+/** Records a success of this id. Only the first success after a death reads that death. */
+export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: number): Promise<void> {
+  const { storage } = draft
+  const outlived = await readOutlived(draft, id)
+  if (outlived !== undefined && outlived.hasDiedSince !== true) return
+  const death = await read(draft, storage.deadPrefix + id)
+  // The present time covers the deaths that are not stored under the id, which only a search would find.
+  const suffix = [digitsOf(storage.clock.now()), suffixOf(death?.cursor ?? ''), outlived?.suffix ?? ''].sort().at(-1)
+  const leftMs = death === undefined ? 0 : await draft.timeLeft(death.key)
+  draft.put(storage.outlivedKey(id), JSON.stringify({ suffix }), Math.max(keepMs, leftMs))
+}
+
+/** The latest death of this id, unless a success has outlived it. */
+export async function findFinalDeath (draft: QueueDraft, id: string): Promise<Death | undefined> {
+  const [death, outlived] = await Promise.all([findDeath(draft, id), readOutlived(draft, id)])
+  return death !== undefined && suffixOf(death.cursor) > (outlived?.suffix ?? '') ? death : undefined
+}
+
+async function readOutlived (draft: QueueDraft, id: string): Promise<Outlived | undefined> {
+  const stored = parseObject(await draft.get(draft.storage.outlivedKey(id)) ?? 'null')
+  return typeof stored?.suffix === 'string' ? stored as Outlived : undefined
 }
 
 /** Moves the death that is stored under this id to the earlier ones. Resolves with it, if there is one. */
@@ -69,7 +108,9 @@ export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise
   if (death === undefined) return undefined
   await (isCursor(idOrCursor) ? deleteDeath(draft, death) : deleteLatest(draft, death))
   const { diedAt, onDeadError, ...job } = publicJob(death.job)
-  return { ...job, attempts: 0 }
+  // A death that has followed another has a `dueKey`, and one that another has followed has moved.
+  const mayHaveOthers = death.job.dueKey !== undefined || death.key !== draft.storage.deadPrefix + death.id
+  return { ...job, attempts: 0, ...mayHaveOthers && { hasDeaths: true } }
 }
 
 /** Deletes this death alone. If it was the latest, the one before it becomes the latest. */
@@ -106,7 +147,9 @@ export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promis
   const keys = [...further, ...earlier]
   if (draft.loaded(storage.deadPrefix + id) !== undefined) keys.push(storage.deadPrefix + id)
   for (const key of keys) del(draft, key)
-  if (draft.loaded(storage.revivedKey(id)) !== undefined) draft.del(storage.revivedKey(id))
+  for (const key of [storage.revivedKey(id), storage.outlivedKey(id)]) {
+    if (draft.loaded(key) !== undefined) draft.del(key)
+  }
   return keys.length > 0
 }
 

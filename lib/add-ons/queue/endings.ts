@@ -1,8 +1,10 @@
 /** Decides what becomes of a running job, and writes that. */
+import { outliveDeaths } from './deaths.ts'
 import type { QueueDraft } from './draft.ts'
 import { isPermanent, stackOf, textOf } from './errors.ts'
 import type { StoredJob } from './job.ts'
 import { parseJob, publicJob, refunded, spentAttempts } from './job.ts'
+import type { Destination } from './moves.ts'
 import { holdsId, putDead, release, requeue } from './moves.ts'
 import type { Storage } from './storage.ts'
 import type { Rate } from './types.ts'
@@ -29,8 +31,7 @@ export interface Claim {
 export interface JobEnding {
   /** The key of the claim. */
   readonly key: string
-  /** `'returned'`: the job has not begun, and waits at its old turn. */
-  readonly to: 'deleted' | 'done' | 'dead' | 'retry' | 'returned'
+  readonly to: Destination
   readonly job: StoredJob
   readonly delayMs?: number
 }
@@ -40,7 +41,7 @@ const SHORT_ERROR = 'Too large to keep'
 /** After so many failures of `onDead`, a job dies without it, so that the alert for dead jobs fires. */
 export const ON_DEAD_TRIES = 10
 
-export class JobEndings {
+export class EndingRules {
   readonly #storage: Storage
   readonly #policy: Policy
 
@@ -50,7 +51,11 @@ export class JobEndings {
   }
 
   success ({ key, text, job }: Claim): JobEnding {
-    return this.#policy.keepDoneMs === 0 ? { key, to: 'deleted', job } : { key, to: 'done', job: parseJob(key, text) }
+    const to = this.#policy.keepDoneMs === 0 ? 'deleted' : 'done'
+    const ended = to === 'deleted' ? job : parseJob(key, text)
+    const { watchedIds } = this.#storage
+    // Without its due key, even a job with a generated id passes that on, so its successor need not wait for the watch.
+    return { key, to, job: watchedIds.size > 0 && watchedIds.has(job.id) ? { ...ended, dueKey: undefined } : ended }
   }
 
   failure ({ key, text }: Claim, error: unknown): JobEnding {
@@ -95,6 +100,9 @@ export class JobEndings {
     if (to === 'done') {
       const done = { ...publicJob(job), doneAt: Math.floor(this.#storage.clock.now()) }
       draft.put(this.#storage.donePrefix + job.id, JSON.stringify(done), this.#policy.keepDoneMs)
+    }
+    if (job.hasDeaths === true) {
+      return outliveDeaths(draft, job.id, this.#policy.keepDeadMs).then(() => release(draft, job))
     }
     return holdsId(job) ? release(draft, job) : undefined
   }

@@ -1,7 +1,8 @@
+import { countWhile } from '../../base/binary-search.ts'
 import { Conditions, sleep, withSignal } from '../../base/wait.ts'
 import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
 import type { SuspectClass } from './job.ts'
-import { lanePrefix, suspectClassAt } from './job.ts'
+import { bandPrefix, suspectClassAt } from './job.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf, parseObject, TEXT, timeOf, timingOf, within } from './storage.ts'
 import { WALL_CHECK_MS } from './supervisor.ts'
@@ -20,16 +21,21 @@ const YIELD_MS_MAX = 400
 const REFUSED_MS = 60_000
 
 /**
- * Tells one worker which due keys of a lane to claim, so that workers rarely want the same. Its answers are only hints:
+ * Tells one worker which due keys of a band to claim, so that workers rarely want the same. Its answers are only hints:
  * a claim checks them. See `spec/queues.md`, "Finding jobs".
  *
  * While few jobs are due, it follows the head of the queue in a feed, and a worker that has lost a race leaves new jobs
  * to the others for a moment. Under a backlog, workers reserve stretches of keys by advancing a shared cursor.
+ *
+ * Under a rate, a stretch could take any time, and all claims contend anyway. So each worker always follows the head.
  */
 export class Finder {
-  /** The lane may have due jobs that `next()` does not know yet, so lower priorities have to wait. */
+  /** The band may have due jobs that `next()` does not know yet, so lower priorities have to wait. */
   mayHaveMore = true
+  /** Under a rate: the last `next()` has left a due job to other workers, so lower priorities have to wait too. */
+  isYielding = false
   readonly #storage: Storage
+  readonly #hasRate: boolean
   readonly #prefix: string
   readonly #cursorKey: string
   readonly #concurrency: number
@@ -46,10 +52,11 @@ export class Finder {
   #yieldMs = 0
   #isWanted = false
 
-  constructor (storage: Storage, lane: string, concurrency: number, onKeys: () => void) {
+  constructor (storage: Storage, band: string, concurrency: number, hasRate: boolean, onKeys: () => void) {
     this.#storage = storage
-    this.#prefix = storage.keyAt(lanePrefix(lane))
-    this.#cursorKey = `${storage.indexPrefix}cursor${lane}`
+    this.#hasRate = hasRate
+    this.#prefix = storage.keyAt(bandPrefix(band))
+    this.#cursorKey = `${storage.indexPrefix}cursor${band}`
     this.#concurrency = concurrency
     this.#backlog = Math.max(BACKLOG_MIN, 2 * concurrency)
     this.#onKeys = onKeys
@@ -62,7 +69,8 @@ export class Finder {
     const now = this.#storage.env.now()
     const ready: string[] = []
     let hasMetDelayed = false
-    const spreads = this.#yieldMs > 0 && this.#seenAt.size > 0
+    const spreads = !this.#hasRate && this.#yieldMs > 0 && this.#seenAt.size > 0
+    this.isYielding = false
     let waitMs = Infinity
     for (const key of this.#keys) {
       if (hasMetDelayed && timingOf(key) !== 'immediate') continue
@@ -71,6 +79,8 @@ export class Finder {
       const leftMs = seenAt === undefined ? 0 : Math.max(dueInMs, seenAt - now) + this.#yieldMs
       if (leftMs > 0) waitMs = Math.min(waitMs, leftMs, WALL_CHECK_MS)
       else if (ready.push(key) === count && !spreads) break
+      this.isYielding = this.#hasRate && leftMs > 0 && dueInMs <= 0 && (seenAt ?? 0) <= now
+      if (this.isYielding) break
       hasMetDelayed ||= dueInMs > 0 && timeOf(key) > clocks.wall
     }
     this.#isWanted = this.#keys.length === 0
@@ -151,7 +161,9 @@ export class Finder {
     this.#replace([])
     this.#suspects.clear()
     return await withSignal([stop], signal =>
-      bound === undefined ? mirror(signal) : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
+      bound === undefined || this.#hasRate
+        ? mirror(signal)
+        : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
   }
 
   /** Resolves when the cursor has reached the jobs that are not due. */
@@ -196,7 +208,7 @@ export class Finder {
 
   #hasBacklog (): boolean {
     const key = this.#keys[this.#backlog]
-    return key !== undefined && timeOf(key) <= this.#storage.clock.now()
+    return !this.#hasRate && key !== undefined && timeOf(key) <= this.#storage.clock.now()
   }
 
   /** The first keys; after a lost race, a random stretch. */
@@ -236,13 +248,6 @@ export class Finder {
 
   /** Where the key is, or belongs. */
   #indexOf (key: string): number {
-    let low = 0
-    let high = this.#keys.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#keys[middle] as string) < key) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#keys, each => each < key)
   }
 }

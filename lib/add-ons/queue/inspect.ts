@@ -3,7 +3,8 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { idOfDeath, latestAmong, withPlace } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
-import { lanePrefix } from './job.ts'
+import { bandPrefix } from './job.ts'
+import { OldestDue } from './lateness.ts'
 import type { Lease } from './leases.ts'
 import { overdueMsOf, WORKER_CHARS, workerOf } from './leases.ts'
 import type { Storage } from './storage.ts'
@@ -12,6 +13,8 @@ import type { Counts } from './types.ts'
 
 /** So many keys are counted one by one. */
 const EXACT_MAX = 10_000
+/** With more waiting jobs than that, so many at the head of each band are checked for their lateness. */
+const HEAD_MAX = 1000
 /** So many schedules are checked for a late tick. */
 const SCHEDULES_MAX = 1000
 
@@ -28,29 +31,34 @@ export async function isRegistered (storage: Storage): Promise<boolean> {
 export async function countJobs (storage: Storage, isExact: boolean): Promise<Counts> {
   return await storage.read(async tx => {
     const now = storage.env.wall()
-    let oldest = now
-    const onDueKey = (key: string): void => { oldest = Math.min(oldest, timeOf(key)) }
-    const estimate = async (prefix: string, samples: string, onKey?: typeof onDueKey): Promise<number> => {
+    const oldest = new OldestDue()
+    const estimate = async (prefix: string, samples: string, onKey: (key: string) => void): Promise<number> => {
       const count = await scan(storage, tx, prefix, isExact ? Infinity : EXACT_MAX + 1, onKey)
       if (isExact || count <= EXACT_MAX) return count
       return Math.max(count, await scan(storage, tx, storage.indexPrefix + samples, Infinity) * SAMPLE_RATE)
     }
     const [due, dead, control, schedules] = await Promise.all([
-      estimate(storage.duePrefix, 'due/', onDueKey),
+      estimate(storage.duePrefix, 'due/', key => { oldest.onTime(timeOf(key)) }),
       countDeaths(storage, tx, isExact ? Infinity : EXACT_MAX),
       storage.entries(tx, { gte: storage.controlPrefix, lt: storage.scheduleKey('') }),
       storage.entries(tx, { ...within(storage.scheduleKey('')), limit: SCHEDULES_MAX })
     ])
-    const lanes = control.flatMap(([key]) => storage.laneAt(key) ?? [])
+    const bands = control.flatMap(([key]) => storage.bandAt(key) ?? [])
     const leases = control.filter(([key]) => workerOf(storage, key) !== undefined)
     const busy = new Set<string | undefined>()
     // No job runs without a lease, and a scan would step over the deleted keys of all that have run.
     const runningMax = leases.length > 0 || isExact ? Infinity : 0
     const [others, running] = await Promise.all([
-      estimate(storage.waitingPrefix, 'waiting/'),
-      scan(storage, tx, storage.runningPrefix, runningMax, key => busy.add(key.slice(0, WORKER_CHARS))),
-      ...lanes.map(lane => scan(storage, tx, storage.keyAt(lanePrefix(lane)), 1, onDueKey))
+      estimate(storage.waitingPrefix, 'waiting/', place => { oldest.onWaiting(place) }),
+      scan(storage, tx, storage.runningPrefix, runningMax, key => {
+        busy.add(key.slice(0, WORKER_CHARS))
+        oldest.onRunning(key)
+      })
     ])
+    const hasAllOthers = isExact || others <= EXACT_MAX
+    await Promise.all((hasAllOthers ? [] : bands.map(bandPrefix)).map(prefix =>
+      scan(storage, tx, storage.keyAt(prefix), HEAD_MAX, key => { oldest.onWaiting(prefix + key) })))
+    const since = Math.min(now, oldest.result(hasAllOthers))
     const ticks = schedules.map(([, text]) => parseObject(text)).map(value => value?.next ?? value?.nextTick)
     const overdue = leases.filter(([key]) => busy.has(workerOf(storage, key)))
       .map(([, text]) => overdueMsOf((parseObject(text) ?? {}) as Lease, now) || 0)
@@ -58,7 +66,7 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
       waiting: due + others,
       running,
       dead: dead.count,
-      oldestDueMs: Math.floor(Math.max(now - Math.min(oldest, ...ticks.filter(Number.isFinite)), ...overdue)),
+      oldestDueMs: Math.floor(Math.max(now - Math.min(since, ...ticks.filter(Number.isFinite)), ...overdue)),
       isEstimate: dead.isEstimate || (!isExact && Math.max(due, others) > EXACT_MAX),
       ...control.some(([key]) => key === storage.pausedKey) && { isPaused: true }
     }

@@ -5,8 +5,8 @@ import type { DeadJob } from './types.ts'
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * The place where a running job has waited. In a dead job, it is the suffix of the cursor: all releases drop this
-   * field when they revive the job.
+   * The place where a running job has waited. In a job that waits behind another, it is the time when that was added.
+   * In a dead job, it is the suffix of the cursor. All releases drop this field when they move the job to its band.
    */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
@@ -20,6 +20,8 @@ interface Bookkeeping {
   readonly excused: number
   /** Present once the job has to die: how often `onDead` has failed for it. */
   readonly onDeadFailures: number
+  /** A death of its id may be kept, so its success has to be recorded. */
+  readonly hasDeaths: true
   /** The job's own id, where 0.7.0 has stored the key of a further death in `id`. */
   readonly ownId: string
 }
@@ -28,7 +30,7 @@ type Fields = DeadJob & Bookkeeping
 export type JobChange = { readonly [Name in Exclude<keyof Fields, 'id' | 'attempts'>]?: Fields[Name] | undefined }
 export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
-/** The lane that is the sublevel `due`. Workers of 0.6.0 know no other. */
+/** The band that is the sublevel `due`. Workers of 0.6.0 know no other. */
 export const PLAIN = ''
 /** After so many crashes in a row, a job is a *suspect*. After one more, it runs alone. */
 export const SUSPECT_CRASHES = 2
@@ -37,7 +39,7 @@ export const DEATH_SEPARATOR = '\0death\0'
 /** Follows the due key of a plain job that has to die. A worker of 0.6.0 would keep a field even after a revival. */
 const DYING_MARK = '~dying'
 
-/** Where suspects wait: each is the name of a lane, and a mark at the end of a due key in the plain lane. */
+/** Where suspects wait: each is the name of a band, and a mark at the end of a due key in the plain band. */
 export type SuspectClass = 'apart' | 'alone'
 
 /** A value that is no job becomes one without attempts left, so that it ends among the dead and blocks nothing. */
@@ -53,10 +55,15 @@ export function parseWaiting (place: string, text: string): StoredJob {
   return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
 }
 
-/** The place and the value of a job that waits in its lane with this due key. */
+/** False if this value of the index shows that its job need not die. */
+export function mayBeDyingAt (place: string): boolean {
+  return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
+}
+
+/** The place and the value of a job that waits in its band with this due key. */
 export function encodeWaiting (job: StoredJob, dueKey: string): [place: string, job: StoredJob] {
-  const lane = laneOf(job)
-  if (lane !== PLAIN) return [lanePrefix(lane) + dueKey, job]
+  const band = bandOf(job)
+  if (band !== PLAIN) return [bandPrefix(band) + dueKey, job]
   const marks = (isDying(job) ? DYING_MARK : '') + (isSuspect(job) ? `~${suspectClassOf(job)}` : '')
   return [dueKey + marks, { ...job, onDeadFailures: undefined }]
 }
@@ -68,7 +75,7 @@ export function suspectClassAt (place: string): SuspectClass | undefined {
 }
 
 export function publicJob (stored: StoredJob): DeadJob {
-  const { dueKey, dueAt, sequence, replace, crashes, excused, onDeadFailures, ownId, ...job } = stored
+  const { dueKey, dueAt, sequence, replace, crashes, excused, onDeadFailures, hasDeaths, ownId, ...job } = stored
   return (ownId === undefined ? job : { ...job, id: ownId }) as DeadJob
 }
 
@@ -91,18 +98,39 @@ export function refunded (job: StoredJob): StoredJob {
   return isDying(job) ? job : { ...job, attempts: job.attempts - 1 }
 }
 
-/** A job leaves the plain lane only for an option that 0.6.0 lacks. Crashes alone never hide it from that release. */
-export function laneOf (job: JobChange): string {
+/** A job leaves the plain band only for an option that 0.6.0 lacks. Crashes alone never hide it from that release. */
+export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
-  const needsLane = priority !== 0 || (group ?? replace) !== undefined || onDeadFailures > 0
-  if (isSuspect(job) && (needsLane || excused > 0)) return suspectClassOf(job)
-  return needsLane ? String(priority) : PLAIN
+  const needsBand = priority !== 0 || (group ?? replace) !== undefined || onDeadFailures > 0
+  if (isSuspect(job) && (needsBand || excused > 0)) return suspectClassOf(job)
+  return needsBand ? String(priority) : PLAIN
 }
 
-/** What the places of a lane have before their due key. */
-export const lanePrefix = (lane: string): string => lane === PLAIN ? '' : `/lane/${lane}/`
+/** What the places of a band have before their due key. */
+export const bandPrefix = (band: string): string => band === PLAIN ? '' : `/lane/${band}/`
 /** As JSON, no name of a group begins with another. */
 export const groupPrefix = (group: string): string => `/group/${JSON.stringify(group)}/`
+
+/** Undefined unless a job waits at this place behind the first of its group. */
+export function groupPrefixAt (place: string): string | undefined {
+  return place.startsWith('/group/') ? place.slice(0, place.lastIndexOf('/') + 1) : undefined
+}
+
+/** A short hash, by which a key tells of an id or a group: the lowest 30 bits of FNV-1a over UTF-16 code units. */
+export function tagOf (text: string): string {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return (hash & 0x3fffffff).toString(32)
+}
+
+/** Ends the running key of a job of the plain band, to which the index does not lead. */
+export const idMark = (id: string): string => `#${tagOf(id)}`
+
+/** Tests running keys, without their prefix, for a job of the plain band with this id. Older workers write no mark. */
+export function runningKeyMayHave (id: string): (key: string) => boolean {
+  const mark = idMark(id)
+  return key => key.endsWith(mark) || /^\w+\/\d+$/.test(key)
+}
 
 /** Undefined for the place of a job that waits behind another. */
 export function dueKeyOf (place: string): string | undefined {

@@ -12,7 +12,7 @@ import { STOPWATCH_MS, within } from './storage.ts'
 
 /** What a worker tells of itself in its lease. */
 export interface LeaseNotes {
-  /** Its process has other workers, whose jobs may cause a crash too. */
+  /** Other workers of its process may run jobs, which may cause a crash too. */
   readonly hasNeighbours?: boolean
   /** For how long it has been unable to end a job whose handler has settled. */
   readonly stuckMs?: number
@@ -84,9 +84,11 @@ export async function challenge (
       await draft.load(keys)
       const text = draft.loaded(key)
       if (text !== seen && text !== partial) return text
-      const isWhole = text !== partial && draft.loaded(keys[0]) !== undefined
+      const hasAllJobs = text !== partial && draft.loaded(keys[0]) !== undefined
       const isComplete = await returnJobs(draft, worker, limit, (job, isOnly) => {
-        const wasAlone = isOnly && isWhole && (lease.hasNeighbours !== true || isExclusive(job, policy.attempts))
+        // Without `retrySharedCrashes`, neighbours never make way, so the lock for suspects has to suffice.
+        const wasApart = !policy.retrySharedCrashes && isExclusive(job, policy.attempts)
+        const wasAlone = isOnly && hasAllJobs && (lease.hasNeighbours !== true || wasApart)
         const returned = afterCrash(job, wasAlone, policy)
         if (returned.excused === undefined && !isDying(returned)) failed.push(returned)
         return returned
@@ -129,7 +131,7 @@ function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedC
   const lost = { ...job, crashes, error: LEASE_LOST, stack: undefined, excused: undefined }
   const isLast = job.attempts >= attempts
   if (wasAlone || !retrySharedCrashes) return isLast ? { ...lost, crashes: undefined, onDeadFailures: 0 } : lost
-  // In the plain lane, a worker of 0.6.0 would make it dead after its last attempt.
+  // In the plain band, a worker of 0.6.0 would make it dead after its last attempt.
   return { ...lost, excused: (job.excused ?? 0) + 1, crashes: Math.max(crashes, isLast ? SUSPECT_CRASHES : 0) }
 }
 
@@ -144,7 +146,7 @@ export async function returnJobs (
   const [plain, other] = runningPrefixes(storage, worker)
   const entries = await storage.entries(tx, { gte: other, lt: within(plain).lt, limit: limit + 1 })
   const jobs = entries.map(([key, text]) => parseJob(key, text))
-  await loadEndings(draft, jobs, [])
+  await loadEndings(draft, jobs.map(job => ({ to: 'returned', job })), [])
   for (const [i, [key]] of entries.entries()) {
     if (i === limit || !draft.hasRoom()) return false
     draft.del(key)

@@ -1,9 +1,9 @@
 /** Finds jobs by their id, and lists them by their state. */
 import type { Death } from './deaths.ts'
-import { findDeath, listDeaths, listLatest } from './deaths.ts'
+import { findFinalDeath, listDeaths, listLatest } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
-import { dueKeyOf, parseJob, parseWaiting, publicJob } from './job.ts'
+import { dueKeyOf, isDying, parseJob, parseWaiting, publicJob, runningKeyMayHave } from './job.ts'
 import type { Storage } from './storage.ts'
 import { isDueKey, isPlain, TEXT, timeOf, within } from './storage.ts'
 import type { DeadJob, FoundJob, JobState } from './types.ts'
@@ -18,9 +18,12 @@ export interface Placed {
 /** Each search opens an iterator, and a client has room for so many in each of its transactions. */
 const SEARCHES_MAX = 3
 
+/** So many running jobs are read at a time where their keys do not tell their ids. */
+const CANDIDATES_MAX = 64
+
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
-/** The waiting or running job that holds this id. The index does not lead to a running job of the plain lane. */
+/** The waiting or running job that holds this id. The index does not lead to a running job of the plain band. */
 export async function findHolder (draft: QueueDraft, id: string): Promise<Placed | undefined> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
@@ -32,6 +35,19 @@ export async function findHolder (draft: QueueDraft, id: string): Promise<Placed
 export async function findSuccessor (draft: QueueDraft, id: string): Promise<Placed | undefined> {
   const place = await draft.get(draft.storage.successorKey(id))
   return place === undefined ? undefined : await read(draft, 'waiting', place)
+}
+
+/**
+ * Whether a job waits or runs under its generated id, which the index does not have. The running keys are listed
+ * outside of the transaction, which would otherwise conflict with each claim. That misses no job: one that waits again
+ * enters the index, and the transaction has read its key there.
+ */
+export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<boolean> {
+  if (!isDueKey(id)) return false
+  if (await findHolder(draft, id) !== undefined) return true
+  const { handle: { db }, runningPrefix } = draft.storage
+  const keys = await searchInTurn(draft, () => db.keys<string>({ ...within(runningPrefix), ...TEXT }).all())
+  return await findAmongRunning(draft, id, keys) !== undefined
 }
 
 /** Runs a search when there is room for its iterator, so that a transaction can have any number of them at once. */
@@ -47,10 +63,14 @@ export async function getJob (storage: Storage, id: string): Promise<FoundJob | 
   const found = await storage.read(async tx => {
     const draft = new QueueDraft(storage, tx)
     const holder = await findHolder(draft, id)
-    if (holder !== undefined) return holder
-    if (draft.loaded(storage.idKey(id)) !== undefined) return await findRunning(draft, id)
-    return await findSuccessor(draft, id) ?? await findEnded(draft, id) ??
-      (isDueKey(id) ? await findRunning(draft, id) : undefined)
+    const isIndexed = draft.loaded(storage.idKey(id)) !== undefined
+    const hasSuccessor = draft.loaded(storage.successorKey(id)) !== undefined
+    if (!isIndexed && !hasSuccessor) {
+      return holder ?? await findEnded(draft, id) ?? (isDueKey(id) ? await findRunning(draft, id) : undefined)
+    }
+    const first = holder ?? await findRunning(draft, id)
+    // The handler of a job that has to die never runs again, so its successor is the id's future.
+    return first === undefined || isDying(first.job) ? await findSuccessor(draft, id) ?? first : first
   })
   return found && toFound(found)
 }
@@ -91,16 +111,26 @@ function readPage (
 }
 
 async function findEnded (draft: QueueDraft, id: string): Promise<Placed | undefined> {
-  const [death, done] = await Promise.all([findDeath(draft, id), read(draft, 'done', id)])
+  const [death, done] = await Promise.all([findFinalDeath(draft, id), read(draft, 'done', id)])
   const dead = death && placedDeath(death)
   return done === undefined || (dead?.job.diedAt ?? 0) > (toFound(done).doneAt ?? 0) ? dead : done
 }
 
-async function findRunning ({ storage, tx }: QueueDraft, id: string): Promise<Placed | undefined> {
-  const { handle: { db }, runningPrefix } = storage
-  for await (const [key, text] of tx.iterator<string, string>({ db, ...within(runningPrefix), ...TEXT })) {
-    const found = toPlaced('running', key.slice(runningPrefix.length), text)
-    if (found.job.id === id) return found
+async function findRunning (draft: QueueDraft, id: string): Promise<Placed | undefined> {
+  const { storage, tx } = draft
+  return await findAmongRunning(draft, id, await storage.keysIn(tx, within(storage.runningPrefix)))
+}
+
+/** Finds a running job of the plain band. */
+async function findAmongRunning (draft: QueueDraft, id: string, keys: string[]): Promise<Placed | undefined> {
+  const { runningPrefix } = draft.storage
+  const places = keys.map(key => key.slice(runningPrefix.length)).filter(runningKeyMayHave(id))
+  while (places.length > 0) {
+    const some = places.splice(0, CANDIDATES_MAX)
+    await draft.load(some.map(place => runningPrefix + place))
+    const jobs = await Promise.all(some.map(place => read(draft, 'running', place)))
+    const found = jobs.find(each => each?.job.id === id)
+    if (found !== undefined) return found
   }
   return undefined
 }

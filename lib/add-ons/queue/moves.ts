@@ -1,37 +1,60 @@
 /**
  * Moves jobs between their states, for producers, workers and operators alike. Each move keeps these invariants:
  *
- * - Of the jobs of a group, exactly the first is in a lane or running. The group has a tail key while it has jobs.
- * - One job holds an id. Its *successor*, if it has one, is in no lane until the holder has ended.
+ * - Of the jobs of a group, exactly the first is in a band or running. The group has a tail key while it has jobs.
+ * - One job holds an id. Its *successor*, if it has one, is in no band until the holder has ended.
+ * - A job that would wait again while it has a successor is replaced by that, as if it had been added a moment later.
  */
 import { putDeath, takeDeath } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
 import {
-  dueKeyOf, encodeWaiting, groupPrefix, isDying, laneOf, lanePrefix, parseJob, parseWaiting, PLAIN
+  bandOf, bandPrefix, dueKeyOf, encodeWaiting, groupPrefix, isDying, mayBeDyingAt, parseJob, parseWaiting, PLAIN
 } from './job.ts'
+import type { Lateness } from './lateness.ts'
+import { latenessAt, latenessMark } from './lateness.ts'
 import type { Placed } from './lookup.ts'
-import { findHolder, findSuccessor } from './lookup.ts'
+import { findHolder, findSuccessor, isHeldUnindexed } from './lookup.ts'
 import type { Storage } from './storage.ts'
-import { digitsOf, isDueKey, isPlain, timeOf, timingOf, within } from './storage.ts'
+import { digitsOf, isPlain, timeOf, timingOf, within } from './storage.ts'
 import type { Added } from './types.ts'
 
-/** The keys that adding this job reads first. Loading them together saves round trips. */
-export function keysToAdd (storage: Storage, job: StoredJob): string[] {
-  const keys = [storage.idKey(job.id), storage.successorKey(job.id), storage.laneKey(laneOf(job))]
-  return job.group === undefined ? keys : [...keys, storage.tailKey(job.group)]
+/** Where a running job goes. `'returned'`: it waits at its old turn. */
+export type Destination = 'deleted' | 'done' | 'dead' | 'retry' | 'returned'
+
+/** The keys that making this job wait reads. Loading them together saves round trips. */
+export function keysToEnqueue (storage: Storage, job: StoredJob): string[] {
+  const bandKey = storage.bandKey(bandOf(job))
+  return job.group === undefined ? [bandKey] : [bandKey, storage.tailKey(job.group)]
 }
 
-/** Loads `keys`, and what the endings of these running jobs read, in at most two round trips. */
-export async function loadEndings (draft: QueueDraft, jobs: readonly StoredJob[], keys: string[]): Promise<void> {
+/** The same for a job whose id may be taken. */
+export function keysToAdd (storage: Storage, job: StoredJob): string[] {
+  return [storage.idKey(job.id), storage.successorKey(job.id), ...keysToEnqueue(storage, job)]
+}
+
+/** Loads what `addJob()` reads first. Resolves with whether a death is stored under the job's id. */
+export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<boolean> {
+  const { storage, tx } = draft
+  const [[hasDeaths]] =
+    await Promise.all([storage.has(tx, [storage.deadPrefix + job.id]), draft.load(keysToAdd(storage, job))])
+  return hasDeaths === true
+}
+
+/** Loads `keys`, and what these endings read, in at most two round trips. */
+export async function loadEndings (
+  draft: QueueDraft, endings: ReadonlyArray<{ to: Destination, job: StoredJob }>, keys: string[]
+): Promise<void> {
   const { storage } = draft
   const wanted = new Set<string>()
   const groups = new Map<string, string>()
-  for (const job of jobs) {
-    if (!holdsId(job)) continue
+  for (const { to, job } of endings) {
+    const hasSucceeded = to === 'deleted' || to === 'done'
+    if (hasSucceeded && !holdsId(job)) continue
     wanted.add(storage.successorKey(job.id))
-    if (laneOf(job) !== PLAIN) wanted.add(storage.laneKey(laneOf(job)))
-    if (job.group === undefined || job.sequence === undefined) continue
+    if (hasSucceeded && job.hasDeaths === true) wanted.add(storage.outlivedKey(job.id))
+    if (bandOf(job) !== PLAIN) wanted.add(storage.bandKey(bandOf(job)))
+    if (job.group === undefined || job.sequence === undefined || !(hasSucceeded || to === 'dead')) continue
     groups.set(job.group, storage.keyAt(groupPrefix(job.group) + digitsOf(job.sequence + 1)))
   }
   await draft.load([...keys, ...wanted, ...groups.values()])
@@ -40,21 +63,42 @@ export async function loadEndings (draft: QueueDraft, jobs: readonly StoredJob[]
   if (emptied.length > 0) await draft.load(emptied.map(([group]) => storage.tailKey(group)))
 }
 
-export async function addJob (draft: QueueDraft, job: StoredJob): Promise<Added> {
-  const { storage } = draft
-  const { id } = job
-  await draft.load(keysToAdd(storage, job))
-  const isTaken = (draft.loaded(storage.idKey(id)) ?? draft.loaded(storage.successorKey(id))) !== undefined
-  if (isTaken) return job.replace === true ? await replace(draft, job) : { id, added: false }
-  // A plain job with a generated id is not in the index.
-  if (job.replace === true && isDueKey(id) && await findHolder(draft, id) !== undefined) {
-    return await replace(draft, job)
+/** Adds a job whose id was not generated for it. */
+export async function addJob (draft: QueueDraft, given: StoredJob): Promise<Added> {
+  const { id } = given
+  const job: StoredJob = await loadAddition(draft, given) ? { ...given, hasDeaths: true } : given
+  if (!isIndexed(draft, id) && !await isHeldUnindexed(draft, id)) {
+    await enqueue(draft, job)
+    return { id, added: true }
   }
-  await enqueue(draft, job)
-  return { id, added: true }
+  return job.replace === true || await isOnlyDying(draft, id) ? await addToTaken(draft, job) : { id, added: false }
 }
 
-async function replace (draft: QueueDraft, job: StoredJob): Promise<Added> {
+/** Adds the job of a death. False if another job with its id is waiting or running. */
+export async function addRevived (draft: QueueDraft, job: StoredJob): Promise<boolean> {
+  await draft.load(keysToAdd(draft.storage, job))
+  if (isIndexed(draft, job.id)) return false
+  await enqueue(draft, job)
+  return true
+}
+
+/** Both keys must be loaded. */
+function isIndexed (draft: QueueDraft, id: string): boolean {
+  return (draft.loaded(draft.storage.idKey(id)) ?? draft.loaded(draft.storage.successorKey(id))) !== undefined
+}
+
+/** Whether the only job with this id has to die. Its handler never runs again, so it must not keep a new job out. */
+export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boolean> {
+  const { storage } = draft
+  await draft.load([storage.idKey(id), storage.successorKey(id)])
+  const place = draft.loaded(storage.idKey(id))
+  if (place === undefined || draft.loaded(storage.successorKey(id)) !== undefined || !mayBeDyingAt(place)) return false
+  const holder = await findHolder(draft, id)
+  return holder !== undefined && isDying(holder.job)
+}
+
+/** The job replaces the one that waits with its id, or else becomes the successor. */
+async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
   const { storage } = draft
   const { id } = job
   await adoptSuccessor(draft, id)
@@ -72,39 +116,71 @@ async function replace (draft: QueueDraft, job: StoredJob): Promise<Added> {
     sequence = successor?.job.sequence ?? await extendGroup(draft, job.group)
     place = groupPrefix(job.group) + digitsOf(sequence)
   }
-  storage.putWaiting(draft, place, JSON.stringify({ ...job, sequence }))
+  storage.putWaiting(draft, place, JSON.stringify(behind(storage, job, sequence, successor?.job)))
   draft.put(storage.successorKey(id), place)
   if (holder === undefined || isPlain(holder.place)) draft.put(storage.watchKey(id), '')
   return { id, added: true, ...successor !== undefined && { replaced: true } }
 }
 
-/** The new job keeps the old one's turn, so that frequent changes cannot postpone it for ever. */
-async function replaceWaiting (draft: QueueDraft, old: Placed, job: StoredJob): Promise<void> {
+async function replaceWaiting (draft: QueueDraft, { place, job: old }: Placed, job: StoredJob): Promise<void> {
   const { storage } = draft
-  const dueKey = dueKeyOf(old.place)
-  if (old.job.group !== job.group) {
-    storage.delWaiting(draft, old.place)
-    if (dueKey !== undefined) await advanceGroup(draft, old.job)
+  const dueKey = dueKeyOf(place)
+  if (dueKey === undefined) {
+    if (old.group === job.group) return putHolder(draft, place, behind(storage, job, old.sequence, old))
+    storage.delWaiting(draft, place)
     return await enqueue(draft, job)
   }
-  const placed = { ...job, sequence: old.job.sequence }
-  if (dueKey === undefined) return putHolder(draft, old.place, placed)
-  const keepsTurn = isDue(storage, dueKey) && job.dueAt === undefined
+  const hasTurn = isDue(storage, dueKey)
+  const isSamePlace = old.group === job.group && place === bandPrefix(bandOf(job)) + dueKey && old.attempts === 0
   // Workers claim the keys that they have seen, so they would never catch a job whose key changes with each payload.
-  if (keepsTurn && old.place === lanePrefix(laneOf(job)) + dueKey) return putHolder(draft, old.place, placed)
-  storage.delWaiting(draft, old.place)
-  await putInLane(draft, placed, keepsTurn ? storage.keyBeside(dueKey) : undefined)
+  if (hasTurn && isSamePlace && job.dueAt === undefined) {
+    return putHolder(draft, place, { ...job, sequence: old.sequence })
+  }
+  storage.delWaiting(draft, place)
+  await takeOver(draft, { ...old, dueKey: place }, job, hasTurn)
+}
+
+/**
+ * Puts a job where `old` would wait, which has left its band or has run. Within the same group, the job is the first.
+ * If `old` has a turn, the job keeps that, so that frequent changes cannot postpone it for ever.
+ */
+async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
+  if (old.group !== job.group) {
+    await advanceGroup(draft, old)
+    return await enqueue(draft, job)
+  }
+  const { since, isFailing = false } = latenessAt(old.dueKey ?? '')
+  const key = hasTurn && job.dueAt === undefined ? keyBeside(draft.storage, old) : undefined
+  if (job.schedule === undefined || old.schedule === undefined) {
+    const lateness = { since, isFailing: isFailing || old.attempts > 0 }
+    return await putInBand(draft, { ...job, sequence: old.sequence }, key, lateness)
+  }
+  // Ticks never stop coming, so with new attempts for each, a schedule that always fails would never have a dead job.
+  const { attempts, excused, crashes, error, stack } = old
+  return await putInBand(draft, { ...job, attempts, excused, crashes, error, stack }, key)
+}
+
+/** A due key at the turn that this job had in its band. */
+function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
+  return storage.keyBeside(dueKeyOf(dueKey) || digitsOf(0))
+}
+
+/** A job as it waits behind another. It counts as added when the one was that it replaces. */
+function behind (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
+  if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
+  return { ...job, sequence, dueKey: replaced?.dueKey ?? digitsOf(storage.clock.now()) }
 }
 
 function isDue ({ clock }: Storage, dueKey: string): boolean {
   return timingOf(dueKey) === 'immediate' || timeOf(dueKey) <= clock.now()
 }
 
-/** Makes a job whose id is free wait: at the end of its group, or in its lane. */
-async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void> {
+/** Makes a job whose id is free wait: at the end of its group, or in its band. */
+export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void> {
+  const { storage } = draft
   const sequence = job.group === undefined ? undefined : await extendGroup(draft, job.group)
-  if (sequence === undefined || sequence === 0) await putInLane(draft, { ...job, sequence })
-  else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), { ...job, sequence })
+  if (sequence === undefined || sequence === 0) await putInBand(draft, { ...job, sequence })
+  else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), behind(storage, job, sequence))
 }
 
 /** Resolves with the number of the group's new last job: 0 if the group was empty. */
@@ -115,8 +191,8 @@ async function extendGroup (draft: QueueDraft, group: string): Promise<number> {
   return sequence
 }
 
-/** The first job of a group has gone. The next enters its lane at the end, so groups take turns. */
-async function advanceGroup (draft: QueueDraft, { group, sequence }: StoredJob): Promise<void> {
+/** The first job of a group has gone. The next enters its band at the end, so groups take turns. */
+async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }: StoredJob): Promise<void> {
   if (group === undefined || sequence === undefined) return
   const { storage } = draft
   const prefix = storage.keyAt(groupPrefix(group))
@@ -131,17 +207,25 @@ async function advanceGroup (draft: QueueDraft, { group, sequence }: StoredJob):
   if (text === undefined) return draft.del(storage.tailKey(group))
   const place = key.slice(storage.waitingPrefix.length)
   storage.delWaiting(draft, place)
-  await putInLane(draft, { ...parseJob(place, text), group, sequence: Number(key.slice(prefix.length)) })
+  const job = { ...parseJob(place, text), group, sequence: Number(key.slice(prefix.length)) }
+  // A job is due no earlier than the one before it. An older release has stored no time.
+  const own = job.dueAt ?? (job.dueKey === undefined ? Infinity : timeOf(job.dueKey))
+  await putInBand(draft, job, undefined, { since: Math.max(own, latenessAt(dueKey).since ?? 0) })
 }
 
-/** Resolves with the job's place. */
-async function putInLane (draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string): Promise<string> {
+/** Resolves with the job's place. A delay that has not ended takes the place of `lateness`. */
+async function putInBand (
+  draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string, lateness: Lateness = {}
+): Promise<string> {
   const { storage } = draft
-  const lane = laneOf(job)
+  const band = bandOf(job)
   const isDelayed = (dueAt ?? 0) > storage.clock.now()
-  const [place, stored] = encodeWaiting(job, key ?? storage.newKey(isDelayed ? dueAt : undefined))
+  const { since = Infinity, isFailing = false } = isDelayed ? {} as Lateness : lateness
+  const turn = key ?? storage.newKey(isDelayed ? dueAt : undefined)
+  const mark = band === PLAIN ? '' : latenessMark(Math.min(since, timeOf(turn)), isFailing, job.group)
+  const [place, stored] = encodeWaiting(job, turn + mark)
   putHolder(draft, place, stored)
-  if (lane !== PLAIN && await draft.get(storage.laneKey(lane)) === undefined) draft.put(storage.laneKey(lane), '')
+  if (band !== PLAIN && await draft.get(storage.bandKey(band)) === undefined) draft.put(storage.bandKey(band), '')
   return place
 }
 
@@ -153,19 +237,27 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 /** Whether `release()` has anything to do. A plain job whose id is its due key has no other keys. */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
-/** A job has left its lane, or has run, for the last time. Its id and its group pass on. */
+/** A job has left its band, or has run, for the last time. Its id and its group pass on. */
 export async function release (draft: QueueDraft, job: StoredJob): Promise<void> {
   if (!holdsId(job)) return
   draft.del(draft.storage.idKey(job.id))
-  await adoptSuccessor(draft, job.id)
+  await passIdOn(draft, job.id)
   await advanceGroup(draft, job)
 }
 
-/** Gives a free id to its successor. Resolves with whether a successor still waits for the id. */
+/** Gives the id to its successor if it is free. Resolves with whether a successor still waits for the id. */
 export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   if (await draft.get(storage.successorKey(id)) === undefined) return false
-  if (await draft.get(storage.idKey(id)) !== undefined) return true
+  if (await draft.get(storage.idKey(id)) !== undefined || await isHeldUnindexed(draft, id)) return true
+  await passIdOn(draft, id)
+  return false
+}
+
+/** Gives a free id to its successor, if it has one. */
+async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
+  const { storage } = draft
+  if (await draft.get(storage.successorKey(id)) === undefined) return
   const successor = await findSuccessor(draft, id)
   draft.del(storage.successorKey(id))
   if (successor?.job.sequence !== undefined) draft.put(storage.idKey(id), successor.place)
@@ -173,26 +265,31 @@ export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<bo
     storage.delWaiting(draft, successor.place)
     await enqueue(draft, successor.job)
   }
-  return false
 }
 
 /**
  * Makes a job that was running wait again: for `delayMs`, or else at its old turn. Resolves with its place, or with
- * undefined if its successor has replaced it.
+ * that of the successor that has taken it.
  */
-export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | undefined> {
+export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | void> {
   const { storage } = draft
-  if (holdsId(job) && !isDying(job) && await draft.get(storage.successorKey(job.id)) !== undefined) {
-    await release(draft, job)
-    return undefined
+  const successor = isDying(job) ? undefined : await findSuccessor(draft, job.id)
+  if (successor !== undefined) {
+    withdraw(draft, successor)
+    return await takeOver(draft, job, successor.job, delayMs === undefined)
   }
-  const dueKey = delayMs === undefined
-    ? storage.keyBeside(dueKeyOf(job.dueKey ?? '') || digitsOf(0))
-    : storage.newKey(storage.clock.now() + delayMs, 'corrected')
-  return await putInLane(draft, job, dueKey)
+  const key =
+    delayMs === undefined ? keyBeside(storage, job) : storage.newKey(storage.clock.now() + delayMs, 'corrected')
+  return await putInBand(draft, job, key, latenessAt(job.dueKey ?? ''))
 }
 
-/** Moves a job from its lane to a running key, and returns what is stored there. */
+/** Deletes a successor. */
+function withdraw (draft: QueueDraft, { place, job }: Placed): void {
+  draft.storage.delWaiting(draft, place)
+  draft.del(draft.storage.successorKey(job.id))
+}
+
+/** Moves a job from its band to a running key, and returns what is stored there. */
 export function putRunning (draft: QueueDraft, key: string, job: StoredJob, place: string): string {
   const { storage } = draft
   const text = JSON.stringify(job)
@@ -204,7 +301,11 @@ export function putRunning (draft: QueueDraft, key: string, job: StoredJob, plac
 
 export async function putDead (draft: QueueDraft, job: StoredJob, keepMs: number): Promise<void> {
   await putDeath(draft, job, keepMs)
-  await release(draft, job)
+  const successor = await findSuccessor(draft, job.id)
+  if (successor !== undefined) {
+    draft.storage.putWaiting(draft, successor.place, JSON.stringify({ ...successor.job, hasDeaths: true }))
+  }
+  await (holdsId(job) ? release(draft, job) : passIdOn(draft, job.id))
 }
 
 /** False if there is no such dead job, or if another job with its id is waiting or running. */
@@ -212,7 +313,7 @@ export async function revive (draft: QueueDraft, idOrCursor: string): Promise<bo
   const taking = new QueueDraft(draft.storage, draft.tx)
   const job = await takeDeath(taking, idOrCursor)
   if (job === undefined) return false
-  const { added } = await addJob(draft, job)
+  const added = await addRevived(draft, job)
   if (added) await taking.flush()
   return added
 }
@@ -222,10 +323,7 @@ export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   const holder = await findHolder(draft, id)
   const successor = await findSuccessor(draft, id)
-  if (successor !== undefined) {
-    storage.delWaiting(draft, successor.place)
-    draft.del(storage.successorKey(id))
-  }
+  if (successor !== undefined) withdraw(draft, successor)
   if (holder?.state !== 'waiting' || isDying(holder.job)) return successor !== undefined
   storage.delWaiting(draft, holder.place)
   if (dueKeyOf(holder.place) === undefined) draft.del(storage.idKey(id))
@@ -252,10 +350,12 @@ export async function runNowAt (draft: QueueDraft, place: string): Promise<boole
   const { dueAt, ...job } = parseWaiting(place, text)
   const dueKey = dueKeyOf(place)
   if (dueKey === undefined) {
-    if (dueAt !== undefined) storage.putWaiting(draft, place, JSON.stringify(job))
+    if (dueAt === undefined) return true
+    const since = Math.min(dueAt, storage.clock.now())
+    storage.putWaiting(draft, place, JSON.stringify({ ...job, dueKey: digitsOf(since) }))
   } else if (!isDue(storage, dueKey)) {
     storage.delWaiting(draft, place)
-    await putInLane(draft, job)
+    await putInBand(draft, job, undefined, latenessAt(dueKey))
   }
   return true
 }

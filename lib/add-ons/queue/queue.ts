@@ -14,10 +14,12 @@ import { DELAY_MS_MAX, invalidJob, stackOf, textOf } from './errors.ts'
 import { countJobs, removeQueue } from './inspect.ts'
 import type { StoredJob } from './job.ts'
 import { findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
-import { addJob, cancel, keysToAdd, runNow } from './moves.ts'
+import {
+  addJob, addRevived, cancel, enqueue, isOnlyDying, keysToAdd, keysToEnqueue, loadAddition, runNow
+} from './moves.ts'
 import { listSchedules, putSchedule, ticksOf } from './schedules.ts'
 import type { Operation, OperationSink } from './storage.ts'
-import { Storage, TEXT } from './storage.ts'
+import { isDueKey, Storage, TEXT } from './storage.ts'
 import type {
   Added, AddOptions, ChangeOptions, CountOptions, Counts, DeadJob, DeadOptions, FoundJob, Handler, Job, JobState,
   ListOptions, QueueOptions, QueueOwner, Rate, Schedule, ScheduleOptions, WorkOptions
@@ -113,10 +115,13 @@ export class Queue<Payload = any, Input = Payload> {
     if (replace && id === undefined) throw new TypeError("The option 'replace' needs an 'id'")
     const storage = this.#storage
     const encoding = this.#encode(payload)
-    if (replace || group !== undefined || priority !== 0) {
+    const describe = (): StoredJob => {
       const dueAt = delayMs === 0 ? undefined : Math.floor(storage.env.wall() + delayMs)
       const job = { id: id ?? storage.newKey(), attempts: 0, group, dueAt, ...priority !== 0 && { priority } }
-      return await this.#addToLane(tx, replace ? { ...job, replace } : job, encoding)
+      return replace ? { ...job, replace } : job
+    }
+    if (replace || group !== undefined || priority !== 0) {
+      return await this.#addToBand(tx, describe(), id === undefined, encoding)
     }
     const put = async (tx: Transaction | undefined, text: string | undefined): Promise<Added> => {
       const field = text === undefined ? '' : `"payload":${text},`
@@ -131,7 +136,12 @@ export class Queue<Payload = any, Input = Payload> {
     }
     if (id === undefined) return await put(tx, encoding instanceof Promise ? await encoding : encoding)
     return await this.#within(tx, id, encoding, async (tx, text, turn) => {
-      const isTaken = (await storage.has(tx, [storage.idKey(id), storage.successorKey(id)])).includes(true)
+      const keys = [storage.idKey(id), storage.successorKey(id), storage.deadPrefix + id]
+      const [isHeld, hasSuccessor, hasDeaths] = await storage.has(tx, keys)
+      const isTaken = hasSuccessor === true || (isHeld === true && !await isOnlyDying(new QueueDraft(storage, tx), id))
+      if (!isTaken && (isHeld === true || hasDeaths === true || isDueKey(id))) {
+        return await this.#addWith(tx, turn, describe(), false, text)
+      }
       // Jobs run in the order of their keys.
       await turn?.earlier
       return isTaken ? { id, added: false } : await put(tx, text)
@@ -169,9 +179,9 @@ export class Queue<Payload = any, Input = Payload> {
     assertName(name, 'The name of a schedule')
     const storage = this.#storage
     return await this.#within(readChange(options).tx, name, undefined, async tx => {
-      const key = storage.scheduleKey(name)
-      const [isThere = false] = await storage.has(tx, [key])
-      if (isThere) await storage.write(tx, [{ type: 'del', key }])
+      const keys = [storage.scheduleKey(name), storage.stopwatchKey(name)]
+      const [isThere = false] = await storage.has(tx, keys.slice(0, 1))
+      if (isThere) await storage.write(tx, keys.map(key => ({ type: 'del', key })))
       return isThere
     })
   }
@@ -185,7 +195,10 @@ export class Queue<Payload = any, Input = Payload> {
     return await countJobs(this.#storage, readCount(options).exact)
   }
 
-  /** The job that runs with this id; or else the one that waits; or else the last that has ended, if it is kept. */
+  /**
+   * The job that runs with this id; or else the one that waits; or else the last that has ended, if it is kept. So
+   * after a success, it is never an earlier death.
+   */
   async get (id: string): Promise<FoundJob<Payload> | undefined> {
     assertName(id, 'An id')
     return await getJob(this.#storage, id)
@@ -233,7 +246,7 @@ export class Queue<Payload = any, Input = Payload> {
       const job = await searchInTurn(search, () => takeDeath(search, id))
       if (job === undefined) return false
       const keys = keysToAdd(this.#storage, job)
-      const { added } = await this.#move(search.tx, turn, draft => draft.load(keys), draft => addJob(draft, job))
+      const added = await this.#move(search.tx, turn, draft => draft.load(keys), draft => addRevived(draft, job))
       if (added) await search.flush()
       return added
     })
@@ -278,17 +291,30 @@ export class Queue<Payload = any, Input = Payload> {
       change(new QueueDraft(this.#storage, tx), turn))
   }
 
-  /** Adds a job that does not go to the plain lane. */
-  async #addToLane (tx: Transaction | undefined, job: StoredJob, encoding: Encoded): Promise<Added> {
+  /** Adds a job that does not go to the plain band. */
+  async #addToBand (tx: Transaction | undefined, job: StoredJob, isNew: boolean, encoding: Encoded): Promise<Added> {
     // In a group, a call keeps its turn while its schema runs. It gets the error when it has that turn.
     const keepsTurn = tx !== undefined && job.group !== undefined
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await this.#within(tx, job.id, keepsTurn ? undefined : encoding, (tx, _, turn) =>
-      this.#move(tx, turn, draft => draft.load(keysToAdd(this.#storage, job)), async draft => {
-        const text = await encoding
-        this.#register(draft)
-        return await addJob(draft, { ...job, payload: text === undefined ? undefined : JSON.parse(text) })
-      }))
+      this.#addWith(tx, turn, job, isNew, encoding))
+  }
+
+  /** `isNew`: the id was generated for this job, so nothing is stored under it. */
+  #addWith (
+    tx: Transaction, turn: Turn | undefined, job: StoredJob, isNew: boolean, encoding: Encoded
+  ): Promise<Added> {
+    const load = (draft: QueueDraft): Promise<unknown> =>
+      isNew ? draft.load(keysToEnqueue(this.#storage, job)) : loadAddition(draft, job)
+    return this.#move(tx, turn, load, async draft => {
+      const text = await encoding
+      const withPayload = { ...job, payload: text === undefined ? undefined : JSON.parse(text) }
+      this.#register(draft)
+      if (!isNew) return await addJob(draft, withPayload)
+      await load(draft)
+      await enqueue(draft, withPayload)
+      return { id: job.id, added: true }
+    })
   }
 
   /**

@@ -29,12 +29,14 @@ export async function commitResults (
 ): Promise<boolean> {
   const { env, handle } = storage
   let strikes = 0
+  let runs = 0
   for (let failures = 1; ; failures++) {
     let lastRun: FunctionRun | undefined
     const observed: Results = async tx => {
       const run: FunctionRun = lastRun = { began: env.now() }
       try {
-        await results(tx)
+        // The function may have run in other transactions before, and `attempt` tells it that.
+        await results(Object.assign(tx, { attempt: Math.max(tx.attempt, ++runs) }))
       } catch (error) {
         // Another database has the same codes.
         if (isTransient(error) && await succeeds(storage.has(tx, [storage.newProbeKey()]))) run.ownError = error

@@ -6,7 +6,7 @@ import { SKEW_MS_MAX } from './clock.ts'
 import { QueueDraft } from './draft.ts'
 import { addJob } from './moves.ts'
 import type { Operation, Storage } from './storage.ts'
-import { parseObject, within } from './storage.ts'
+import { parseObject, STOPWATCH_MS, within } from './storage.ts'
 import type { Schedule } from './types.ts'
 
 /** `last`: the latest tick that has added a job. */
@@ -72,6 +72,8 @@ export async function putSchedule (
   const value = encodeSchedule({ ...definition, next, last: old?.last })
   if (value === text) return
   const operations: Operation[] = [{ type: 'put', key, value }]
+  // This clock may be wrong, so a worker checks `next` against the time since this write.
+  if (!keepsNext) operations.push({ type: 'put', key: storage.stopwatchKey(name), value: '', ttlMs: STOPWATCH_MS })
   storage.register(operations)
   await storage.write(tx, operations)
 }
@@ -86,8 +88,34 @@ export async function listSchedules (storage: Storage, after = '', limit = Infin
   })
 }
 
+/** The schedule's `next`, unless a clock that was behind has put that before the time when the schedule was stored. */
+async function checkedNext (
+  draft: QueueDraft, name: string, schedule: StoredSchedule, now: number
+): Promise<number | null> {
+  const { next } = schedule
+  if (next === null || next >= now - SKEW_MS_MAX) return next
+  const leftMs = await draft.timeLeft(draft.storage.stopwatchKey(name))
+  const storedAt = now - (STOPWATCH_MS - leftMs)
+  return leftMs !== Infinity && next < storedAt - SKEW_MS_MAX ? ticksOf(schedule)(storedAt) : next
+}
+
+/** Corrects a schedule that begins before it was stored, and deletes its stopwatch. */
+export async function checkStart (storage: Storage, name: string, now: () => number): Promise<void> {
+  const key = storage.scheduleKey(name)
+  await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
+    await draft.load([key, storage.stopwatchKey(name)])
+    if (draft.loaded(storage.stopwatchKey(name)) === undefined) return
+    const stored = parseSchedule(draft.loaded(key) ?? '')
+    const next = typeof stored.next === 'number' ? await checkedNext(draft, name, stored, now()) : stored.next
+    if (next !== stored.next) draft.put(key, encodeSchedule({ ...stored, next }))
+    draft.del(storage.stopwatchKey(name))
+  }))
+}
+
 /** Adds the jobs of some ticks up to `until`, and advances the schedule with them. Resolves with its new value. */
-export async function addTicks (storage: Storage, name: string, until: number): Promise<string | undefined> {
+export async function addTicks (
+  storage: Storage, name: string, until: number, now: () => number
+): Promise<string | undefined> {
   const key = storage.scheduleKey(name)
   return await storage.batch(TICKS_MAX, (tx, limit) => QueueDraft.apply(storage, tx, async draft => {
     const text = await draft.get(key)
@@ -97,7 +125,8 @@ export async function addTicks (storage: Storage, name: string, until: number): 
     let { next, last } = stored
     if (next === null || next > until) return text
     const tickAfter = ticksOf(stored)
-    if (next < until - catchUpMs) next = tickAfter(until - catchUpMs)
+    next = await checkedNext(draft, name, stored, now())
+    if (next !== null && next < until - catchUpMs) next = tickAfter(until - catchUpMs)
     for (let i = 0; i < limit && next !== null && next <= until && draft.hasRoom(); i++) {
       const id = replace === true ? `schedule/${name}` : storage.newKey(next)
       const job = { id, payload, attempts: 0, schedule: name, tick: next }

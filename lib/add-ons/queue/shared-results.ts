@@ -69,9 +69,7 @@ export class SharedResults {
     const verdict = run === null ? 'conflict' : await this.#commit(run, offer)
     assert(verdict !== 'apart', 'a transaction of its own decides a run')
     if (verdict !== 'conflict') return verdict === 'committed'
-    // `attempt` counts the run of the group, too.
-    const again: Results = tx => results(Object.assign(tx, { attempt: tx.attempt + 1 }))
-    return await this.#claims.complete(ending, again, this.#untraced)
+    return await this.#claims.complete(ending, results, this.#untraced)
   }
 
   async #commit (run: RecordedRun, offer: Offer): Promise<Verdict> {

@@ -101,12 +101,14 @@ export class Storage {
   /** The deaths that a later one of their id has followed. */
   readonly earlierPrefix: string
   readonly donePrefix: string
-  /** All that workers follow, apart from the lanes. */
+  /** All that workers follow, apart from the bands. */
   readonly controlPrefix: string
   readonly indexPrefix: string
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
+  /** The ids that have a `watchKey()`, as far as a worker's feed has shown them. */
+  readonly watchedIds = new Set<string>()
   readonly #revivedPrefix: string
   #origin = ''
   #count = 0
@@ -181,15 +183,17 @@ export class Storage {
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }
   successorKey (id: string): string { return `${this.indexPrefix}successor/${id}` }
   revivedKey (id: string): string { return this.#revivedPrefix + id }
+  outlivedKey (id: string): string { return `${this.indexPrefix}outlived/${id}` }
   tailKey (group: string): string { return `${this.indexPrefix}tail/${group}` }
-  laneKey (lane: string): string { return `${this.controlPrefix}lane/${lane}` }
+  bandKey (band: string): string { return `${this.controlPrefix}lane/${band}` }
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
-  /** Marks an id whose holder a worker of 0.6.0 may end, which would leave the successor where it is. */
+  stopwatchKey (name: string): string { return `${this.controlPrefix}stopwatch/${name}` }
+  /** Marks an id whose holder may end without a look at its successor. */
   watchKey (id: string): string { return `${this.controlPrefix}watch/${id}` }
 
-  /** The reverse of `laneKey()`; undefined for any other key. */
-  laneAt (key: string): string | undefined {
-    return key.startsWith(this.laneKey('')) ? key.slice(this.laneKey('').length) : undefined
+  /** The reverse of `bandKey()`; undefined for any other key. */
+  bandAt (key: string): string | undefined {
+    return key.startsWith(this.bandKey('')) ? key.slice(this.bandKey('').length) : undefined
   }
 
   putWaiting (operations: OperationSink, place: string, value: string): void {

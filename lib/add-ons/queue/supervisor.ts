@@ -8,14 +8,14 @@ import type { StoredJob } from './job.ts'
 import type { Lease } from './leases.ts'
 import { ageOf, challenge, patienceOf, stamp, workerOf } from './leases.ts'
 import { adoptSuccessor } from './moves.ts'
-import { addTicks, parseSchedule, rewind, skipsTicks } from './schedules.ts'
+import { addTicks, checkStart, parseSchedule, rewind, skipsTicks } from './schedules.ts'
 import type { Storage } from './storage.ts'
 import { parseObject, TEXT, within } from './storage.ts'
 
 interface SupervisorHost {
   readonly worker: string
   readonly policy: Policy
-  readonly lanes: { open (lane: string): void, setPaused (isPaused: boolean): void }
+  readonly bands: { open (band: string): void, setPaused (isPaused: boolean): void }
   report (error: unknown): void
   /** The feed has begun anew, as it does after a restore, and has this worker's lease. */
   onOwnLease (): void
@@ -38,7 +38,7 @@ const JITTER_MS = 50
 const RETRY_MS = 1000
 const TICKS_AT_ONCE = 8
 
-/** The part of each worker that follows `control`: it revokes silent leases, adds due ticks, and tells of lanes. */
+/** The part of each worker that follows `control`: it revokes silent leases, adds due ticks, and tells of bands. */
 export class Supervisor {
   readonly #storage: Storage
   readonly #host: SupervisorHost
@@ -67,14 +67,15 @@ export class Supervisor {
         if (changes.length > 0) clock.observe(time)
         for (const [key, text] of entries) this.#set(key, text, true)
         for (const { key, value } of changes) this.#set(key, value)
-        // The pause and the lanes sort before all large values, so the first piece has them.
+        // The pause and the bands sort before all large values, so the first piece has them.
         if (range !== undefined && (range.gte ?? controlPrefix) <= pausedKey) {
-          this.#host.lanes.setPaused(entries.some(([key]) => key === pausedKey))
+          this.#host.bands.setPaused(entries.some(([key]) => key === pausedKey))
         }
         this.#changed.check()
       }
     } finally {
       clock.onSkew = () => {}
+      this.#storage.watchedIds.clear()
       for (const key of this.#duties.keys()) this.#assign(key, null)
       this.#changed.rejectAll(new Error('The feed has ended'))
     }
@@ -82,9 +83,11 @@ export class Supervisor {
 
   /** `isOld`: the value was written at some unknown time before. */
   #set (key: string, text: string | undefined, isOld = false): void {
-    const lane = this.#storage.laneAt(key)
-    if (lane !== undefined) this.#host.lanes.open(lane)
-    else if (key === this.#storage.pausedKey) this.#host.lanes.setPaused(text !== undefined)
+    const band = this.#storage.bandAt(key)
+    const watch = this.#storage.watchKey('')
+    if (key.startsWith(watch)) this.#storage.watchedIds[text === undefined ? 'delete' : 'add'](key.slice(watch.length))
+    if (band !== undefined) this.#host.bands.open(band)
+    else if (key === this.#storage.pausedKey) this.#host.bands.setPaused(text !== undefined)
     else this.#assign(key, text === undefined ? null : this.#dutyOf(key, text, isOld))
   }
 
@@ -99,6 +102,7 @@ export class Supervisor {
   #dutyOf (key: string, text: string, isOld: boolean): Duty | null {
     const storage = this.#storage
     if (key.startsWith(storage.scheduleKey(''))) return this.#scheduleDuty(key, text)
+    if (key.startsWith(storage.stopwatchKey(''))) return this.#stopwatchDuty(key)
     if (key.startsWith(storage.watchKey(''))) return { waitMs: () => 0, run: () => this.#watchSuccessor(key) }
     const worker = workerOf(storage, key)
     if (worker !== this.#host.worker) return worker === undefined ? null : this.#leaseDuty(key, text, isOld)
@@ -152,6 +156,25 @@ export class Supervisor {
     return duty
   }
 
+  /** A worker whose own clock is behind cannot tell when the schedule was stored, so it leaves that for later. */
+  #stopwatchDuty (key: string): Duty {
+    const storage = this.#storage
+    const check = async (): ReturnType<Duty['run']> => {
+      const aheadMs = storage.clock.now() - this.#logTime
+      if (aheadMs < -SKEW_MS_MAX) return WALL_CHECK_MS
+      if (aheadMs > SKEW_MS_MAX && await this.#askLogTime() === undefined) return RETRY_MS
+      await checkStart(storage, key.slice(storage.stopwatchKey('').length), () => this.#checkedNow())
+      return undefined
+    }
+    const duty: Duty = { waitMs: () => 0, run: () => this.#inTurn(key, duty, check) }
+    return duty
+  }
+
+  /** The worker's clock, as far as the log confirms it. */
+  #checkedNow (): number {
+    return Math.min(this.#storage.clock.now(), this.#logTime + SKEW_MS_MAX)
+  }
+
   #watchSuccessor (key: string): ReturnType<Duty['run']> {
     const storage = this.#storage
     return storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
@@ -193,7 +216,7 @@ export class Supervisor {
     if (until - this.#logTime > SKEW_MS_MAX) await this.#askLogTime()
     if (Math.max(until - next, until - this.#logTime) > SKEW_MS_MAX) until = Math.min(until, this.#logTime)
     if (until < next) return Math.min(RETRY_MS, next - until)
-    return await addTicks(storage, key.slice(storage.scheduleKey('').length), until)
+    return await addTicks(storage, key.slice(storage.scheduleKey('').length), until, () => this.#checkedNow())
   }
 
   /** The time of a quiet log is that of its last write, so this writes first. Undefined if the feed is late. */

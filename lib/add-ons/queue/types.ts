@@ -65,7 +65,9 @@ export type Handler<Payload = any> =
 type Returned = Results | object | string | number | boolean | null | undefined | void
 
 export interface QueueOptions<Input = any, Output = Input> {
-  /** A Standard Schema that `add()` and `schedule()` apply. Its output is stored. */
+  /**
+   * A Standard Schema, such as zod's. `add()` and `schedule()` store its output, or reject with LEVEL_INVALID_JOB.
+   */
   schema?: Schema<Input, Output> | undefined
   /**
    * After so many attempts, a job is dead.
@@ -73,7 +75,8 @@ export interface QueueOptions<Input = any, Output = Input> {
    */
   attempts?: number | undefined
   /**
-   * True: a crash spends no attempt of a job that shared its worker with others. False: each crash spends one.
+   * True: a crash spends no attempt of a job that ran beside others on its `db`. False: each crash spends one. See
+   * docs/queues.md#crashes.
    * @defaultValue false
    */
   retrySharedCrashes?: boolean | undefined
@@ -82,25 +85,29 @@ export interface QueueOptions<Input = any, Output = Input> {
    * @defaultValue 1000
    */
   backoffMs?: number | undefined
-  /** @defaultValue 3,600,000 */
+  /**
+   * The longest delay after a failure.
+   * @defaultValue 3,600,000
+   */
   backoffMaxMs?: number | undefined
   /**
-   * How long a worker may be silent before its jobs go to others.
+   * How long a worker may be silent before its jobs go to others, from 100 ms to a day. Choose more than your event
+   * loop is ever blocked.
    * @defaultValue 30,000
    */
   leaseMs?: number | undefined
   /**
-   * How long a dead job is kept.
+   * How long a dead job is kept, or `Infinity`.
    * @defaultValue 30 days
    */
   keepDeadMs?: number | undefined
   /**
-   * How long a job that has succeeded is kept, for `get()` and `list()`.
+   * How long the last successful job of each id is kept for `get()` and `list()`, or `Infinity`.
    * @defaultValue 0
    */
   keepDoneMs?: number | undefined
   /**
-   * A limit for all workers together.
+   * All workers together claim at most `max` jobs within any `perMs`.
    * @example { max: 10, perMs: 1000 }
    */
   rate?: Rate | undefined
@@ -109,9 +116,15 @@ export interface QueueOptions<Input = any, Output = Input> {
 export interface AddOptions {
   /** The job exists only if this transaction commits. */
   tx?: Transaction | undefined
-  /** @defaultValue 0 */
+  /**
+   * The job starts no earlier than this. It must not be negative.
+   * @defaultValue 0
+   */
   delayMs?: number | undefined
-  /** Nothing is added while a job with this id is waiting or running. */
+  /**
+   * Without `replace`, nothing is added while a job with this id is waiting or running, unless that one waits only for
+   * its `onDead`. That holds for a generated id too.
+   */
   id?: string | undefined
   /**
    * True: the job replaces the one that waits with its `id`, and waits for the one that runs with it.
@@ -137,7 +150,8 @@ export interface Added {
 
 export interface WorkOptions<Payload = any> {
   /**
-   * How many jobs run at a time.
+   * How many jobs this worker runs at a time, up to 10,000. Use one worker for each queue in a process: its jobs share
+   * transactions.
    * @defaultValue 1
    */
   concurrency?: number | undefined
@@ -152,7 +166,8 @@ export interface WorkOptions<Payload = any> {
    */
   closeTimeoutMs?: number | undefined
   /**
-   * Gets the error of each failed attempt with its job, and errors of the database without one. The worker goes on.
+   * Gets the error of each failed attempt with its job, and errors of the database without one. What it throws is an
+   * uncaught exception.
    * @defaultValue prints a line with `console.error`
    */
   onError?: ((error: any, job?: Job<Payload>) => void) | undefined
@@ -164,6 +179,7 @@ export interface WorkOptions<Payload = any> {
 }
 
 export interface ScheduleOptions {
+  /** The schedule is stored only if this transaction commits. */
   tx?: Transaction | undefined
   /**
    * An IANA name, such as `'Europe/Berlin'`.
@@ -176,7 +192,8 @@ export interface ScheduleOptions {
    */
   coalesce?: boolean | undefined
   /**
-   * True: a tick replaces the job that waits, and waits for the one that runs. Their id is `schedule/NAME`.
+   * True: a tick replaces the job that waits, and waits for the one that runs. Their id is `schedule/NAME`. A
+   * tick that replaces a failed job goes on with that job's attempts.
    * @defaultValue false
    */
   replace?: boolean | undefined
@@ -210,10 +227,11 @@ export interface CountOptions {
 export interface Counts {
   /** Jobs that are due, delayed, or waiting for a retry or for another job. */
   readonly waiting: number
+  /** Jobs that a worker has claimed. */
   readonly running: number
   /** All deaths of the ids that `dead()` lists. */
   readonly dead: number
-  /** For how long the oldest waiting job, tick without a job, or job of a lost worker has been due; 0 if none is. */
+  /** For how long the oldest late job or tick has been due; 0 if none is. See docs/queues.md#late-jobs. */
   readonly oldestDueMs: number
   /** `waiting` or `dead` is above 10,000, and was estimated from a sample. */
   readonly isEstimate: boolean

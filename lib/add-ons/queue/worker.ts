@@ -22,16 +22,16 @@ import { ErrorReporter } from '../../base/error-reporter.ts'
 import { assert, codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { Conditions, nextTurnOf, onAbort, sleep } from '../../base/wait.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { Choice } from './bands.ts'
+import { Bands } from './bands.ts'
 import { Claims } from './claims.ts'
 import type { Claim, JobEnding, Policy } from './endings.ts'
-import { JobEndings, ON_DEAD_TRIES } from './endings.ts'
+import { EndingRules, ON_DEAD_TRIES } from './endings.ts'
 import { isRetryLater, isTransient, lostAttempt, textOf } from './errors.ts'
-import { isDying, isExclusive, isSuspect, PLAIN, publicJob, suspectClassOf } from './job.ts'
-import type { Choice, Isolation } from './lanes.ts'
-import { QueueLanes } from './lanes.ts'
+import { isDying, isExclusive, isSuspect, PLAIN, publicJob, SUSPECT_CRASHES, suspectClassOf } from './job.ts'
 import type { LeaseNotes } from './leases.ts'
 import { RENEWALS } from './leases.ts'
-import type { SuspectLock } from './neighbours.ts'
+import type { Embargo, Isolation, SuspectLock } from './neighbours.ts'
 import { Neighbours } from './neighbours.ts'
 import { PrefetchedClaims } from './prefetch.ts'
 import type { RecordedRun, Verdict } from './recorded-run.ts'
@@ -79,7 +79,7 @@ const PAUSE_MS_MAX = 1000
 const DRAIN_SHARE = 0.75
 /** After its deadline, `close()` waits so long for the jobs to be given back. */
 const GIVE_BACK_MS = 2000
-/** A worker does not empty its slots for a suspect while one of its jobs has run for so many leases. */
+/** A job that has run for so many leases is long: no worker waits for its end without claiming others. */
 const LONG_JOB_LEASES = 10
 const NOTHING: Choice = { places: [], waitMs: Infinity }
 
@@ -90,10 +90,10 @@ export class Worker {
   readonly #handler: Handler
   readonly #settings: WorkSettings
   readonly #policy: Policy
-  readonly #endingOf: JobEndings
+  readonly #endingOf: EndingRules
   readonly #claims: Claims
   readonly #results: SharedResults
-  readonly #lanes: QueueLanes
+  readonly #bands: Bands
   readonly #prefetched: PrefetchedClaims
   readonly #renewer: LeaseRenewer
   readonly #neighbours: Neighbours
@@ -115,6 +115,8 @@ export class Worker {
   /** After a refused batch, so many transactions take one job each, which finds the job that is to blame. */
   #singles = 0
   #mayBeRestored = false
+  /** A transaction that claims jobs has begun, and they have not started. */
+  #isClaiming = false
 
   /** @internal */
   constructor (storage: Storage, policy: Policy, handler: Handler, settings: WorkSettings) {
@@ -125,16 +127,20 @@ export class Worker {
     this.#handler = handler
     this.#settings = settings
     this.#policy = policy
-    this.#endingOf = new JobEndings(storage, policy)
-    this.#claims = new Claims(storage, policy, this.#endingOf, () => this.#leaseNotes())
+    this.#endingOf = new EndingRules(storage, policy)
+    this.#claims = new Claims(storage, policy, this.#endingOf, {
+      notes: () => this.#leaseNotes(), hasNeighbours: () => this.#hasNeighbours()
+    })
     this.#results = new SharedResults(storage, this.#claims, this.#stopped.signal)
-    this.#lanes = new QueueLanes(storage, settings.concurrency, wake, finder => {
+    this.#bands = new Bands(storage, settings.concurrency, policy.rate !== undefined, wake, finder => {
       void this.#repeat(this.#closing.signal, () => finder.run(this.#closing.signal))
     })
     this.#prefetched = new PrefetchedClaims(env, claim => {
       this.#end(Object.assign(this.#track(claim, false), { mayHaveEnded: true }), this.#endingOf.refund(claim))
     })
-    this.#neighbours = new Neighbours(owner, wake)
+    this.#neighbours = new Neighbours(owner, {
+      wake, isolation: () => this.#isolation(!this.#isClaiming && !this.#claims.isInDoubt && this.#heldCount === 0)
+    })
     this.#errors = new ErrorReporter(env, error => { settings.onError(error) })
     this.#changed = new Conditions(env)
     this.#renewer = new LeaseRenewer({
@@ -143,7 +149,10 @@ export class Worker {
       leaseMs: policy.leaseMs,
       changed: this.#changed,
       isBusy: () => this.#attempts.size > 0,
-      onRenewed: () => { this.#checkClaims() },
+      onRenewed: () => {
+        this.#checkClaims()
+        if (this.#neighbours.embargo !== undefined) wake()
+      },
       onReleaseDue: wake
     })
     const drainMs = (handle.isClient ? null : kernelOf(owner))?.settings.drainTimeoutMs ?? handle.writeTimeoutMs
@@ -197,7 +206,7 @@ export class Worker {
     const supervisor = new Supervisor(this.#storage, {
       worker: this.#claims.worker,
       policy: this.#policy,
-      lanes: this.#lanes,
+      bands: this.#bands,
       report: error => { this.#report(error) },
       onFailed: job => { this.#reportOf({ job: publicJob(job) }, lostAttempt()) },
       onOwnLease: () => {
@@ -205,7 +214,7 @@ export class Worker {
         this.#wake()
       }
     })
-    this.#lanes.open(PLAIN)
+    this.#bands.open(PLAIN)
     void this.#repeat(closing, () => supervisor.run(closing))
     const renewing = this.#repeat(stopped, () => this.#renewer.run(stopped))
     await this.#repeat(stopped, () => this.#step())
@@ -241,16 +250,21 @@ export class Worker {
     const claims = this.#claims
     const events = this.#events
     const isClosing = this.#closing.signal.aborted
+    this.#isClaiming = false
     if (this.#mayBeRestored) claims.doubtAll()
     this.#mayBeRestored = false
     if (isClosing && this.#attempts.size === 0) return this.#stop()
     if (claims.isInDoubt && !isClosing) return await this.#recover()
+    // Until the lease tells of a new neighbour, that one's crash would count against this worker's job.
+    const owesNote = this.#policy.retrySharedCrashes && this.#attempts.size > 0 && !claims.hasNotedNeighbours
+    if (owesNote && this.#hasNeighbours()) return await claims.renew(true)
     const endings = this.#nextEndings()
     const runs = this.#takeRuns()
-    const held = this.#attempts.size + this.#prefetched.claims.length - endings.length - runs.length
+    const held = this.#heldCount - endings.length - runs.length
     const slots = isClosing ? 0 : this.#settings.concurrency - held
     const { places, waitMs, lock } = this.#choose(endings, slots)
     if (lock !== undefined) this.#neighbours.hold(lock)
+    this.#isClaiming = places.length > 0
     if (runs.length + endings.length + places.length > 0) return await this.#commit(runs, endings, places, slots, lock)
     if (this.#renewer.isReleaseDue && this.#attempts.size === 0) {
       this.#renewer.isReleaseDue = false
@@ -266,21 +280,60 @@ export class Worker {
       const suspects = this.#heldClaims().map(({ job }) => job).filter(isSuspect)
       const isOnlyOne = suspects.some(job => isExclusive(job, this.#policy.attempts))
       neighbours.hold(suspects.length === 0 ? undefined : isOnlyOne ? 'exclusive' : 'shared')
-      if (suspects.some(job => suspectClassOf(job) === 'alone')) return NOTHING
+      if (suspects.some(job => suspectClassOf(job) === 'alone')) {
+        if (this.#claims.hasNotedNeighbours) neighbours.impose(undefined)
+        return NOTHING
+      }
     }
     const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
     // A job that is claimed now would overtake those that go back.
-    if (slots <= 0 || room === 0 || endings.some(([, { to }]) => to === 'returned')) return NOTHING
-    const count = Math.min(room, slots + this.#prefetched.perSlot * this.#settings.concurrency)
+    if (neighbours.makesWay() || slots <= 0 || room === 0 || endings.some(([, { to }]) => to === 'returned')) {
+      neighbours.impose(undefined)
+      return NOTHING
+    }
+    let embargo: Embargo | undefined
+    const isolation = (): Isolation => {
+      const own = this.#isolation(slots === this.#settings.concurrency)
+      // Only with this option does it matter whether the suspect was the only job of its process.
+      const others = this.#policy.retrySharedCrashes && own !== 'never' ? neighbours.isolation : 'never'
+      if (others === 'never') return own
+      embargo = own === 'now' && others === 'now' ? 'alone' : 'draining'
+      return embargo === 'alone' ? 'now' : 'soon'
+    }
     const lock = neighbours.available
-    return this.#lanes.next(count, lock && { lock, slots, isolation: () => this.#isolation(slots) })
+    const choice = this.#bands.next(Math.min(room, this.#wantedCount(slots)), lock && { lock, slots, isolation })
+    neighbours.impose(embargo)
+    return choice
   }
 
-  #isolation (slots: number): Isolation {
-    if (slots === this.#settings.concurrency) return 'now'
+  /** How many places to try for so many free slots. */
+  #wantedCount (slots: number): number {
+    const { rate, attempts } = this.#policy
+    // Under a rate, all workers try the same places, and each reads only the jobs that it can claim.
+    if (rate !== undefined) return 2 * Math.min(slots, rate.max)
+    // A worker of 0.6.0 that revokes the lease counts the attempt of a prefetched job too.
+    const extra = attempts === 1 ? 0 : this.#prefetched.perSlot * this.#settings.concurrency
+    return Math.min(this.#claims.fitting, slots + extra)
+  }
+
+  #isolation (isEmpty: boolean): Isolation {
+    if (isEmpty) return 'now'
     const longAgo = this.#env.now() - LONG_JOB_LEASES * this.#policy.leaseMs
     return [...this.#attempts].some(({ since }) => since < longAgo) ? 'never' : 'soon'
   }
+
+  /**
+   * Whether other workers of this process may run jobs. They make way for a suspect until that is a long job, and twice
+   * as long after each further crash. So no queue waits for ever, and a job that crashes late still dies in the end.
+   */
+  #hasNeighbours (): boolean {
+    if (this.#neighbours.embargo !== 'alone') return this.#neighbours.exist
+    const longMs = LONG_JOB_LEASES * this.#policy.leaseMs
+    return this.#neighbours.exist && [...this.#attempts].some(({ claim: { job: { crashes = 0 } }, since }) =>
+      crashes > SUSPECT_CRASHES && this.#env.now() - since > longMs * 2 ** (crashes - SUSPECT_CRASHES - 1))
+  }
+
+  get #heldCount (): number { return this.#attempts.size + this.#prefetched.claims.length }
 
   #heldClaims (): Claim[] {
     return [...this.#prefetched.claims, ...[...this.#attempts].map(({ claim }) => claim)]
@@ -346,7 +399,7 @@ export class Worker {
     const { verdicts, ended, claims } = result
     if (this.#singles > 0) this.#singles--
     if (endings.length > 0) onJobsEnded(this.#env.now() - began)
-    this.#lanes.onCommitted(result, this.#env.now() - began)
+    this.#bands.onCommitted(result, this.#env.now() - began)
     endings.slice(0, ended.length).forEach(([attempt], i) => { this.#onEnded(attempt, ended[i] === true) })
     if (runs.length > 0) await this.#onVerdicts(runs, verdicts)
     await this.#start(claims)
@@ -367,7 +420,7 @@ export class Worker {
     this.#singles = count > 1 ? count : Math.max(0, this.#singles - 1)
     if (count > 1) return
     this.#report(error)
-    for (const place of places) if (!this.#claims.shrink(place)) this.#lanes.onRefused(place)
+    for (const place of places) if (!this.#claims.shrink(place)) this.#bands.onRefused(place)
     for (const [attempt, ending] of endings) {
       this.#endings.delete(attempt)
       const smaller = this.#endingOf.smaller(ending)
@@ -518,7 +571,7 @@ export class Worker {
     const now = this.#env.now()
     let stuckMs = 0
     for (const { isRunning, since } of this.#attempts) if (!isRunning) stuckMs = Math.max(stuckMs, now - since)
-    return { ...this.#neighbours.exist && { hasNeighbours: true }, ...stuckMs > this.#policy.leaseMs && { stuckMs } }
+    return { ...this.#hasNeighbours() && { hasNeighbours: true }, ...stuckMs > this.#policy.leaseMs && { stuckMs } }
   }
 
   /** Aborts the running jobs that another worker has taken away. */

@@ -1,4 +1,4 @@
-import { gapsOf, isWhole } from '../../add-ons/archive/choice.ts'
+import { gapsOf, hasNoGaps } from '../../add-ons/archive/choice.ts'
 import type { Branch } from '../../add-ons/archive/index.ts'
 import { branches, verify as verifyArchive } from '../../add-ons/archive/index.ts'
 import { survey } from '../../add-ons/archive/verify.ts'
@@ -25,8 +25,8 @@ export const verify = command({
     if (quick) {
       const { branches: found, sharing } = await survey(folder, { key })
       const shared = sharing.length > 0
-      const [whole, problems] = [isWhole(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
-      const verdict = whole ? 'Nothing is missing' : isWhole(found) ? SHARED : verdictOf(found)
+      const [whole, problems] = [hasNoGaps(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
+      const verdict = whole ? 'Nothing is missing' : hasNoGaps(found) ? SHARED : verdictOf(found)
       const lines = [...linesOf(found), ...problems, 'Only the names of the files were checked', verdict]
       await output.tell({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
       return whole
@@ -36,7 +36,7 @@ export const verify = command({
     const isUnencrypted = unencrypted.length > 0 && !allowUnencrypted
     // Files in cold storage, or behind a bad connection, may be sound.
     const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted && !found.shared &&
-      isWhole(await branches(folder, { key }))
+      hasNoGaps(await branches(folder, { key }))
     const lines = [...linesOf(found.branches), ...problems]
     if (isUnencrypted) lines.push('If the archive got its key later, add --allow-unencrypted')
     if (whole) lines.push('Nothing is missing')

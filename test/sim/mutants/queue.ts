@@ -6,6 +6,8 @@ const inQueue = (name: string, file: string, find: string, replace: string): Mut
 const inRepeats = (...mutant: Parameters<typeof inQueue>): Mutant =>
   ({ ...inQueue(...mutant), test: 'test/unit/add-ons/queue/repeats.test.ts' })
 
+const inModel = (...mutant: Parameters<typeof inQueue>): Mutant => ({ ...inQueue(...mutant), test: 'test/sim/queue-model.test.ts' })
+
 const inResults = (name: string, file: string, find: string, replace: string): Mutant =>
   ({ ...inQueue(`shared results: ${name}`, file, find, replace), test: 'test/sim/queue-results.test.ts' })
 
@@ -14,10 +16,16 @@ export const queueMutants: readonly Mutant[] = [
   inQueue('a successor is forgotten', 'moves', '  draft.put(storage.successorKey(id), place)\n', ''),
   inQueue('a crash counts against all jobs of the worker', 'leases', 'afterCrash(job, wasAlone, policy)', 'afterCrash(job, true, policy)'),
   inQueue('a death by a crash skips onDead', 'worker', 'this.#die(attempt, this.#endingOf.death(', 'this.#end(attempt, this.#endingOf.death('),
-  inQueue('claims do not count for the rate', 'claims', 'window?.record(claims.length)', 'window?.record(0)'),
-  inQueue('the lowest priority is first', 'lanes', '(a, b) => b - a', '(a, b) => a - b'),
+  inQueue('claims do not count for the rate', 'claims', 'window.record(result.claims.length)', 'window.record(0)'),
+  inQueue('the lowest priority is first', 'bands', '(a, b) => b - a', '(a, b) => a - b'),
   inRepeats('a revival uncovers a death that 0.7.0 has stored', 'deaths', 'if (previous !== undefined) draft.put(', 'if (previous === null) draft.put('),
   inRepeats('a last attempt runs beside other suspects', 'job', ' || job.attempts >= attempts)', ')'),
+  inModel('a replacement loses the place of the retry', 'moves', 'return await takeOver(draft, job, successor.job,', 'return await takeOver(draft, { ...job, sequence: successor.job.sequence }, successor.job,'),
+  inModel('a group is late only from when its job is the first', 'moves', 'Math.max(own, latenessAt(dueKey).since ?? 0)', 'Infinity'),
+  inModel('each tick has all its attempts', 'moves', '{ ...job, attempts, excused, crashes, error, stack }', 'job'),
+  inModel('a success leaves a death as the last fate', 'endings', 'job.hasDeaths === true', 'false'),
+  inModel('a running job does not hold its generated id', 'lookup', 'await findAmongRunning(draft, id, keys) !== undefined', 'false'),
+  inModel('a dying job keeps a new one out', 'moves', 'return holder !== undefined && isDying(holder.job)', 'return false'),
   inResults('a run commits without its claim', 'recorded-run', "if (areHeld[i] !== true) return 'lost'", ''),
   inResults('changed values are overlooked', 'recorded-run', '!areSame(observed, now) || ', ''),
   inResults('a changed TTL is overlooked', 'recorded-run', '...deadlines[i] ?? [], ', ''),
@@ -32,7 +40,7 @@ export const queueMutants: readonly Mutant[] = [
   inResults('each node is taken to have snapshots', 'run-group', 'if (!isClient) return', 'return'),
   inResults('the reads of a repeated transaction count', 'run-group', '!this.#hasBegun && await', 'this.#hasBegun || await'),
   inResults('a function runs in the context of another', 'run-group', 'context: captureContext()', 'context: fn => fn()'),
-  inResults('a second run counts as the first', 'shared-results', 'attempt: tx.attempt + 1', 'attempt: tx.attempt'),
+  inResults('a second run counts as the first', 'results', 'Math.max(tx.attempt, ++runs)', 'tx.attempt'),
   inResults('large runs go on being shared', 'shared-results', 'if (!run.isSmall) this.#pauseFor(PAUSE_AFTER_LARGE)', ''),
   inResults('a failed batch repeats its functions', 'worker', "true\n        resolve('apart')", "true\n        resolve('conflict')"),
   inResults('claims do not see the results', 'claims', 'if (runs.length > 0) draft.forgetWritten()', ''),

@@ -105,7 +105,7 @@ export function firstHead (place: Place, time: number, now: number, from: Uint8A
 }
 
 /** The rows and the vector describe one state of the site, with no part of a write or a delta. */
-export function isWhole ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
+export function isOneState ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
   return place.done === 0 && scan === null && audit === null && !isHeld && wiping === null && inbox?.next == null
 }
 

@@ -173,7 +173,7 @@ export function differenceOf (row: Row, found: LocalPut | null, now: number): 'w
  * Joins the row with that of another site, which has `dots` and has seen `theirs`: a version stays if both have it, or
  * if the other has not seen it. `write` is added unless this site has seen it, by `ours`.
  */
-export function afterJoin (
+export function afterRemoteRow (
   row: Row, dots: readonly Dot[], write: Write | null, theirs: Vector, ours: Vector, now: number
 ): Row {
   const isListed = finderOf(dots)

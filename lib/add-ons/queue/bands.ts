@@ -1,8 +1,8 @@
 import type { BatchResult } from './claims.ts'
 import { Finder } from './finder.ts'
 import type { SuspectClass } from './job.ts'
-import { dueKeyOf, lanePrefix, PLAIN } from './job.ts'
-import type { SuspectLock } from './neighbours.ts'
+import { dueKeyOf, bandPrefix, PLAIN } from './job.ts'
+import type { Isolation, SuspectLock } from './neighbours.ts'
 import type { Storage } from './storage.ts'
 import { isPlain } from './storage.ts'
 
@@ -13,9 +13,6 @@ export interface Choice {
   /** The lock to take before the claim, if some places are those of suspects. */
   readonly lock?: SuspectLock | undefined
 }
-
-/** What a worker can do for a job that has to run alone: start it, let its other jobs end first, or neither. */
-export type Isolation = 'now' | 'soon' | 'never'
 
 /** What a worker can do for suspects. */
 export interface SuspectRoom {
@@ -28,35 +25,39 @@ export interface SuspectRoom {
 /** A worker that lets its jobs end asks this often whether that is still worth it. */
 const DRAIN_CHECK_MS = 1000
 
-/** Chooses the jobs that one worker claims next, from a `Finder` for each lane that the queue uses. */
-export class QueueLanes {
+/** Chooses the jobs that one worker claims next, from a `Finder` for each band that the queue uses. */
+export class Bands {
   readonly #storage: Storage
   readonly #concurrency: number
+  readonly #hasRate: boolean
   readonly #wake: () => void
   readonly #run: (finder: Finder) => void
   readonly #finders = new Map<string, Finder>()
-  /** The lanes of each priority, from the highest. */
+  /** The bands of each priority, from the highest. */
   #ranks: string[][] = []
-  /** True also until the feed has shown which lanes there are. */
+  /** True also until the feed has shown which bands there are. */
   #isPaused = true
   /** By the monotonic clock. */
   #notBefore = 0
   /** A suspect waits for the exclusive lock, so no further ones take the shared lock. */
   #needsExclusive = false
 
-  constructor (storage: Storage, concurrency: number, wake: () => void, run: (finder: Finder) => void) {
+  constructor (
+    storage: Storage, concurrency: number, hasRate: boolean, wake: () => void, run: (finder: Finder) => void
+  ) {
+    this.#hasRate = hasRate
     this.#storage = storage
     this.#concurrency = concurrency
     this.#wake = wake
     this.#run = run
   }
 
-  open (lane: string): void {
-    if (this.#finders.has(lane)) return
-    const finder = new Finder(this.#storage, lane, this.#concurrency, this.#wake)
-    const lanes = [...this.#finders.set(lane, finder).keys()]
-    const priorities = [...new Set(lanes.map(Number))].filter(Number.isFinite).sort((a, b) => b - a)
-    this.#ranks = priorities.map(priority => lanes.filter(lane => Number(lane) === priority))
+  open (band: string): void {
+    if (this.#finders.has(band)) return
+    const finder = new Finder(this.#storage, band, this.#concurrency, this.#hasRate, this.#wake)
+    const bands = [...this.#finders.set(band, finder).keys()]
+    const priorities = [...new Set(bands.map(Number))].filter(Number.isFinite).sort((a, b) => b - a)
+    this.#ranks = priorities.map(priority => bands.filter(band => Number(band) === priority))
     this.#run(finder)
   }
 
@@ -70,10 +71,10 @@ export class QueueLanes {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }
     let waitMs = Infinity
-    const take = (lane: string, count: number): string[] => {
-      const found = this.#finders.get(lane)?.next(count)
+    const take = (band: string, count: number): string[] => {
+      const found = this.#finders.get(band)?.next(count)
       waitMs = Math.min(waitMs, found?.waitMs ?? Infinity)
-      return found?.keys.map(key => lanePrefix(lane) + key) ?? []
+      return found?.keys.map(key => bandPrefix(band) + key) ?? []
     }
     const takeSuspects = (mark: SuspectClass, count: number): string[] => {
       const found = this.#finders.get(PLAIN)?.nextSuspects(mark, count)
@@ -89,13 +90,14 @@ export class QueueLanes {
       ? []
       : takeSuspects('apart', Math.min(count, suspects.slots))
     const lock = places.length > 0 ? suspects?.lock : undefined
-    for (const lanes of this.#ranks) {
+    for (const bands of this.#ranks) {
       const room = count - places.length
       if (room === 0) break
-      const found = lanes.flatMap(lane => take(lane, room))
-      if (lanes.length > 1) found.sort((a, b) => (dueKeyOf(a) as string) < (dueKeyOf(b) as string) ? -1 : 1)
+      const found = bands.flatMap(band => take(band, room))
+      if (bands.length > 1) found.sort((a, b) => (dueKeyOf(a) as string) < (dueKeyOf(b) as string) ? -1 : 1)
       places.push(...found.slice(0, room))
-      if (lanes.some(lane => this.#finders.get(lane)?.mayHaveMore)) break
+      const finders = bands.map(band => this.#finders.get(band) as Finder)
+      if (finders.some(({ mayHaveMore, isYielding }) => mayHaveMore || isYielding)) break
     }
     return { places, waitMs, lock }
   }
@@ -103,20 +105,20 @@ export class QueueLanes {
   onCommitted ({ gone, returned, wasRace, needsExclusive = false, waitMs }: BatchResult, tookMs: number): void {
     this.#needsExclusive ||= needsExclusive
     if (waitMs > 0) this.#notBefore = this.#storage.env.now() + waitMs
-    for (const [lane, finder] of this.#finders) {
-      const keys = keysIn(lane, gone)
+    for (const [band, finder] of this.#finders) {
+      const keys = keysIn(band, gone)
       if (keys.length > 0) finder.onClaimed(keys, wasRace, tookMs)
-      for (const key of keysIn(lane, returned)) finder.onReturned(key)
+      for (const key of keysIn(band, returned)) finder.onReturned(key)
     }
   }
 
   onRefused (place: string): void {
-    for (const [lane, finder] of this.#finders) for (const key of keysIn(lane, [place])) finder.onRefused(key)
+    for (const [band, finder] of this.#finders) for (const key of keysIn(band, [place])) finder.onRefused(key)
   }
 }
 
-function keysIn (lane: string, places: readonly string[]): string[] {
-  if (lane === PLAIN) return places.filter(isPlain)
-  const prefix = lanePrefix(lane)
+function keysIn (band: string, places: readonly string[]): string[] {
+  if (band === PLAIN) return places.filter(isPlain)
+  const prefix = bandPrefix(band)
   return places.filter(place => place.startsWith(prefix)).map(place => place.slice(prefix.length))
 }
