@@ -1,4 +1,5 @@
 /** Compares the rows of a table with its indexes, in both directions. */
+import { abortable } from '../../base/wait.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
 import { liveEntries } from './entries.ts'
 import type { Index } from './keys.ts'
@@ -38,7 +39,7 @@ export async function check (
     // An asynchronous schema may be slow, so it runs outside the step's transaction.
     for (const [key, row] of validator?.faultOf === undefined ? [] : done.valid) {
       if (report.invalid.length === LISTED_MAX) break
-      if (await validator?.faultOf?.(row) !== undefined) report.invalid.push(key)
+      if (await abortable(Promise.resolve(validator?.faultOf?.(row)), signal) !== undefined) report.invalid.push(key)
     }
     after = done.last
   } while (after !== undefined)

@@ -2,6 +2,7 @@
  * The rule of a strict table: its schema leaves each stored row as it is, but for the stamps. Each write checks that
  * for its own row, so nothing depends on earlier writes, or on the form of a value. See `spec/tables.md`.
  */
+import { quoted } from '../../../base/quoted.ts'
 import type { Declaration } from '../definitions.ts'
 import { describeIssues, invalidRow } from '../errors.ts'
 import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
@@ -30,7 +31,7 @@ export class StrictValidator implements RowValidator {
 
   async update ({ turn, stored, change, assertKey }: RowUpdate): Promise<Row> {
     const { schema } = this.#declared
-    const completed = schema === undefined ? stored : withDefaults(schema, stored)
+    const completed = schema === undefined ? stored : withDefaults(schema, stored, this.#stamps)
     const before = await turn.suspend(completed)
     const draft = copyOf(before)
     const returned = await turn.suspend(change(draft))
@@ -41,7 +42,7 @@ export class StrictValidator implements RowValidator {
     assertKey(row)
     if (schema === undefined) return row
 
-    const kept = keepUnknownFields(schema, stored, given, row)
+    const kept = this.#keepUnknownFields(schema, stored, given, row)
     // An asynchronous schema may read this table.
     await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
     const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
@@ -52,9 +53,9 @@ export class StrictValidator implements RowValidator {
   /** A default that differs between two runs of the schema would never be stored, so a read does not return it. */
   addDefaults (row: Row): void | Promise<void> {
     const { schema } = this.#declared
-    return schema && andThen(withDefaults(schema, row), first => {
+    return schema && andThen(withDefaults(schema, row, this.#stamps), first => {
       if (equalsJson(first, row)) return
-      return andThen(withDefaults(schema, row), second => {
+      return andThen(withDefaults(schema, row, this.#stamps), second => {
         for (const { path, to } of [...differences(row, first, this.#stamps)]) {
           if (!equalsJson(to, valueAt(second, path))) continue
           setField(valueAt(row, path.slice(0, -1)) as Row, path.at(-1) as string, to)
@@ -63,14 +64,33 @@ export class StrictValidator implements RowValidator {
     })
   }
 
-  /** A field that the schema strips is no fault: a newer program may have written it. */
   faultOf (row: Row): Error | undefined | Promise<Error | undefined> {
     const { schema } = this.#declared
-    return schema && andThen(revalidate(schema, row), result => {
-      if (result.issues !== undefined) return invalidRow(result.issues)
-      const changed = [...differences(row, result.value, this.#stamps)].find(({ to }) => to !== undefined)
-      return changed && invalidRow([{ message: 'The schema does not leave this value as it is', path: changed.path }])
+    return schema && andThen(this.#issuesOf(schema, row), issues => issues.length > 0 ? invalidRow(issues) : undefined)
+  }
+
+  /**
+   * Why a stored row does not pass. A field that the schema strips is no fault: a newer program may have written it.
+   * One that the schema sets to `undefined` is known to it, and would be lost.
+   */
+  #issuesOf (schema: Schema, row: Row): readonly Issue[] | Promise<readonly Issue[]> {
+    return andThen(attempt(schema, copyOf(row)), output => {
+      const result = storedFormOf(output, row)
+      if (result.issues !== undefined) return result.issues
+      for (const { path, to } of differences(row, result.value, this.#stamps)) {
+        const outer = valueAt((output as { value: unknown }).value, path.slice(0, -1))
+        const isStripped = to === undefined && !Object.hasOwn(outer ?? {}, path.at(-1) as string)
+        if (!isStripped) return [{ message: 'The schema does not leave this value as it is', path }]
+      }
+      return []
     })
+  }
+
+  /** A field that the schema strips from the old row may mean something to it in the new one. */
+  async #keepUnknownFields (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
+    const kept = await keepUnknownFields(candidate => attempt(schema, candidate), stored, given, row)
+    const issues = kept.length === 0 ? [] : await this.#issuesOf(schema, row)
+    if (issues.length > 0) throw invalidRow([keptFieldsIssue(kept, issues)])
   }
 
   /** `original` is a copy of `given`, which the schema does not get. */
@@ -98,36 +118,42 @@ export class StrictValidator implements RowValidator {
 }
 
 /**
- * The stored form of the schema's output for a stored row. The schema may not be written for such an input, so its
- * exception counts as a refusal, unless it comes from a call of the database.
+ * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
+ * it comes from a call of the database.
  */
-function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Validation<Row>> {
-  const refusal = (error: unknown): Validation<Row> => {
+function attempt (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
+  const refusal = (error: unknown): Validation<unknown> => {
     if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
     return { issues: [{ message: String(error) }] }
   }
-  const stored = (result: Validation<unknown>): Validation<Row> => {
-    if (result.issues !== undefined) return result
-    try {
-      return { value: equalsJson(result.value, row) ? row : asStored(result.value) }
-    } catch (error) {
-      return { issues: [{ message: (error as Error).message }] }
-    }
-  }
   try {
-    const result = andThen(schema['~standard'].validate(copyOf(row)), stored)
-    return result instanceof Promise ? result.catch(refusal) : result
+    const result = schema['~standard'].validate(row)
+    return 'then' in result ? Promise.resolve(result).catch(refusal) : result
   } catch (error) {
     return refusal(error)
   }
 }
 
+/** The schema's `output` for `row`, after JSON. Its value is `row` itself if the two are equal. */
+function storedFormOf (output: Validation<unknown>, row: Row): Validation<Row> {
+  if (output.issues !== undefined) return output
+  try {
+    return { value: equalsJson(output.value, row) ? row : asStored(output.value) }
+  } catch (error) {
+    return { issues: [{ message: (error as Error).message }] }
+  }
+}
+
+function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Validation<Row>> {
+  return andThen(attempt(schema, copyOf(row)), output => storedFormOf(output, row))
+}
+
 /** `row` itself, or a copy with the fields that the schema adds to it. */
-function withDefaults (schema: Schema, row: Row): Row | Promise<Row> {
+function withDefaults (schema: Schema, row: Row, stamps: readonly string[]): Row | Promise<Row> {
   return andThen(revalidate(schema, row), result => {
     if (result.issues !== undefined || result.value === row) return row
     const completed = copyOf(row)
-    addMissingFields(completed, result.value)
+    addMissingFields(completed, result.value, stamps)
     return completed
   })
 }
@@ -142,6 +168,13 @@ function changedOutputIssue ({ path }: Difference): Issue {
   const message = 'The schema changes its own output. Convert or hash the value before the table gets it, ' +
     `or add '${fieldNameOf(path)}' to 'stamps' if the schema is meant to set it at each write`
   return { message, path }
+}
+
+function keptFieldsIssue (names: readonly string[], issues: readonly Issue[]): Issue {
+  const fields = [...new Set(names)].slice(0, 5).map(name => quoted(name)).join(', ')
+  const message = 'An update keeps the fields that the schema strips from the stored row, and with them the new row ' +
+    `is wrong (${describeIssues(issues)}). Set ${fields} to undefined in the function`
+  return { message, path: issues[0]?.path }
 }
 
 function leftAloneIssue ({ path, to }: Difference): Issue {

@@ -93,7 +93,7 @@ export class TrialValidator implements RowValidator {
       const isSpoiled = equalsJson((given as Row)[name], stored[name]) && !equalsJson(row[name], stored[name])
       if (isSpoiled) throw invalidRow([{ message: TRANSFORMS, path: [name] }])
     }
-    await keepUnknownFields(schema, stored, given, row)
+    await keepUnknownFields(candidate => schema['~standard'].validate(candidate), stored, given, row)
   }
 
   #rowOf (result: Validation<unknown>, onLoss: OnLoss): Row {

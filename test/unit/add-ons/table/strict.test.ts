@@ -41,6 +41,44 @@ onBoth('a function gets the defaults at its only run, also with tx', async (t, {
   t.deepEqual(await tab.get(1), { id: 1, notes: 'run 1', unknown: 'kept' })
 })
 
+onBoth('an element of an array gets its defaults beside a stamp', async (t, { users }) => {
+  await users().put({ id: 1, order: { lines: [{ version: 1 }] } })
+  const line = z.object({ discount: z.number().default(0), version: z.number().transform(version => version + 1) })
+  const tab = users({ strict, schema: z.object({ id, order: z.object({ lines: z.array(line) }) }), stamps: ['order.lines.version'] })
+  t.deepEqual((await tab.get(1, { defaults: true })).order.lines, [{ version: 1, discount: 0 }])
+  t.deepEqual((await tab.update(1, row => { row.order.lines[0].discount += 5 })).order.lines, [{ version: 2, discount: 5 }])
+})
+
+onBoth('a row must pass with the unknown fields that an update keeps', async (t, { users }) => {
+  await users().putMany([{ id: 1, name: 'old' }, { id: 2, by: 'cash', card: 42 }])
+  const text = z.string().optional()
+  const renamed = users({ strict, schema: z.object({ id, name: text, title: text }).transform(({ name, ...row }) => ({ ...row, title: name ?? row.title })) })
+  t.match((await caught(renamed.update(1, () => ({ id: 1, title: 'new' })))).message, /title: .*Set 'name' to undefined/)
+  t.deepEqual(await renamed.update(1, row => ({ ...row, title: 'new', name: undefined })), { id: 1, title: 'new' })
+
+  const payments = users({ strict, schema: z.discriminatedUnion('by', [z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: text })]) })
+  t.deepEqual(await refusalOf(payments.update(2, () => ({ id: 2, by: 'card' }))), refusedAt('card'))
+})
+
+onBoth('an update corrects an old row for which the schema throws', async (t, { users }) => {
+  await users().put({ id: 1, unknown: 'kept' })
+  const tab = users({ strict, schema: z.object({ id, name: z.preprocess((name: any) => name.trim(), z.string()) }) })
+  t.deepEqual(await tab.update(1, row => ({ ...row, name: 'a' })), { id: 1, name: 'a', unknown: 'kept' })
+})
+
+onBoth('check() lists a row from which the schema would remove a value', async (t, { users }) => {
+  await users().putMany([{ id: 1, note: '' }, { id: 2, note: 'a', unknown: '' }])
+  const tab = users({ strict, schema: z.object({ id, note: z.string().transform(note => note || undefined).optional() }) })
+  t.deepEqual([(await tab.check()).invalid, await refusalOf(tab.update(1, row => row))], [[tab.keyOf(1)], refusedAt('note')])
+})
+
+onBoth('a signal ends check() while it waits for the schema', async (t, { users }) => {
+  await users().put({ id: 1 })
+  const controller = new AbortController()
+  const validate = () => new Promise(() => { controller.abort() })
+  t.equal((await caught(users({ strict, schema: { '~standard': { validate } } }).check({ signal: controller.signal }))).code, 'LEVEL_ABORTED')
+})
+
 onBoth('a read gives no default that would not be stored', async (t, { users }) => {
   await users().put({ id: 1, lines: [{}] })
   const token = z.string().default(() => randomUUID())
