@@ -1,4 +1,4 @@
-import { PassThrough, pipeline, Readable } from 'node:stream'
+import { PassThrough, pipeline, Readable, Transform } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { z } from 'zod'
@@ -86,6 +86,16 @@ test('the import of the recipes skips and reports bad rows', { timeout }, async 
   const products = await recipes.run<any>('skip', scope, 'products')
   t.match(printed.join('\n'), /^Line 9: .*price.*\nLine 301: .*already has.*$/)
   t.equal(await products.count('primary'), 298)
+})
+
+test('the import of the recipes stops where the parser may skip good rows', { timeout }, async (t) => {
+  const codes = ['CSV_RECORD_INCONSISTENT_COLUMNS', 'INVALID_OPENING_QUOTE', 'CSV_INVALID_CLOSING_QUOTE']
+  const parse = () => new Transform({ objectMode: true, transform (error, _, done) { this.emit('skip', error); done() } })
+  const errors = codes.map((code, i) => Object.assign(new Error(code), { code, lines: i + 2 }))
+  const printed: string[] = []
+  const scope = { db: served(t).node, z, table, createReadStream: () => Readable.from(errors), parse, pipeline, console: { error: (line: string) => printed.push(line) } }
+  t.equal(await errorCode(recipes.run('skip', scope)), codes[2])
+  t.deepEqual(printed, [`Line 2: ${codes[0]}`, `Line 3: ${codes[1]}`])
 })
 
 test('a mutator writes to a table, and its live copy follows', { timeout }, async (t) => {
