@@ -1,4 +1,5 @@
 /** CSV for the commands and the data page: RFC 4180, in UTF-8. */
+import { stringifyExact } from './exact-number.ts'
 
 export interface CsvOptions {
   /** @defaultValue `','` */
@@ -51,23 +52,15 @@ export class CsvWriter {
   /** Null and undefined are empty; objects and arrays are JSON. */
   field (value: unknown, isNumeric = false): string {
     if (value === null || value === undefined) return ''
-    if (typeof value === 'object') return this.jsonField(JSON.stringify(value))
-    const text = String(value)
+    const isJson = typeof value === 'object'
+    const text = isJson ? stringifyExact(value) as string : String(value)
     if (NUMBER.test(text)) {
       const number = isNumeric || typeof value !== 'string' ? text.replace('.', this.#decimalMark) : text
       return number.includes(this.separator) ? `"${number}"` : number
     }
-    return quotedIfNeeded(this.#isVerbatim ? text : textWithoutFormulas(text))
+    const field = this.#isVerbatim ? text : isJson ? jsonWithoutFormulas(text) : textWithoutFormulas(text)
+    return NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field
   }
-
-  /** The field of an object or an array, from its JSON. */
-  jsonField (json: string): string {
-    return quotedIfNeeded(this.#isVerbatim ? json : jsonWithoutFormulas(json))
-  }
-}
-
-function quotedIfNeeded (field: string): string {
-  return NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field
 }
 
 function textWithoutFormulas (text: string): string {

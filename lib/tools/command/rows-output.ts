@@ -1,5 +1,6 @@
 import type { CsvOptions } from '../../base/csv.ts'
 import { CsvWriter } from '../../base/csv.ts'
+import { stringifyExact } from '../../base/exact-number.ts'
 import { quoted } from '../../base/quoted.ts'
 import type { Given } from './command.ts'
 import { UsageError } from './command.ts'
@@ -9,7 +10,7 @@ import { Spool } from './spool.ts'
 import type { Cell } from './table.ts'
 import { fitTable } from './table.ts'
 
-/** Its values are those of JSON. */
+/** Its values are those of JSON. For a table or CSV, a number may be an `ExactNumber`. */
 export type Row = Readonly<Record<string, unknown>>
 /** Rows, some at a time. */
 export type Pages = AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>
@@ -157,6 +158,6 @@ function areNumbers (cells: readonly Cell[]): boolean {
 function cellOf (value: unknown): Cell {
   if (value === null || value === undefined) return null
   if (typeof value === 'number') return value
-  const text = typeof value === 'string' ? value : JSON.stringify(value)
+  const text = typeof value === 'string' ? value : stringifyExact(value) as string
   return text.length > CELL_LENGTH ? `${text.slice(0, CELL_LENGTH).replace(/\p{Surrogate}$/u, '')}…` : text
 }

@@ -1,4 +1,5 @@
 /** Finds the numbers that parsing would change, such as the 64-bit ids of other languages. Pages import this, too. */
+import { EXACT_MARK, ExactNumber } from '../../../base/exact-number.ts'
 
 /** A number that a double cannot hold has at least 16 digits, or an exponent of three. */
 const MAY_BE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/
@@ -24,6 +25,8 @@ export function isExact (text: string): boolean {
   return Number.isFinite(number) && significantDigitsOf(text) === significantDigitsOf(String(number))
 }
 
+const isInexact = (text: string): boolean => !isExact(text)
+
 function significantDigitsOf (text: string): string {
   const digits = text.replace(/[eE].*|[-.]/g, '')
   let end = digits.length
@@ -39,15 +42,26 @@ export function inexactNumberOf (json: string): string | undefined {
 }
 
 /** Turns numbers of valid JSON into strings with their digits: by default, those whose value parsing would change. */
-export function quoteNumbers (json: string, isQuoted = (text: string): boolean => !isExact(text)): string {
+export function quoteNumbers (json: string, isQuoted = isInexact, prefix = ''): string {
   let result = ''
   let done = 0
   for (const [text, at] of numbersOf(json)) {
     if (!isQuoted(text)) continue
-    result += `${json.slice(done, at)}"${text}"`
+    result += `${json.slice(done, at)}"${prefix}${text}"`
     done = at + text.length
   }
   return result + json.slice(done)
+}
+
+/**
+ * Parses JSON with an `ExactNumber` for each number of 16 digits or more that `isKept` accepts: by default, those whose
+ * value parsing would change. `plain`: the result of `JSON.parse()`, if the caller has it.
+ */
+export function parseExact (json: string, isKept = isInexact, plain: unknown = JSON.parse(json)): unknown {
+  const marked = MAY_BE_INEXACT.test(json) ? quoteNumbers(json, isKept, EXACT_MARK) : json
+  if (marked.length === json.length) return plain
+  return JSON.parse(marked, (_, value: unknown) =>
+    typeof value === 'string' && value.startsWith(EXACT_MARK) ? new ExactNumber(value.slice(EXACT_MARK.length)) : value)
 }
 
 /** Says why the JSON cannot be stored: an integer would get other digits, or a number would become null. */

@@ -1,5 +1,5 @@
 /** Reads the rows that the command `rows` lists or searches, and prints them with their stored digits. */
-import { inexactNumberOf, quoteNumbers } from '../../../add-ons/monitor/admin/json-numbers.ts'
+import { inexactNumberOf, parseExact } from '../../../add-ons/monitor/admin/json-numbers.ts'
 import type { FoundRow, Replies, Warning } from '../../../add-ons/monitor/admin/protocol.ts'
 import { adminLimits } from '../../../add-ons/monitor/admin/protocol.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
@@ -86,7 +86,7 @@ export async function printFoundRows (
   async function * rows (): AsyncGenerator<Row[]> {
     for await (const page of pages) {
       inexact ??= page.find(({ exactJson }) => exactJson !== undefined)
-      yield page.map(found => withKey(found, found.exactJson ? JSON.parse(quoteNumbers(found.exactJson)) : found.row))
+      yield page.map(found => withKey(found, found.exactJson ? parseExact(found.exactJson) as Row : found.row))
     }
   }
   const count = await printRows(output, format, rows())

@@ -1,75 +1,188 @@
+import type { Description } from '../../../add-ons/table/description.ts'
+import { ExactNumber } from '../../../base/exact-number.ts'
 import { identifier } from './duckdb.ts'
+import type { Kind } from './value-kinds.ts'
+import { branchesOf, describedKind, kindNames, kindOf } from './value-kinds.ts'
 
 /** An object with more fields, or at a greater depth, is JSON. Its keys are probably data. */
-const FIELDS_MAX = 200
+export const FIELDS_MAX = 200
 const DEPTH_MAX = 8
+const NO_STRUCT_NAME = /^$|^__proto__$|[\0\p{Surrogate}]/u
+const JSON_RULES = 'Its values compare as text until you cast them, and its arrays count from 0'
 
-type Kind = 'NULL' | 'BOOLEAN' | 'BIGINT' | 'DOUBLE' | 'DATE' | 'TIMESTAMPTZ' | 'VARCHAR' | 'LIST' | 'STRUCT' | 'JSON'
+const scalarTypes: Partial<Record<Kind, string>> = { boolean: 'BOOLEAN', date: 'DATE', time: 'TIMESTAMPTZ' }
 
-const numbers: readonly Kind[] = ['BIGINT', 'DOUBLE']
-const containers: readonly Kind[] = ['LIST', 'STRUCT', 'JSON']
+/** Gives the name of the row with this stored key, such as `the row 17`. */
+export type NameRow = (key: string) => string
 
 /**
- * The narrowest SQL type that holds all values of a field. DuckDB's own detection would also take strings such as
- * `01-02-03` for dates, and fails on fields that differ only in case.
+ * The narrowest SQL type that holds all values of a field, and the reasons why a query of it may mislead. DuckDB's own
+ * detection would also take strings such as `01-02-03` for dates, and fails on fields that differ only in case.
  */
 export class ColumnType {
   readonly #budget: { fields: number }
-  /** The fields of a struct. A list has its element under the empty name. */
-  readonly #parts = new Map<string, ColumnType>()
-  #kind: Kind = 'NULL'
-  #hasNumbers = false
+  readonly #depth: number
+  /** The fields of a struct, by their names in lower case. A list has its element under the empty name. */
+  readonly #parts = new Map<string, { name: string, type: ColumnType }>()
+  /** For each kind, the number of values and the first row that has one. */
+  readonly #seen = new Map<Kind, { count: number, readonly key: string }>()
+  #declared: Kind | undefined
+  /** Why no struct or list can hold its values. Without `key`, the cause is in the description. */
+  #unfit: { readonly cause: string, readonly key: string | undefined } | undefined
+  /** Its first `ExactNumber`, or the first one that is rounded. */
+  #long: { readonly number: ExactNumber, readonly key: string } | undefined
+  #exceedsBigint = false
 
   /** `budget`: how many more nested fields the table may have. */
-  constructor (budget: { fields: number }) {
+  constructor (budget: { fields: number }, depth = 0) {
     this.#budget = budget
+    this.#depth = depth
   }
 
-  /** Then `max()` and `order by` put 9 after 10, without an error. */
-  get hasNumbersAsText (): boolean {
-    if (this.#hasNumbers) return !numbers.includes(this.#kind)
-    return [...this.#parts.values()].some(part => part.hasNumbersAsText)
+  /** The number of columns that DuckDB stores for it. */
+  get width (): number {
+    return this.#isJson ? 1 : [...this.#parts.values()].reduce((sum, { type }) => sum + type.width, 1)
   }
 
-  add (value: unknown, depth = 0): void {
-    this.#hasNumbers ||= typeof value === 'number'
-    if (value === null || (this.#kind === 'VARCHAR' && typeof value !== 'object')) return
-    this.#kind = widen(this.#kind, depth === DEPTH_MAX ? 'JSON' : kindOf(value))
-    if (this.#kind === 'LIST') for (const item of value as unknown[]) this.#partOf('')?.add(item, depth + 1)
-    else if (this.#kind === 'STRUCT') {
-      for (const [name, item] of Object.entries(value as object)) this.#partOf(name)?.add(item, depth + 1)
+  /** Takes the type from the field's descriptions, one for each form of row that has it. Call it before `add()`. */
+  declare (descriptions: Description[]): void {
+    this.#declared = describedKind({ anyOf: descriptions })
+    if (this.#declared === undefined) return
+    if (this.#depth === DEPTH_MAX) this.#refuse(`over ${DEPTH_MAX} levels`, undefined)
+    else if (this.#declared === 'array') {
+      const items = descriptions.flatMap(branchesOf)
+        .flatMap(({ items, prefixItems = [] }) => prefixItems.concat(items ?? []))
+      this.#partOf('', undefined)?.declare(items)
+    } else if (this.#declared === 'object') {
+      for (const [name, each] of describedFields(descriptions)) this.#fieldOf(name, undefined)?.declare(each)
     }
+  }
+
+  /** `key`: that of the value's row. */
+  add (value: unknown, key: string): void {
+    if (value === null) return
+    const kind = kindOf(value, this.#declared)
+    const seen = this.#seen.get(kind)
+    if (seen === undefined) this.#seen.set(kind, { count: 1, key })
+    else seen.count++
+    if (this.#depth === DEPTH_MAX) this.#refuse(`over ${DEPTH_MAX} levels`, key)
+    else if (value instanceof ExactNumber) this.#addLong(value, key)
+    else if (typeof value === 'object' && !this.#isJson) this.#addParts(value, key)
+  }
+
+  /** Makes a struct or list JSON, which takes one column. */
+  flatten (): void {
+    const last = [...this.#parts.values()].at(-1)?.type as ColumnType
+    this.#refuse('one of more field names than fit in the memory', [...last.#seen.values()][0]?.key)
   }
 
   toString (): string {
-    if (this.#kind === 'LIST') return `${this.#parts.get('') ?? 'VARCHAR'}[]`
-    if (this.#kind !== 'STRUCT') return this.#kind === 'NULL' ? 'VARCHAR' : this.#kind
-    const names = [...this.#parts.keys()].filter(name => !/^$|[\0\p{Surrogate}]/u.test(name))
-    if (names.length === 0 || new Set(names.map(name => name.toLowerCase())).size < this.#parts.size) return 'JSON'
-    return `STRUCT(${names.map(name => `${identifier(name)} ${this.#parts.get(name)}`).join(', ')})`
-  }
-
-  #partOf (name: string): ColumnType | undefined {
-    if (!this.#parts.has(name)) {
-      if (this.#parts.size === FIELDS_MAX || this.#budget.fields-- <= 0) this.#kind = 'JSON'
-      else this.#parts.set(name, new ColumnType(this.#budget))
+    if (this.#isJson) return 'JSON'
+    const kinds = this.#kinds
+    if (kinds.includes('array')) return `${this.#parts.get('')?.type ?? 'VARCHAR'}[]`
+    if (kinds.includes('object')) {
+      const fields = [...this.#parts.values()].map(({ name, type }) => `${identifier(name)} ${type}`)
+      return fields.length === 0 ? 'JSON' : `STRUCT(${fields.join(', ')})`
     }
-    return this.#parts.get(name)
+    if (kinds.length === 0 || !kinds.every(isNumber)) {
+      return (kinds.length === 1 ? scalarTypes[kinds[0] as Kind] : undefined) ?? 'VARCHAR'
+    }
+    // Long integers that JavaScript has written are doubles.
+    const mayBeDoubles = this.#long?.number.isRounded === false && this.#declared === undefined
+    if (mayBeDoubles || kinds.includes('number')) return 'DOUBLE'
+    // Parquet has no HUGEINT.
+    return this.#exceedsBigint ? 'DECIMAL(38, 0)' : 'BIGINT'
+  }
+
+  /** Whole sentences about this field, whose name is `path`, and about those within it. */
+  * warnings (path: string, nameRow: NameRow): Generator<string> {
+    const kinds = this.#kinds
+    const type = String(this)
+    if (this.#unfit !== undefined) {
+      const { cause, key } = this.#unfit
+      const source = key === undefined ? 'its description' : nameRow(key)
+      yield `${path} is JSON, because ${source} has ${cause}. ${JSON_RULES}`
+    } else if (this.#isJson) {
+      yield `${path} is JSON, because ${this.#describeKinds(nameRow)}. ${JSON_RULES}`
+    } else if (type === 'VARCHAR' && kinds.some(kind => kind !== 'text')) {
+      const target = kinds.some(isNumber) ? 'double' : kinds.includes('boolean') ? 'boolean' : 'timestamptz'
+      const cast = kinds.includes('text') ? 'try_cast' : 'cast'
+      yield `${path} compares as text, because ${this.#describeKinds(nameRow)}. Use ${cast}(… as ${target})`
+    } else if (type === 'DOUBLE' && this.#long !== undefined) {
+      const { number, key } = this.#long
+      const other = kindOf(number, undefined) === 'integer' ? this.#seen.get('number') : undefined
+      const cause = other === undefined ? '' : `, because ${nameRow(other.key)} has a fraction or a very large number`
+      yield `${path} is a DOUBLE${cause}. It holds 15 digits, but ${nameRow(key)} has ${number.text.slice(0, 64)}`
+    } else {
+      for (const part of this.#parts.values()) {
+        yield * part.type.warnings(kinds.includes('array') ? `${path}[]` : `${path}.${part.name}`, nameRow)
+      }
+    }
+  }
+
+  get #kinds (): Kind[] {
+    const kinds = [...this.#seen.keys()]
+    return this.#declared === undefined || this.#seen.has(this.#declared) ? kinds : [this.#declared, ...kinds]
+  }
+
+  get #isJson (): boolean {
+    if (this.#unfit !== undefined) return true
+    const kinds = this.#kinds
+    return kinds.length > 1 && (kinds.includes('array') || kinds.includes('object'))
+  }
+
+  /** Names the first row of the rarest kind that differs from the usual one. */
+  #describeKinds (nameRow: NameRow): string {
+    const rarestFirst = [...this.#seen].reverse().sort(([, a], [, b]) => a.count - b.count)
+    const usual = this.#declared ?? rarestFirst.at(-1)?.[0] as Kind
+    const has = (kind: Kind): string => `${nameRow(this.#seen.get(kind)?.key as string)} has ${kindNames[kind]}`
+    const [odd] = rarestFirst.find(([kind]) => kindNames[kind] !== kindNames[usual]) ?? []
+    if (odd === undefined) return has(usual)
+    return `${has(odd)}, and ${this.#declared === undefined ? has(usual) : `its description has ${kindNames[usual]}`}`
+  }
+
+  #addParts (value: object, key: string): void {
+    if (Array.isArray(value)) for (const item of value) this.#partOf('', key)?.add(item, key)
+    else for (const [name, item] of Object.entries(value)) this.#fieldOf(name, key)?.add(item, key)
+  }
+
+  #addLong (number: ExactNumber, key: string): void {
+    if (this.#long === undefined || (number.isRounded && !this.#long.number.isRounded)) this.#long = { number, key }
+    if (kindOf(number, undefined) !== 'integer') return
+    this.#exceedsBigint ||= BigInt.asIntN(64, BigInt(number.text)) !== BigInt(number.text)
+  }
+
+  #fieldOf (name: string, key: string | undefined): ColumnType | undefined {
+    if (!NO_STRUCT_NAME.test(name)) return this.#partOf(name, key)
+    this.#refuse('a field whose name SQL does not allow', key)
+    return undefined
+  }
+
+  #partOf (name: string, key: string | undefined): ColumnType | undefined {
+    const folded = name.toLowerCase()
+    const part = this.#parts.get(folded)
+    if (part?.name === name) return part.type
+    if (part !== undefined) this.#refuse('a field whose name differs from another only in case', key)
+    else if (this.#parts.size === FIELDS_MAX) this.#refuse(`one of over ${FIELDS_MAX} field names`, key)
+    else if (this.#budget.fields-- <= 0) this.#refuse('one of too many nested fields in this table', key)
+    else this.#parts.set(folded, { name, type: new ColumnType(this.#budget, this.#depth + 1) })
+    return this.#parts.get(folded)?.type
+  }
+
+  #refuse (cause: string, key: string | undefined): void {
+    this.#unfit ??= { cause, key }
   }
 }
 
-function kindOf (value: unknown): Kind {
-  if (typeof value === 'boolean') return 'BOOLEAN'
-  if (typeof value === 'number') return Number.isSafeInteger(value) ? 'BIGINT' : 'DOUBLE'
-  if (typeof value !== 'string') return Array.isArray(value) ? 'LIST' : 'STRUCT'
-  if (!/^[1-9]\d{3}-\d\d-\d\d(?:T\d\d:\d\d:\d\d(?:\.\d{3})?Z)?$/.test(value)) return 'VARCHAR'
-  // A `Date` takes February 30 for a day in March.
-  if (new Date(value).getUTCDate() !== Number(value.slice(8, 10))) return 'VARCHAR'
-  return value.includes('T') ? 'TIMESTAMPTZ' : 'DATE'
+/** The fields that these descriptions of an object name, each with its own descriptions. */
+export function describedFields (descriptions: Description[]): Map<string, Description[]> {
+  const fields = new Map<string, Description[]>()
+  for (const { properties = {} } of descriptions.flatMap(branchesOf)) {
+    for (const [name, field] of Object.entries(properties)) fields.set(name, [...fields.get(name) ?? [], field])
+  }
+  return fields
 }
 
-function widen (kind: Kind, other: Kind): Kind {
-  if (kind === other || kind === 'NULL') return other
-  if (numbers.includes(kind) && numbers.includes(other)) return 'DOUBLE'
-  return containers.includes(kind) || containers.includes(other) ? 'JSON' : 'VARCHAR'
+function isNumber (kind: Kind): boolean {
+  return kind === 'integer' || kind === 'number'
 }

@@ -3,6 +3,11 @@ import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 
+/** DuckDB names a database after its file. */
+export const CATALOG_NAME = 'quorum_level'
+export const DATABASE_FILE = `${CATALOG_NAME}.duckdb`
+
+const OFFLINE = { autoinstall_known_extensions: 'false', autoload_known_extensions: 'false' }
 const PACKAGE = '@duckdb/node-api'
 /** Beyond this share of the memory, DuckDB spills to disk. A node may run on the same machine. */
 const MEMORY_SHARE = 0.25
@@ -70,9 +75,8 @@ export async function withDatabase<Value> (
   { DuckDBInstance }: DuckDb, folder: string, fn: (connection: Connection) => Promise<Value>
 ): Promise<Value> {
   const memory = Math.min(totalmem(), process.constrainedMemory() || Infinity)
-  const instance = await DuckDBInstance.create(join(folder, 'quorum_level.duckdb'), {
-    autoinstall_known_extensions: 'false',
-    autoload_known_extensions: 'false',
+  const instance = await DuckDBInstance.create(join(folder, DATABASE_FILE), {
+    ...OFFLINE,
     memory_limit: `${Math.max(256, Math.floor(MEMORY_SHARE * memory / 2 ** 20))}MiB`
   })
   try {
@@ -94,6 +98,18 @@ export async function withDatabase<Value> (
     throw error
   } finally {
     instance.closeSync()
+  }
+}
+
+/** Whether another process has this database open for writing. Throws if the file is no database of DuckDB. */
+export async function isLocked ({ DuckDBInstance }: DuckDb, file: string): Promise<boolean> {
+  try {
+    (await DuckDBInstance.create(file, { ...OFFLINE, access_mode: 'READ_ONLY', threads: '1' })).closeSync()
+    return false
+  } catch (error) {
+    // The second message is that of Windows.
+    if (/Could not set lock|already open in/.test((error as Error).message)) return true
+    throw error
   }
 }
 

@@ -1,6 +1,4 @@
 import { createReadStream, existsSync } from 'node:fs'
-import { mkdtemp, realpath } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { counted } from '../../../add-ons/monitor/format.ts'
@@ -10,15 +8,16 @@ import { yesOption } from '../admin/confirm.ts'
 import { sublevelOption } from '../admin/keys.ts'
 import type { Write } from '../admin/output-file.ts'
 import { confirmedPath, intoFile } from '../admin/output-file.ts'
-import { withTemporary } from '../admin/temporary.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
+import { printableInLine } from '../printable.ts'
 import type { Pages, RowFormat } from '../rows-output.ts'
 import { csvOption, printRows, rowFormatOf, writeCsv } from '../rows-output.ts'
 import { textOf } from '../secret.ts'
+import { removeAbandonedCopies, withCopyFolder } from './copy-folder.ts'
 import type { DuckDb } from './duckdb.ts'
-import { explainOutdated, literal, loadDuckDb, withDatabase } from './duckdb.ts'
-import { parseQuery } from './query.ts'
+import { CATALOG_NAME, explainOutdated, literal, loadDuckDb, withDatabase } from './duckdb.ts'
+import { parseQuery, unambiguousText } from './query.ts'
 import { numericColumns, rowsOf } from './result-rows.ts'
 import type { Workspace } from './snapshot.ts'
 import { copyTables, withProgress } from './snapshot.ts'
@@ -31,6 +30,8 @@ type FileType = typeof FILE_TYPES[number]
 interface Copy extends Workspace {
   readonly duckDb: DuckDb
   readonly rows: number
+  /** The query to run on it; empty if there is none. */
+  readonly text: string
 }
 
 export const sql = command({
@@ -56,25 +57,28 @@ export const sql = command({
       throw new UsageError('Give a query, or --output FILE.duckdb for all tables')
     }
     const duckDb = await loadDuckDb()
+    await removeAbandonedCopies(duckDb, output)
     const client = await AdminClient.of(node, options, 'data')
     const text = typed === '-' ? await readQuery(output) : typed ?? ''
     async function withCopy (fn: (copy: Copy) => Promise<number>): Promise<number> {
-      const folder = await mkdtemp(join(await realpath(tmpdir()), 'quorum-level-sql-'))
-      const run = (): Promise<number> => withDatabase(duckDb, folder, async connection => {
+      const run = (folder: string): Promise<number> => withDatabase(duckDb, folder, async connection => {
         const workspace = { connection, folder, output }
         const query = typed === undefined ? null : await parseQuery(connection, text)
-        return await fn({ ...workspace, duckDb, rows: await copyTables(workspace, client, options.sublevel, query) })
+        const copies = await copyTables(workspace, client, options.sublevel, query)
+        const rows = copies.reduce((sum, copy) => sum + copy.rows, 0)
+        const tables = copies.map(({ table }) => table)
+        return await fn({ ...workspace, duckDb, rows, text: query === null ? '' : unambiguousText(query, tables) })
       })
-      return await withTemporary(folder, () => explainOutdated(duckDb, run))
+      return await withCopyFolder(folder => explainOutdated(duckDb, () => run(folder)))
     }
     if (file === undefined || type === null) {
-      const rows = await withCopy(async copy => await printRows(output, format, ...await select(copy, text, format)))
+      const rows = await withCopy(async copy => await printRows(output, format, ...await select(copy, format)))
       if (format === 'table') output.note(counted(rows, 'row', 'rows'))
       return true
     }
     const path = await confirmedPath(file, output, options.yes)
     if (path === null) return false
-    const rows = await intoFile(path, write => withCopy(copy => exportTo(write, type, format, copy, text)))
+    const rows = await intoFile(path, write => withCopy(copy => exportTo(write, type, format, copy)))
     await output.tell({ file, rows }, `${file} has ${counted(rows, 'row', 'rows')}`)
     return true
   }
@@ -97,32 +101,47 @@ async function readQuery (output: Output): Promise<string> {
   return text
 }
 
-async function select (
-  copy: Copy, text: string, format: RowFormat
-): Promise<[Pages, columns: string[], isNumeric: boolean[]]> {
-  const result = await withProgress(copy, 'Running the query', copy.connection.stream(text))
+async function select (copy: Copy, format: RowFormat): Promise<[Pages, columns: string[], isNumeric: boolean[]]> {
+  const result = await withProgress(copy, 'Running the query', copy.connection.stream(copy.text))
   return [rowsOf(copy.duckDb, result, format), result.deduplicatedColumnNames(), numericColumns(copy.duckDb, result)]
 }
 
-/** Writes the result, or all tables if `text` is empty, and resolves with the number of rows. */
-async function exportTo (write: Write, type: FileType, format: RowFormat, copy: Copy, text: string): Promise<number> {
+/** Writes the result, or all tables if there is no query, and resolves with the number of rows. */
+async function exportTo (write: Write, type: FileType, format: RowFormat, copy: Copy): Promise<number> {
   if (format instanceof CsvWriter) {
-    return await withProgress(copy, 'Exporting', writeCsv(write, format, ...await select(copy, text, format)))
+    return await withProgress(copy, 'Exporting', writeCsv(write, format, ...await select(copy, format)))
   }
-  const { connection, folder } = copy
+  const { connection, folder, text } = copy
   const file = join(folder, `export${type}`)
   const source = `from query(${literal(text)})`
   const run = async (statement: string): Promise<number> =>
     Number((await (await withProgress(copy, 'Exporting', connection.run(statement))).getRows())[0]?.[0])
   let { rows } = copy
-  if (type === '.parquet') rows = await run(`copy (${source}) to ${literal(file)} (format parquet)`)
-  else {
+  if (type === '.parquet') {
+    rows = await run(`copy (${source}) to ${literal(file)} (format parquet)`)
+    await warnOfRounding(copy, source, file)
+  } else {
     // An analyst's tools may have an older DuckDB.
     await run(`attach ${literal(file)} as "exported file" (storage_version 'v1.0.0')`)
-    if (text === '') await run('copy from database quorum_level to "exported file"')
+    if (text === '') await run(`copy from database ${CATALOG_NAME} to "exported file"`)
     else rows = await run(`create table "exported file".result as ${source}`)
     await run('checkpoint "exported file"; detach "exported file"')
   }
   for await (const bytes of createReadStream(file)) await write(bytes)
   return rows
+}
+
+/** DuckDB writes a `HUGEINT`, such as any sum of integers, to Parquet as a `DOUBLE`. */
+async function warnOfRounding ({ connection, output }: Copy, source: string, file: string): Promise<void> {
+  const columns = await (await connection.run(`describe ${source}`)).getRows()
+  for (const [at, [name, type]] of columns.entries()) {
+    if (!String(type).includes('HUGEINT')) continue
+    const [long] = await (await connection.run(`
+      select n from (select #${at + 1}::varchar as digits, row_number() over () as n
+        from read_parquet(${literal(file)}, hive_partitioning = false))
+      where regexp_matches(digits, '\\d{16}|\\de\\+') limit 1`)).getRows()
+    if (long === undefined) continue
+    output.note(printableInLine(`${name} is a DOUBLE in Parquet, which holds 15 digits, but row ${long[0]} ` +
+      'of the result has more. Cast it to decimal(38, 0)'))
+  }
 }

@@ -1,28 +1,43 @@
 /** Checks a query with DuckDB's parser, and finds the tables that it reads. */
+import type { Description } from '../../../add-ons/table/description.ts'
 import { hintFor } from '../../../base/options.ts'
 import { UsageError } from '../command.ts'
 import type { Connection } from './duckdb.ts'
+import { CATALOG_NAME } from './duckdb.ts'
 
-export const DEFAULT_SCHEMA = 'main'
+const DEFAULT_SCHEMA = 'main'
 const LISTED_MAX = 20
 /** The schemas, views and functions through which a query can reach a table without naming it. */
 const CATALOG = /^(?:information_schema$|pg_|duckdb_|sqlite_|pragma_|query(?:_table)?$|histogram)/i
+/** The schemas that DuckDB keeps for itself. */
+const RESERVED_SCHEMA = /^(?:information_schema|pg_catalog)$/i
+/** A name that begins with one of DuckDB's databases is ambiguous if a schema has that name too. */
+const AMBIGUOUS_SCHEMA = new RegExp(`^"?(?:system|temp|${CATALOG_NAME})"?\\s*\\.`, 'i')
 
 interface TableName {
   readonly schema: string
   readonly name: string
 }
 
+interface Reference extends TableName {
+  /** Its offset in the query, in bytes. Undefined if it names its database. */
+  readonly offset: number | undefined
+}
+
 export interface SqlTable extends TableName {
   /** The names of its sublevel. */
   readonly path: readonly string[]
   readonly key: readonly string[] | null
+  readonly description?: Description | undefined
   /** Why its definitions cannot be read. */
   readonly unreadable?: string | undefined
 }
 
 export interface Query {
-  readonly references: readonly TableName[]
+  readonly text: string
+  readonly references: readonly Reference[]
+  /** In lower case, the names by which it reads columns. Null if it may read others too, as with `*`. */
+  readonly columns: ReadonlySet<string> | null
   /** The names that `WITH` defines, in lower case. */
   readonly aliases: ReadonlySet<string>
   /** What it needs of the tables that it does not name. */
@@ -32,14 +47,17 @@ export interface Query {
 /** Throws unless the text is one `SELECT`. */
 export async function parseQuery (connection: Connection, text: string): Promise<Query> {
   const [row] = await (await connection.run('select json_serialize_sql($1::varchar)', [text])).getRows()
-  const references: TableName[] = []
+  const references: Reference[] = []
+  const columns = new ColumnNames()
   const aliases = new Set<string>()
   const needs = new Set<Query['others']>()
   const tree = JSON.parse(String(row?.[0]), (_, node) => {
     for (const { key } of node?.cte_map?.map ?? []) aliases.add(key.toLowerCase())
     if (node?.type === 'BASE_TABLE') {
-      references.push({ schema: node.schema_name || DEFAULT_SCHEMA, name: node.table_name })
+      const offset = node.catalog_name ? undefined : offsetOf(node, text)
+      references.push({ schema: node.schema_name || DEFAULT_SCHEMA, name: node.table_name, offset })
     }
+    columns.visit(node)
     if (node?.type === 'SHOW_REF' && !node.query) needs.add(node.table_name === '"tables"' ? 'names' : 'rows')
     if (node?.type === 'TABLE_FUNCTION' && CATALOG.test(node.function.function_name)) needs.add('rows')
     return node
@@ -49,7 +67,61 @@ export async function parseQuery (connection: Connection, text: string): Promise
     const hint = /\bpivot\b/i.test(text) ? 'A PIVOT must list its values with IN' : 'SQL cannot change the data'
     throw new UsageError(`The query must be one SELECT. ${hint}`)
   }
-  return { references, aliases, others: needs.has('rows') ? 'rows' : needs.has('names') ? 'names' : 'nothing' }
+  const others = needs.has('rows') ? 'rows' : needs.has('names') ? 'names' : 'nothing'
+  return { text, references, aliases, others, columns: others === 'rows' ? null : columns.names }
+}
+
+/** The parser gives no location for a table that directly follows `DESCRIBE` or `SUMMARIZE`. */
+function offsetOf (table: { query_location?: number }, text: string): number | undefined {
+  if (Number.isSafeInteger(table.query_location)) return table.query_location
+  const before = /^.*?\b(?:desc|describe|show|summarize)\s+/is.exec(text)
+  return before === null ? undefined : Buffer.byteLength(before[0])
+}
+
+/** Collects the names by which the nodes of a syntax tree read columns. */
+class ColumnNames {
+  readonly #names = new Set<string>()
+  /** The last part of each name. If it is that of a table, it reads the whole row. */
+  readonly #ends = new Set<string>()
+  readonly #tables = new Set<string>()
+  #readsUnnamed = false
+
+  get names (): ReadonlySet<string> | null {
+    return this.#readsUnnamed || [...this.#ends].some(name => this.#tables.has(name)) ? null : this.#names
+  }
+
+  visit (node: any): void {
+    if (typeof node?.type !== 'string') return
+    for (const name of [...node.column_names ?? [], ...node.using_columns ?? []]) this.#names.add(name.toLowerCase())
+    if (node.type === 'COLUMN_REF') this.#ends.add(node.column_names.at(-1).toLowerCase())
+    if (node.type === 'BASE_TABLE') this.#tables.add((node.alias || node.table_name).toLowerCase())
+    this.#readsUnnamed ||= ['STAR', 'POSITIONAL_REFERENCE', 'PIVOT'].includes(node.type) ||
+      node.ref_type === 'NATURAL' || (node.type === 'JOIN' && Boolean(node.alias)) ||
+      (['BASE_TABLE', 'JOIN'].includes(node.type) && node.column_name_alias?.length > 0)
+  }
+}
+
+/** False only if the query does not read a column of this name. */
+export function mayRead ({ columns }: Query, name: string): boolean {
+  return columns?.has(name.toLowerCase()) ?? true
+}
+
+/** The text of the query, in which each of these tables whose schema is ambiguous has the database in front. */
+export function unambiguousText ({ text, references }: Query, tables: readonly SqlTable[]): string {
+  const names = new Set(tables.map(foldedName))
+  const offsets = references.flatMap(reference => names.has(foldedName(reference)) ? reference.offset ?? [] : [])
+  let bytes = Buffer.from(text)
+  for (const offset of [...new Set(offsets)].sort((a, b) => b - a)) {
+    const rest = bytes.subarray(offset)
+    if (!AMBIGUOUS_SCHEMA.test(rest.toString())) continue
+    bytes = Buffer.concat([bytes.subarray(0, offset), Buffer.from(` ${CATALOG_NAME}.`), rest])
+  }
+  return bytes.toString()
+}
+
+/** The schema of the tables in the sublevel with these names. */
+export function schemaOf (sublevel: readonly string[]): string {
+  return sublevel.join('.').replace(RESERVED_SCHEMA, '$&_') || DEFAULT_SCHEMA
 }
 
 /** The tables whose rows a query reads. Throws if it names an unknown one. */

@@ -1,3 +1,4 @@
+import { inexactNumberOf, quoteNumbers } from '../../../add-ons/monitor/admin/json-numbers.ts'
 import { UsageError } from '../command.ts'
 import type { Row, RowFormat } from '../rows-output.ts'
 import type { Converter, DuckDb, Result } from './duckdb.ts'
@@ -49,7 +50,7 @@ export function numericColumns (duckDb: DuckDb, result: Result): boolean[] {
 /** A number becomes a string only if a double would lose digits. Times are in UTC, whatever the machine's zone. */
 function toJson (duckDb: DuckDb, ...[value, type, convert]: Parameters<Converter>): unknown {
   if (value === null) return null
-  if (type.alias === 'JSON') return JSON.parse(value as string)
+  if (type.alias === 'JSON') return parseJson(value as string)
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
   switch (duckDb.DuckDBTypeId[type.typeId]) {
     case 'DECIMAL': {
@@ -60,6 +61,10 @@ function toJson (duckDb: DuckDb, ...[value, type, convert]: Parameters<Converter
     case 'INTERVAL': return String(value)
     default: return duckDb.JsonDuckDBValueConverter(value, type, convert)
   }
+}
+
+function parseJson (json: string): unknown {
+  return JSON.parse(inexactNumberOf(json) === undefined ? json : quoteNumbers(json))
 }
 
 /** Undefined beyond the range of a `Date`. */

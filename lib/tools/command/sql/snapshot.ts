@@ -6,7 +6,7 @@ import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
 import type { Connection } from './duckdb.ts'
 import type { Query, SqlTable } from './query.ts'
-import { assertCopyable, DEFAULT_SCHEMA, labelOf, tablesRead } from './query.ts'
+import { assertCopyable, labelOf, schemaOf, tablesRead } from './query.ts'
 import { TableCopy } from './table-copy.ts'
 
 const PROGRESS_MS = 200
@@ -18,16 +18,16 @@ export interface Workspace {
   readonly output: Output
 }
 
-/** Copies the tables in `sublevel` that the query needs, or all of them, and resolves with the number of rows. */
+/** Copies the tables in `sublevel` that the query needs, or all of them. */
 export async function copyTables (
   workspace: Workspace, client: AdminClient, sublevel: readonly string[], query: Query | null
-): Promise<number> {
+): Promise<TableCopy[]> {
   const { connection, folder, output } = workspace
   const all = await listTables(client, sublevel)
   const read = query === null ? all : tablesRead(query, all)
   const tables = query?.others === 'names' ? [...new Set([...read, ...all])] : read
   assertCopyable(tables)
-  const copies = tables.map((table, i) => new TableCopy(table, join(folder, `${i}.ndjson`)))
+  const copies = tables.map((table, i) => new TableCopy(table, join(folder, `${i}.ndjson`), query))
   for await (const lines of client.stream('snapshot', { sublevels: read.map(({ path }) => path) })) {
     for (const at of new Set(lines.map(line => line.at))) {
       const copy = copies[at] as TableCopy
@@ -37,13 +37,13 @@ export async function copyTables (
   }
   for (const [i, copy] of copies.entries()) {
     const label = labelOf(copy.table)
-    if (copy.skipped > 0) output.note(`${label}: left out ${counted(copy.skipped, 'value', 'values')} (no JSON object)`)
-    if (copy.rows === 0 && i < read.length) output.note(`${label} is empty, so it has only the columns of its key`)
-    const mixed = printableInLine(copy.mixedColumns.join(', '))
-    if (mixed !== '') output.note(`${label}: numbers are mixed with other types, and compare as text, in: ${mixed}`)
     await withProgress(workspace, `Loading ${label}`, copy.load(connection))
+    for (const warning of copy.warnings()) output.note(printableInLine(`${label}: ${warning}`))
+    if (copy.rows === 0 && i < read.length && copy.table.description === undefined) {
+      output.note(`${label} is empty, so it has only the columns of its key`)
+    }
   }
-  return copies.reduce((sum, { rows }) => sum + rows, 0)
+  return copies
 }
 
 /** Shows how far DuckDB is, until `running` settles. */
@@ -62,7 +62,7 @@ export async function withProgress<Value> (
 async function listTables (client: AdminClient, within: readonly string[]): Promise<SqlTable[]> {
   const tables: SqlTable[] = []
   await client.call('tables', within.length > 0 ? { sublevel: within } : {}, ({ sublevel = [], ...table }) => {
-    const schema = sublevel.slice(within.length).join('.') || DEFAULT_SCHEMA
+    const schema = schemaOf(sublevel.slice(within.length))
     tables.push({ key: null, ...table, schema, path: [...sublevel, table.name] })
   })
   return tables

@@ -5,14 +5,17 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Test } from 'tape'
 import test from 'tape'
+import { z } from 'zod'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
-import { loadDuckDb } from '../../../../lib/tools/command/sql/duckdb.ts'
+import { descriptionKeyOf } from '../../../../lib/add-ons/table/table-prefixes.ts'
+import { DATABASE_FILE, loadDuckDb } from '../../../../lib/tools/command/sql/duckdb.ts'
 import { rowsOf } from '../../../../lib/tools/command/sql/result-rows.ts'
+import { TableCopy } from '../../../../lib/tools/command/sql/table-copy.ts'
 import { deskOf, serve, startNode, TOKEN, valuesOf } from '../../../support/admin.ts'
 import { builtPackage } from '../../../support/built-package.ts'
 import type { Ended } from '../../../support/run-command.ts'
-import { manual } from '../../../support/toolkit.ts'
+import { defer, manual, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 
@@ -103,7 +106,7 @@ test('sql: irregular rows keep their values', { timeout }, async (t) => {
   await create('mixed', [{ id: 1, a: 1, A: '\ud800', a_1: 3 }, { id: 2, a: 'x' }])
   t.deepEqual(await rows('from mixed limit 1'), [{ id: 1, a: '1', A_2: '\ufffd', a_1: 3 }])
   await create('prices', [{ id: 1, net: '9', lines: [{ n: 1 }], tax: 1 }, { id: 2, net: 10, lines: [{ n: '' }], tax: 0.5 }])
-  t.match((await sql('select max(net) from prices')).stderr, /compare as text, in: net, lines\n/)
+  t.match((await sql('select max(net) from prices')).stderr, /^prices: net compares as text, because the row 2 has a number, and the row 1 has text.*\n1 row\n$/)
   await create('wide', [{ id: 1, ...wide }])
   t.deepEqual(await rows('select k1, _other.k1299 as last from wide'), [{ k1: 1, last: 1299 }])
   await create('large', [{ id: 1, text: 'ü'.repeat(1_500_000) }, { id: 2, text: 'x'.repeat(2_500_000) }])
@@ -126,6 +129,128 @@ test('sql: nested tables, and a data token', { timeout }, async (t) => {
   const node = await serve(t, monitor(replicator, { dataTokens: [{ token: TOKEN, sublevel: 'acme', readOnly: true }] }))
   t.deepEqual(valuesOf(await run(`sql ${node} --json`, 'from orders')), [{ id: 7 }])
   t.match((await run(`sql ${node}`, 'from customers')).stderr, /no table 'customers'. Tables: orders\n/)
+})
+
+test('sql: sublevels with the names of the databases and schemas of DuckDB', { timeout }, async (t) => {
+  const { create, rows, folder } = await shop(t)
+  const names = ['system', 'temp', 'quorum_level', 'pg_catalog']
+  for (const [id, name] of names.entries()) await create([name, 'notes'], [{ id }])
+  t.deepEqual(await rows('show tables'), [{ name: 'customers' }, { name: 'orders' }])
+  const query = `select 'ü system.notes' t, a.id a, b.id b, c.id c, (select id from pg_catalog_.notes) d, e.id e
+    from SYSTEM.notes a,"temp" . notes b, quorum_level.notes c, quorum_level.temp.notes e`
+  t.deepEqual(await rows(query), [{ t: 'ü system.notes', a: 0, b: 1, c: 2, d: 3, e: 1 }])
+  t.deepEqual(await rows('select notes.id from temp.notes'), [{ id: 1 }])
+  t.equal((await rows('describe system.notes'))[0].column_name, 'id')
+  t.equal((await rows('from temp.notes', '--output', join(folder, 'a.parquet')))[0].rows, 1)
+  t.equal((await rows('--output', join(folder, 'all.duckdb')))[0].rows, 9)
+})
+
+test('sql: a warning names its row, and comes for each way to read the column', { timeout }, async (t) => {
+  const { create, sql } = await shop(t)
+  await create('a', [{ id: 1, n: 9 }, { id: 2, n: 'ten' }, { id: 3, n: 11 }])
+  const warned = async (query: string) => (await sql(query, '--json')).stderr
+  for (const query of ['from a', 'select A.N from a', 'select x from a x', 'select #2 from a', 'select y from a t(x, y)', 'summarize a',
+    'select 1 from a natural join a b', 'select 1 from a join a b using (n)', "select max(columns('n')) from a"]) {
+    t.match(await warned(query), /^a: n compares as text, because the row 2 has text, and the row 1 has a number/, query)
+  }
+  t.equal(await warned('select count(*), max(id) from a'), '')
+})
+
+test('sql: long numbers keep their digits in each output, or get a warning', { timeout }, async (t) => {
+  const { db, replicator, sql, rows, folder } = await shop(t)
+  await table(replicator, 'paid', {}).ready()
+  await db.sublevel('paid').batch([
+    { type: 'put', key: 'a', value: '{"id":1234567890123456789,"hash":18446744073709551615,"net":1.5,"any":[]}' },
+    { type: 'put', key: 'b', value: '{"id":-7,"hash":100000000000000000000,"net":0.123456789012345678,"any":{"n":9007199254740993},"far":1e400}' }
+  ])
+  const query = 'select id, hash from paid'
+  t.deepEqual(await sql(query, '--json'), {
+    code: 0, stdout: '{"id":"1234567890123456789","hash":"18446744073709551615"}\n{"id":-7,"hash":100000000000000000000}\n', stderr: ''
+  })
+  t.match((await sql(query, '--csv')).stdout, /\n1234567890123456789,18446744073709551615\r\n-7,100000000000000000000\r/)
+  t.match((await sql(query)).stdout, /\n1234567890123456789 +18446744073709551615\n/)
+  t.deepEqual(await rows('select "any" from paid offset 1'), [{ any: { n: '9007199254740993' } }])
+  t.match((await sql('select net, far from paid')).stderr, /net is a DOUBLE.* row "b" has 0.123456789012345678\n.*far .* has 1e400\n/)
+  const parquet = async (query: string) => (await sql(query, '--output', join(folder, 'a.parquet'), '--yes')).stderr
+  t.doesNotMatch(await parquet('select id, hash, sum(1) from paid group by all'), /DOUBLE/)
+  t.match(await parquet('select 1, sum(id) total from paid'), /total is a DOUBLE in Parquet.* row 1 of the result/)
+})
+
+test('sql: a description gives the columns, also of an empty table', { timeout }, async (t) => {
+  const { db, create, rows, sql } = await shop(t)
+  const bookings = await create('bookings', [])
+  const Booking = z.object({
+    id: z.int(),
+    start: z.iso.datetime({ offset: true }),
+    day: z.iso.date().nullable(),
+    code: z.string().optional(),
+    price: z.number(),
+    status: z.enum(['booked', 'cancelled']),
+    guests: z.array(z.object({ age: z.int(), isMember: z.boolean() })),
+    usage: z.record(z.string(), z.int()),
+    any: z.union([z.int(), z.string()])
+  })
+  await db.put(descriptionKeyOf('!bookings!'), JSON.stringify(z.toJSONSchema(Booking)))
+  const types = async () => (await rows('describe bookings')).map(row => `${row.column_name} ${row.column_type}`)
+  const declared = [
+    'id BIGINT', 'start TIMESTAMP WITH TIME ZONE', 'day DATE', 'code VARCHAR', 'price DOUBLE', 'status VARCHAR',
+    'guests STRUCT(age BIGINT, isMember BOOLEAN)[]', 'usage JSON'
+  ]
+  t.deepEqual(await types(), [...declared, 'any VARCHAR'])
+  t.deepEqual(await sql('select sum(price) n, max(year(start)) y from bookings', '--json'), { code: 0, stdout: '{"n":null,"y":null}\n', stderr: '' })
+  await bookings.put({ id: 1, start: '2027-04-06T09:00:00.123456+02:00', code: '2027-04-06', price: 3, any: 1, extra: true })
+  t.deepEqual(await types(), [...declared, 'any BIGINT', 'extra BOOLEAN'])
+  t.deepEqual(await rows('select start from bookings'), [{ start: '2027-04-06T07:00:00.123456Z' }])
+  await bookings.put({ id: 2, price: 'free' })
+  t.match((await sql('from bookings')).stderr, /^bookings: price compares as text, because the row 2 has text, and its description has a number/)
+})
+
+test('sql: objects whose keys are data become JSON if their columns exceed the memory', { timeout }, async (t) => {
+  const folder = await tempDirectory(t)
+  const duckDb = await loadDuckDb()
+  const copy = new TableCopy({ schema: 'main', name: 'accounts', path: [], key: null }, join(folder, '0.ndjson'), null)
+  await copy.add(Array.from({ length: 600 }, (_, i) => ({ key: `k${i}`, value: `{"usage":{"d${i % 30}":{"r${Math.floor(i / 30)}":1}}}` })))
+  const instance = await duckDb.DuckDBInstance.create(join(folder, DATABASE_FILE), { memory_limit: '16MiB', threads: '1', autoload_known_extensions: 'false' })
+  const connection = await instance.connect()
+  await copy.load(connection)
+  t.deepEqual(await (await connection.run('select sum(usage.d3.r4::int) from accounts')).getRows(), [[1n]])
+  t.match([...copy.warnings()].join(), /^usage is JSON, because the row "k29" has one of more field names than fit/)
+  connection.closeSync()
+  instance.closeSync()
+})
+
+test('sql: the copy of a killed run is removed by the next, and nothing else is', { timeout }, async (t) => {
+  const { node, folder } = await shop(t)
+  const names = async () => (await readdir(folder)).sort()
+  const running = async () => {
+    const before = await names()
+    const run = start(folder, [node, 'from orders, range(1000000000)', '--json'])
+    defer(t, async () => {
+      run.child.kill('SIGKILL')
+      run.child.stdout!.resume()
+      await run.ended
+    })
+    await once(run.child.stdout!, 'data')
+    run.child.stdout!.pause()
+    return { ...run, copy: (await names()).find(name => !before.includes(name))! }
+  }
+  const [alive, killed] = [await running(), await running()]
+  killed.child.kill('SIGKILL')
+  await once(killed.child, 'exit')
+  const like = (name: string) => join(folder, `quorum-level-sql-${name}`)
+  for (const copy of [like('theirs'), join(folder, 'kept')]) await cp(join(folder, killed.copy), copy, { recursive: true })
+  await writeFile(join(like('theirs'), 'notes.txt'), '')
+  await symlink(join(folder, 'kept'), like('linked'))
+  await mkdir(like('starts'))
+  await writeFile(join(like('starts'), DATABASE_FILE), '')
+  await mkdir(like('broken'))
+  await writeFile(join(like('broken'), DATABASE_FILE), 'no database')
+  const before = await names()
+  t.ok(before.includes(alive.copy) && before.includes(killed.copy))
+  const { code, stderr } = await start(folder, [node, 'select 1', '--json']).ended
+  t.deepEqual([code, await names()], [0, before.filter(name => name !== killed.copy)])
+  t.ok((await readdir(join(folder, 'kept'))).includes(DATABASE_FILE))
+  t.match(stderr, /^\S+-broken may be the copy of an earlier query.*\n$/)
 })
 
 test('sql: all tables are from one snapshot', { timeout }, async (t) => {

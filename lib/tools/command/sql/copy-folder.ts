@@ -1,0 +1,60 @@
+/** The temporary folders in which `sql` keeps its copy of the tables. */
+import { lstat, mkdtemp, readdir, realpath, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { unless } from '../../../store/system-files.ts'
+import { withTemporary } from '../admin/temporary.ts'
+import type { Output } from '../output.ts'
+import type { DuckDb } from './duckdb.ts'
+import { DATABASE_FILE, isLocked } from './duckdb.ts'
+
+const PREFIX = 'quorum-level-sql-'
+const FOLDER_NAME = new RegExp(`^${PREFIX}[A-Za-z0-9]{6}$`)
+/** All that a run writes into its folder. */
+const CONTENTS = /^(?:\d+\.ndjson|(?:tmp_)?export\.parquet|(?:quorum_level|export)\.duckdb(?:\.wal|\.tmp)?(?:\.\w+)?)$/
+
+/** The folders of this process. A file lock does not keep out the process that holds it. */
+const inUse = new Set<string>()
+
+/** Runs `fn` with a private folder, and then removes it. */
+export async function withCopyFolder<Value> (fn: (folder: string) => Promise<Value>): Promise<Value> {
+  const folder = await mkdtemp(join(await realpath(tmpdir()), PREFIX))
+  inUse.add(folder)
+  return await withTemporary(folder, () => fn(folder)).finally(() => inUse.delete(folder))
+}
+
+/**
+ * Removes the copies that killed runs of this user have left. A live run holds the lock of its database, which the
+ * operating system releases when it dies. Unlike a process id, that also holds between containers that share `TMPDIR`.
+ */
+export async function removeAbandonedCopies (duckDb: DuckDb, output: Output): Promise<void> {
+  const parent = await realpath(tmpdir())
+  for (const name of await unless(['EACCES', 'EPERM'], readdir(parent)) ?? []) {
+    const folder = join(parent, name)
+    if (!FOLDER_NAME.test(name) || inUse.has(folder)) continue
+    try {
+      const contents = await contentsOfCopy(folder)
+      if (contents === undefined || await isLocked(duckDb, join(folder, DATABASE_FILE))) continue
+      // The database goes last, so that the folder is still recognised if this run is killed too.
+      for (const path of [...contents.map(name => join(folder, name)), folder]) {
+        await rm(path, { recursive: true, force: true })
+      }
+    } catch (error) {
+      // Its own run, or another one, may have removed it meanwhile.
+      if (await lstat(join(folder, DATABASE_FILE)).catch(() => undefined) === undefined) continue
+      const cause = (error as Error).message.split('\n')[0]
+      output.note(`${folder} may be the copy of an earlier query, and could not be checked or removed: ${cause}`)
+    }
+  }
+}
+
+/** The names beside the database. Undefined unless the folder is this user's, with a database and nothing foreign. */
+async function contentsOfCopy (folder: string): Promise<string[] | undefined> {
+  const stats = await lstat(folder)
+  if (!stats.isDirectory() || stats.uid !== (process.geteuid?.() ?? stats.uid)) return undefined
+  const names = await readdir(folder)
+  if (!names.includes(DATABASE_FILE) || !names.every(name => CONTENTS.test(name))) return undefined
+  const database = await lstat(join(folder, DATABASE_FILE))
+  // DuckDB creates the file, locks it, and only then writes to it.
+  return database.isFile() && database.size > 0 ? names.filter(name => name !== DATABASE_FILE) : undefined
+}
