@@ -1,6 +1,6 @@
 /** Calls the admin routes of spec/admin.md. Their URLs are relative, so any path prefix works. */
+import { parseExact } from '../../admin/json-numbers.ts'
 import type { DescribedField, IndexReport, Warning } from '../../admin/protocol.ts'
-import { parseExact } from './exact-json.ts'
 
 export type Row = Record<string, unknown>
 
@@ -86,7 +86,7 @@ async function post (route: string, body: object, signal?: AbortSignal): Promise
     signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...signal === undefined ? [] : [signal]])
   })
   if (response.headers.get('content-type')?.startsWith(type) !== true) throw new Error(`HTTP ${response.status}`)
-  const lines: any[] = (await response.text()).split('\n').filter(line => line !== '').map(parseExact)
+  const lines: any[] = (await response.text()).split('\n').filter(line => line !== '').map(line => parseExact(line))
   if ((lines.at(-1)?.end ?? lines.at(-1)?.error) === undefined) throw new Error('the reply was cut')
   return lines
 }

@@ -1,9 +1,10 @@
 /** The inputs for a row: one for each field, or one for its JSON. */
+import { ExactNumber, stringifyExact } from '../../../../base/exact-number.ts'
+import { parseExact } from '../../admin/json-numbers.ts'
 import type { DescribedField, TypedField } from '../../admin/protocol.ts'
 import type { Row } from './api.ts'
 import type { Content } from './dom.ts'
 import { element, labelled, select } from './dom.ts'
-import { ExactNumber, parseExact, stringifyExact } from './exact-json.ts'
 import { textOf } from './view.ts'
 
 export interface Draft {

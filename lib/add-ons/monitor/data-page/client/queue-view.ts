@@ -1,11 +1,11 @@
 /** Lists a queue's schedules and its jobs, finds a job by its id, runs, retries or deletes it, and pauses the queue. */
+import { stringifyExact } from '../../../../base/exact-number.ts'
 import type { FoundJob, Schedule } from '../../../queue/types.ts'
 import { counted, decimal } from '../../format.ts'
 import type { QueueReport } from '../../queues.ts'
 import { call, targetOf, write } from './api.ts'
 import type { Content } from './dom.ts'
 import { box, button, confirmed, element, form, grid, heading, labelled, note, submit, textInput } from './dom.ts'
-import { stringifyExact } from './exact-json.ts'
 import { retryAll } from './retry-all.ts'
 import type { View } from './view.ts'
 import { addressOf, cellOf, PAGE_SIZE, pager, titleOf } from './view.ts'

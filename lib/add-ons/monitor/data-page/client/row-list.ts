@@ -1,10 +1,10 @@
 /** One page of the rows that match. A search for text fills it in steps, and can be stopped and continued. */
+import { ExactNumber } from '../../../../base/exact-number.ts'
 import type { Warning } from '../../admin/protocol.ts'
 import { counted } from '../../format.ts'
 import type { Find, FoundRow, ListedTable, RouteError } from './api.ts'
 import type { Content } from './dom.ts'
 import { box, button, element, fill, grid, note } from './dom.ts'
-import { ExactNumber } from './exact-json.ts'
 import { tabulate } from './tabulate.ts'
 import type { View } from './view.ts'
 import { cellOf, PAGE_SIZE, pager, rowAddress, warning } from './view.ts'

@@ -1,4 +1,5 @@
 /** Shows, changes, adds and deletes one row. A change is conditional on the version that was shown. */
+import { ExactNumber, stringifyExact } from '../../../../base/exact-number.ts'
 import type { RowResult } from '../../admin/protocol.ts'
 import type { FoundRow, ListedTable, Row } from './api.ts'
 import { call, dryRun, targetOf, write } from './api.ts'
@@ -6,7 +7,7 @@ import type { Content } from './dom.ts'
 import { box, button, confirmed, element, fill, form, heading, labelled, note, submit, tell } from './dom.ts'
 import type { Draft, FieldRules } from './editor.ts'
 import { fieldEditor, jsonEditor } from './editor.ts'
-import { ExactNumber, roundedAgainst, stringifyExact } from './exact-json.ts'
+import { roundedAgainst } from './rounded-against.ts'
 import type { View } from './view.ts'
 import { addressOf, rowAddress, titleOf } from './view.ts'
 

@@ -1,8 +1,8 @@
 /** Turns rows into columns, and into the files of a download. It needs no browser. */
 import type { CsvOptions } from '../../../../base/csv.ts'
 import { CsvWriter } from '../../../../base/csv.ts'
+import { stringifyExact } from '../../../../base/exact-number.ts'
 import type { FoundRow, ListedTable } from './api.ts'
-import { ExactNumber, stringifyExact } from './exact-json.ts'
 
 type Shape = Pick<ListedTable, 'key' | 'fields'>
 
@@ -24,12 +24,7 @@ export function tabulate (table: Shape, rows: readonly FoundRow[]): { columns: s
 export function csvOf (table: Shape, rows: readonly FoundRow[], options: CsvOptions): string[] {
   const writer = new CsvWriter(options)
   const { columns, records } = tabulate(table, rows)
-  const fieldOf = (value: unknown): string => {
-    if (value instanceof ExactNumber) return writer.field(value.text, true)
-    const isContainer = typeof value === 'object' && value !== null
-    return isContainer ? writer.jsonField(stringifyExact(value) as string) : writer.field(value)
-  }
-  return [writer.header(columns), ...records.map(values => writer.join(values.map(fieldOf)))]
+  return [writer.header(columns), ...records.map(values => writer.line(values))]
 }
 
 export function jsonOf (table: Shape, rows: readonly FoundRow[]): string {

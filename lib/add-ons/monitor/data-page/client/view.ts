@@ -1,9 +1,9 @@
 /** A view's address is in the URL's fragment, which a browser sends to no server. */
+import { stringifyExact } from '../../../../base/exact-number.ts'
 import type { Warning } from '../../admin/protocol.ts'
 import type { Named } from './api.ts'
 import type { Content } from './dom.ts'
 import { box, element, note } from './dom.ts'
-import { stringifyExact } from './exact-json.ts'
 
 export const PAGE_SIZE = 50
 const CELL_CHARS = 200
