@@ -126,7 +126,7 @@ export class QueueModel {
 
   // Workers
 
-  /** Returns the rule that this claim breaks, or null. */
+  /** Returns the rule that this claim breaks, or null. The next step of a job that is dying is `die()`. */
   claim (job: Job): string | null {
     const ready = this.#ready()
     const ordinary = ready.filter(other => !isSuspect(other) && other.turnAt < this.now - NOTICE_MS)
@@ -135,8 +135,8 @@ export class QueueModel {
     this.#claims++
     job.state = 'running'
     job.isDying ||= job.attempts - job.excused >= this.#options.attempts
-    if (job.isDying) this.die(job)
-    else if (job.excused > 0 && job.attempts + 1 >= this.#options.attempts) job.excused--
+    if (job.isDying) return null
+    if (job.excused > 0 && job.attempts + 1 >= this.#options.attempts) job.excused--
     else job.attempts++
     return null
   }

@@ -64,6 +64,22 @@ export const accepted: readonly Accepted[] = [
     when: ({ older, newer }) => older === 1 && newer > 1
   },
   {
+    corrects: 'get() gave a death that a success had followed.',
+    step: /shown\((\w+\.)?jobs\.get\(/,
+    parts: ['result', 'result.state', 'result.payload', 'result.attempts', 'result.error', 'result.group'],
+    when ({ history }) {
+      const { older: { result: older }, newer: { result: newer } } = history.at(-1)!
+      if (older?.state !== 'dead' || (newer !== undefined && newer.state !== 'done')) return false
+      // The job that has last run under this id has another payload.
+      return history.flatMap(({ newer: { ran } }) => ran?.[older.id] ?? []).at(-1)?.payload !== older.payload
+    }
+  },
+  inOwnQueue('own id', 'Two jobs could wait under one id, if add() had generated it.', true, false),
+  inOwnQueue('replaced retry', 'The rest of a group overtook the job that had replaced its first one.', [1, 2, 3], [1, 3, 2]),
+  inOwnQueue('failing onDead', 'A job that would never run again kept a new one with its id out.', false, true),
+  inOwnQueue('failing schedule', 'A schedule with replace that always failed never had a dead job.', false, true),
+  inOwnQueue('late group', 'A group whose first job held up the others was not late.', false, true),
+  {
     corrects: 'A transaction that had lost to other writes on a healthy cluster rejected with LEVEL_TIMEOUT.',
     step: /^overload/,
     parts: ['result.usualCode'],
@@ -76,6 +92,11 @@ export const accepted: readonly Accepted[] = [
     when: ({ newer }) => newer === true
   }
 ]
+
+function inOwnQueue (name: string, corrects: string, wrong: unknown, right: unknown): Accepted {
+  const step = new RegExp(`^inOwnQueue\\("${name}"`)
+  return { corrects, step, parts: ['result'], when: ({ older, newer }) => isDeepStrictEqual([older, newer], [wrong, right]) }
+}
 
 /** The ids under which more than one payload has failed. */
 function failedAgain ({ history }: Difference): Set<string> {

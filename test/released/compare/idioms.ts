@@ -260,6 +260,18 @@ function queueIdioms (deployment: Deployment, log: Log) {
       return ms >= SLOW_HANDLER_MS ? { mostAtOnce } : {}
     },
 
+    /** Calls `use` with a new queue, whose retries never come. Its `work()` runs a worker for a second. */
+    async inOwnQueue (name: string, use: (jobs: any, work: (handler: any, onDead?: any) => Promise<void>, ran: unknown[]) => unknown) {
+      const options = { attempts: 2, backoffMs: 3_600_000 }
+      const jobs = deployment.version.exports.queue(deployment.places.node.r, name.replaceAll(' ', '-'), options)
+      const ran: unknown[] = []
+      return await use(jobs, async (handler, onDead) => {
+        const worker = jobs.work((job: unknown) => ran.push(job) > 0 && handler(job), { onDead, onError () {} })
+        await deployment.sleep(1000)
+        await worker.close()
+      }, ran)
+    },
+
     /** What the jobs have committed since the last call, by their ids. */
     async sent ({ db }: Place) {
       const range = { gt: 'sent/', lt: 'sent0' }

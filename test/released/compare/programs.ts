@@ -33,6 +33,34 @@ const write = (code: string): Step => ({ code, isIndependent: false })
 const working = (at: string, before: string, work: string): Step => write(`(${before}, { ...await ${work}, sent: await sent(${at}) })`)
 
 /** The program uses only what the version `oldest` has. */
+/** Where two features of a queue meet. `ran` has the jobs that `work(handler)` has started. */
+const PAIRS = [
+  '"own id", async jobs => (await jobs.add(2, { id: (await jobs.add(1)).id })).added',
+  `"replaced retry", async (jobs, work, ran) => {
+    const sync = payload => jobs.add(payload, { id: "x", replace: true, group: "g" })
+    await sync(1), await jobs.add(2, { group: "g" })
+    await work(async job => { if (job.payload === 1) await sync(3), fail() })
+    return ran.map(job => job.payload)
+  }`,
+  `"later success", async (jobs, work) => {
+    for (const payload of [1, 2]) await jobs.add(payload, { id: "x" }), await work(job => job.payload === 1 && fail(library().PermanentError))
+    return await shown(jobs.get("x"))
+  }`,
+  `"failing onDead", async (jobs, work) => {
+    await jobs.add(1, { id: "x" }), await work(() => fail(library().PermanentError), () => fail())
+    return (await jobs.add(2, { id: "x" })).added
+  }`,
+  `"failing schedule", async (jobs, work) => {
+    await jobs.schedule("s", "* * * * * *", 0, { replace: true })
+    for (let i = 0; i < 4; i++) await work(() => fail())
+    return (await jobs.counts()).dead > 0
+  }`,
+  `"late group", async (jobs, work) => {
+    await jobs.add(1, { group: "g" }), await jobs.add(2, { group: "g" }), await work(() => fail())
+    return (await jobs.counts()).oldestDueMs > 0
+  }`
+]
+
 export function generate (seed: number, oldest: string): Program {
   return new Generator(seed, oldest).program(seed)
 }
@@ -78,6 +106,8 @@ class Generator {
       ]))
     }
     const steps = [...this.#steps, this.#allKeys(), this.#allRows(), independent('counts(node)'), independent('shown(node.jobs.dead())')]
+    if (subject === queues && this.#has('0.7.0')) steps.push(...this.#ids.map(id => independent(`shown(node.jobs.get("${id}"))`)))
+    if (seed % 12 === 1 && this.#has('0.7.0')) steps.push(...PAIRS.map(pair => independent(`inOwnQueue(${pair})`)))
     return { settings: { nodes: this.#hasThreeNodes ? ['a', 'b', 'c'] : ['a'], queue }, steps }
   }
 

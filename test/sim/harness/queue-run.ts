@@ -78,16 +78,21 @@ export async function compareWithModel (seed: number, random: Random, features: 
   }
 
   const unexpected: string[] = []
-  const claims: Array<{ name: string, at: number }> = []
+  /** Claims and endings, in the order of their commits. */
+  const events: Array<{ name: string, isClaim: boolean, at: number }> = []
   const stored = new Map<string, string>()
+  let lastEndingAt = 0
   const watching = new AbortController()
   async function watch (): Promise<void> {
     for await (const { changes = [] } of replicator.changes({ gte: '!jobs!', lt: '!jobs"', signal: watching.signal }) as AsyncIterable<any>) {
+      const numberOf = ({ key }: any): number => parseInt(key.split('/')[1])
+      const ofRunning = changes.filter(({ key }: any) => key.startsWith('!jobs!!running!'))
+      for (const { key, value } of ofRunning.sort((a: any, b: any) => numberOf(a) - numberOf(b))) {
+        events.push({ name: nameOf(JSON.parse(value ?? stored.get(key.slice(6)))), isClaim: value !== undefined, at: wall() })
+        if (value === undefined) lastEndingAt = wall()
+      }
       for (const { key, value } of changes) value === undefined ? stored.delete(key.slice(6)) : stored.set(key.slice(6), value)
       unexpected.push(...layoutViolations([...stored]))
-      const numberOf = ({ key }: any): number => parseInt(key.split('/')[1])
-      const claimed = changes.filter(({ key, value }: any) => key.startsWith('!jobs!!running!') && value !== undefined)
-      for (const { value } of claimed.sort((a: any, b: any) => numberOf(a) - numberOf(b))) claims.push({ name: nameOf(JSON.parse(value)), at: wall() })
     }
   }
 
@@ -95,11 +100,12 @@ export async function compareWithModel (seed: number, random: Random, features: 
   /** Lets time pass until this moment of the step, and gives the model the claims that were made. */
   async function reach (moment: number): Promise<void> {
     await sleep(stepAt + moment - wall())
-    for (const { name, at } of claims.splice(0)) {
-      history.push(`  claimed: ${name}`)
-      model.now = at
+    for (const { name, isClaim, at } of events.splice(0)) {
       const job = model.jobs.find(job => job.name === name)
-      same(job === undefined ? 'The job exists' : model.claim(job), null, 'a broken rule')
+      model.now = at
+      history.push(`  ${isClaim ? 'claimed' : 'ended'}: ${name}`)
+      if (isClaim) same(job === undefined ? 'The job exists' : model.claim(job), null, 'a broken rule')
+      else if (job?.state === 'running' && job.isDying === true) model.die(job)
     }
     model.now = wall()
   }
@@ -165,19 +171,18 @@ export async function compareWithModel (seed: number, random: Random, features: 
 
   /** During a pause, so that no claim depends on the moment at which the jobs return. */
   async function loseWorker (how: 'crash' | 'close'): Promise<void> {
-    const [wasPaused, running] = [model.isPaused, model.list('running')]
+    const runningKeys = () => [...stored.keys()].filter(key => key.startsWith('!running!')).sort()
+    const [wasPaused, names] = [model.isPaused, runningKeys().map(key => nameOf(JSON.parse(stored.get(key)!)))]
     await setPaused(true)
     history.push(how)
     if (how === 'close') await worker.close()
     client.process.kill()
     spawn()
+    while (runningKeys().length > 0) await nextStep()
+    model.now = lastEndingAt
+    const running = names.map(name => model.jobs.find(job => job.name === name)!)
     if (how === 'crash') model.crash(running)
     else for (const job of running) model.giveBack(job)
-    // A successor that has lost no turn gets its own only when the lease is revoked.
-    const before = model.now
-    for (; [...stored.keys()].some(key => key.startsWith('!running!')); await sleep(10)) if (wall() > stepAt + STEP_MS - 20) await nextStep()
-    for (const job of model.jobs) for (const time of ['turn', 'since', 'dueAt'] as const) if (how === 'crash' && job[time] === before) job[time] = wall()
-    await nextStep()
     await setPaused(wasPaused)
   }
 
