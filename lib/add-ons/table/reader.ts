@@ -139,7 +139,7 @@ export class RowReader {
     const matches: Match[] = []
     if (index === undefined) {
       for (const [key, text] of found) {
-        const row = isRowKey(key) ? parseRow(text) : undefined
+        const row = rowOfEntry(undefined, key, key, text)
         if (row !== undefined) matches.push({ position: key, key, row, text })
       }
       return { matches, last, isExact: matches.length === found.length }
@@ -148,8 +148,8 @@ export class RowReader {
     const matcher = new EntryMatcher(index)
     found.forEach(([entry, key], i) => {
       const text = texts[i + 1]
-      const row = parseRow(text)
-      if (text === undefined || row === undefined || !matcher.has(key, row, entry)) return
+      const row = rowOfEntry(matcher, entry, key, text)
+      if (text === undefined || row === undefined) return
       matches.push({ position: entry.slice(skip), key, row, text })
     })
     const definitions = storage.definitionsOf(texts[0])
@@ -183,6 +183,14 @@ type Bounds = Pick<QueryRange, 'gte' | 'lt'>
 
 function hasEntryIn (range: QueryRange, index: Index, key: string, row: Row): boolean {
   return someEntry(index, key, row, entry => range.includes(entry.slice(entryPrefix(index.id).length)))
+}
+
+/** The row that an entry leads to, if that row has this entry. The primary index has no `matcher`. */
+export function rowOfEntry (
+  matcher: EntryMatcher | undefined, entry: string, key: string, text: string | undefined
+): Row | undefined {
+  const row = isRowKey(key) ? parseRow(text) : undefined
+  return row === undefined || matcher?.has(key, row, entry) === false ? undefined : row
 }
 
 function keysOf (index: Index | undefined, { gte, lt }: Bounds): KeyRange {

@@ -1,11 +1,15 @@
-/** Reads tables from one snapshot. A table's own queries have no limit in bytes, so this reads row by row. */
+/**
+ * Reads tables from one snapshot. A table's own reader fetches a page of rows in one call, whose size in bytes is known
+ * only afterwards. A node must bound the memory of a request, so this reads row by row.
+ */
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { codes } from '../../../base/errors.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { TableError } from '../../table/errors.ts'
 import type { Index } from '../../table/keys.ts'
-import { entryPrefix, isRowKey, parseRow, rangeOf } from '../../table/keys.ts'
+import { entryPrefix, rangeOf } from '../../table/keys.ts'
 import type { QueryRange } from '../../table/query.ts'
+import { rowOfEntry } from '../../table/reader.ts'
 import { EntryMatcher } from '../../table/row-entries.ts'
 import { progressAt } from '../../table/storage.ts'
 import type { StoredTable } from '../../table/stored-table.ts'
@@ -102,7 +106,9 @@ export class TableSnapshot {
       const position = stored.slice(start.length)
       const key = index === undefined ? position : entry[1]
       const text = index === undefined ? entry[1] : await this.get(table.prefix + key)
-      return { position, key, text: isMatch(index, key, text, stored.slice(metaLength)) ? text : undefined }
+      // A matcher keeps the terms of each row that it has seen, so each entry gets its own.
+      const row = rowOfEntry(index && new EntryMatcher(index), stored.slice(metaLength), key, text)
+      return { position, key, text: row && text }
     }
     return { reader, next }
   }
@@ -118,12 +124,6 @@ async function nextPrefix (reader: RangeReader): Promise<string | null | undefin
   // Nested sublevels sort among the keys of their parent.
   reader.skipTo(Buffer.from(next < SEPARATOR ? `${prefix}!` : rangeOf(prefix).lt))
   return next > SEPARATOR && rowsPrefixOf(prefix) !== prefix ? rowsPrefixOf(prefix) : null
-}
-
-function isMatch (index: Index | undefined, key: string, text: string | undefined, entry: string): boolean {
-  const row = isRowKey(key) ? parseRow(text) : undefined
-  // A matcher keeps the terms of each row that it has seen.
-  return row !== undefined && (index === undefined || new EntryMatcher(index).has(key, row, entry))
 }
 
 /** `start`: what the keys of the range's index begin with. */

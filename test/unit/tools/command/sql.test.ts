@@ -82,6 +82,8 @@ test('sql: decimals keep their scale, and columns of numbers are aligned to the 
   t.match((await sql(query, '--csv')).stdout, csv)
   await sql(query, '--output', join(folder, 'a.csv'))
   t.match(await readFile(join(folder, 'a.csv'), 'utf8'), csv)
+  await sql(query, '--output', join(folder, 'b.csv'), '--separator', ';', '--decimal-mark', ',', '--json')
+  t.match(await readFile(join(folder, 'b.csv'), 'utf8'), /a;b\r\n30,30;1\r\n5,00;9007199254740993\r\n-0,50;2\r\n;3\r\n$/)
 })
 
 test('sql: the examples of the manual', { timeout }, async (t) => {
@@ -273,6 +275,8 @@ test('sql: wrong queries fail, and reach no file or extension', { timeout }, asy
     [[], /Give a query/], [[''], /one SELECT/], [['selec 1'], /syntax error/], [['select 1; select 2'], /one SELECT/],
     [['delete from orders'], /one SELECT/], [[`copy orders to '${folder}/a.csv'`], /one SELECT/],
     [["select date_trunc('month', 1.5)"], /\n Candidate functions:\n date_trunc/],
+    [['from orders', '--separator', ';'], /add --csv/], [['from orders', '--csv', '--separator', '|'], /takes ',', ';' or tab/],
+    [['from orders', '--csv', '--decimal-mark', 'comma'], /takes '.' or ','/],
     [['from ordres'], /no table 'ordres'.*orders/], [['select totl from orders'], /totl/],
     [[`from read_text('${folder}/token')`], /disabled/], [['from orders', '--output', join(folder, 'a.xlsx')], /must end in/],
     [["select if(range = 30000, error('late'), repeat('x', 500)) from range(40000)", '--output', join(folder, 'a.csv')], /late/],
