@@ -6,7 +6,7 @@ import type { Given } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Output } from './output.ts'
 import { printable, printableInLine, printableJson } from './printable.ts'
-import { Spool } from './spool.ts'
+import { TextSpool } from './text-spool.ts'
 import type { Cell } from './table.ts'
 import { fitTable } from './table.ts'
 
@@ -100,7 +100,7 @@ export async function writeCsv (
 /** The last row can add a column, so all rows wait in a spool until the header is known. */
 async function writeAllFields (write: Write, csv: CsvWriter, pages: Pages): Promise<number> {
   const positions = new Map<string, number>()
-  const spool = new Spool()
+  const spool = new TextSpool()
   let count = 0
   try {
     for await (const rows of blocksOf(pages)) {

@@ -22,13 +22,13 @@ test('CSV: formulas stay text, and numbers stay numbers', { timeout: 10_000 }, a
   t.equal(await printed(csv, [{ '=a': 'ü' }, { constructor: 1 }] as Row[]), "\ufeff'=a,constructor\r\nü,\r\n,1\r\n")
 })
 
-test('CSV: a sign after a separator is guarded, but a negative number and the value of JSON are kept', async (t) => {
+test('CSV: a sign after a separator is guarded, but a negative number and the value of JSON are kept', { timeout: 10_000 }, async (t) => {
   t.equal(csv.line(['a;=1', 'a,"+1', 'a\n - b', 'a\t@b', 'a;-1,b']), `"a;'=1","a,""'+1","a\n '- b","a\t'@b","a;'-1,b"\r\n`)
   t.equal(csv.line(['52.5, -13.4', 'a=b-c', [1, -2, -3e-9], ['a', '=b']]), '"52.5, -13.4",a=b-c,"[1,-2,-3e-9]","[""a"",""\\u003db""]"\r\n')
   t.equal(new CsvWriter({ verbatim: true }).line(['=1', 'a;=1', ['a', '=b']]), '=1,"a;=1","[""a"",""=b""]"\r\n')
 })
 
-test('CSV: the decimal mark is for numbers only', async (t) => {
+test('CSV: the decimal mark is for numbers only', { timeout: 10_000 }, async (t) => {
   const values = [-1.5, '1.5', '1.50', [1.5], 'a,b']
   const isNumeric = [false, false, true]
   t.equal(new CsvWriter({ separator: ';', decimalMark: ',' }).line(values, isNumeric), '-1,5;1.5;1,50;[1.5];"a,b"\r\n')

@@ -10,7 +10,7 @@ const MEMORY_BYTES = 2 ** 22
  * Holds texts until they are read back: the first ones in memory, and the others in a file. That file has no name, so
  * nothing is left after a crash. Where no file can be created, as in a read-only container, all stay in memory.
  */
-export class Spool {
+export class TextSpool {
   /** A number is the length of a text in the file. */
   readonly #texts: Array<Buffer | number> = []
   #bytes = 0
