@@ -1,19 +1,19 @@
 /** The commands, from the declarations that their `--help` prints. */
 import { commands } from '../../bin/commands.ts'
 import type { Command, Option } from '../../lib/tools/command/command.ts'
-import type { Section } from './markdown.ts'
 
 /** An option that so many commands have, with the same text, is described once. */
 const SHARED_MIN = 6
 
-export async function commandSections (): Promise<Section[]> {
+/** The help of the command `wanted`, or the table of the `Shared options`. */
+export async function commandText (wanted: string): Promise<string> {
   const all = await Promise.all(Object.entries(commands).map(async ([name, load]) => ({ name, ...await load() })))
   const rows = all.flatMap(({ options }) => rowsOf(options))
   const shared = [...new Set(rows)].filter(row => rows.filter(other => other === row).length >= SHARED_MIN)
-  return [
-    ...all.map(({ name, ...command }) => ({ title: `\`${name}\``, body: bodyOf(name, command, shared) })),
-    { title: 'Shared options', body: tableOf(shared) }
-  ]
+  if (wanted === 'Shared options') return tableOf(shared)
+  const command = all.find(({ name }) => name === wanted)
+  if (command === undefined) throw new Error(`There is no command ${wanted}`)
+  return bodyOf(wanted, command, shared)
 }
 
 function bodyOf (name: string, { summary, notes = '', words, options, examples }: Command, shared: string[]): string {

@@ -1,10 +1,9 @@
 /**
  * A page of the reference is written by hand, except for its regions from `<!-- generated: SOURCE -->` to
- * `<!-- end -->`. SOURCE is `commands`, or `FILE TYPE [PREFIX]` for the members of an interface.
+ * `<!-- end -->`. SOURCE is `command NAME`, or `FILE TYPE [PREFIX]` for the members of an interface.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { commandSections } from './commands.ts'
-import type { Section } from './markdown.ts'
+import { commandText } from './commands.ts'
 import { FOLDER, headingsOf } from './markdown.ts'
 import { memberSections } from './members.ts'
 
@@ -30,15 +29,15 @@ export async function regenerated (page: string): Promise<string> {
       level = headingsOf(part).at(-1)?.level ?? level
       text += part
     } else {
-      const sections = (await sectionsOf(source)).map(({ title, body }) => `${'#'.repeat(level + 1)} ${title}\n\n${body}`)
-      text += `${marker}\n\n${sections.join('\n\n')}\n\n<!-- end -->`
+      text += `${marker}\n\n${await textOf(source, level + 1)}\n\n<!-- end -->`
     }
   }
   return text
 }
 
-async function sectionsOf (source: string): Promise<Section[]> {
-  if (source === 'commands') return await commandSections()
+async function textOf (source: string, level: number): Promise<string> {
+  if (source.startsWith('command ')) return await commandText(source.slice('command '.length))
   const [file = '', type = '', prefix = ''] = source.split(' ')
-  return memberSections(file, type, prefix)
+  const sections = memberSections(file, type, prefix)
+  return sections.map(({ title, body }) => `${'#'.repeat(level)} ${title}\n\n${body}`).join('\n\n')
 }

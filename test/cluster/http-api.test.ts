@@ -11,6 +11,7 @@ import { connect } from '../../lib/add-ons/client/index.ts'
 import { compileCommand } from '../support/cluster/compile.ts'
 import { defer, errorCode, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
+const paths = ['docs/http.md', 'docs/reference/http.md']
 const page = manual('docs/http.md')
 
 /** In the manual, `…` stands for what differs each time. */
@@ -40,11 +41,12 @@ test('the HTTP API and the log of serve, as the manual has them', { timeout: 180
   await eventually(() => node.output.stdout !== '' || node.child.exitCode !== null)
   env.TOKEN = readFileSync(join(cwd, 'tokens'), 'utf8').split('\n')[0]!
 
-  const examples = [...readFileSync('docs/http.md', 'utf8').matchAll(/(?:<!-- runs: (\w+) -->\n)?```console/g)].map(([, name]) => name!)
+  const examples = paths.flatMap(path =>
+    [...readFileSync(path, 'utf8').matchAll(/(?:<!-- runs: (\w+) -->\n)?```console/g)].map(([, name]) => [path, name!] as const))
   t.ok(examples.length >= 8)
   const watches = []
-  for (const name of examples) {
-    for (const [, line = '', shown = ''] of page.block(name).matchAll(/^\$ (.*)\n([^$]*)/gm)) {
+  for (const [path, name] of examples) {
+    for (const [, line = '', shown = ''] of manual(path).block(name).matchAll(/^\$ (.*)\n([^$]*)/gm)) {
       if (name !== 'watch') {
         t.match(await run(line), patternOf(shown), line)
         continue

@@ -109,7 +109,7 @@ test('examples/one-process.js: a node reads the writes of the others', { timeout
 })
 
 test('docs/command.md: the session of the demo prints what stands there', { timeout }, async (t) => {
-  const [, session = ''] = /## `demo`.*?```\n(> .*?)```/s.exec(readFileSync('docs/command.md', 'utf8')) ?? []
+  const [, session = ''] = /## Try a cluster.*?```\n(> .*?)```/s.exec(readFileSync('docs/command.md', 'utf8')) ?? []
   const lines = session.trimEnd().split('\n')
   const script = lines.filter((line) => line.startsWith('> ')).map((line) => line.slice(2))
   t.ok(script.includes('kill c'), 'there is a session')

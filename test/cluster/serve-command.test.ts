@@ -16,7 +16,7 @@ import { runCommand } from '../support/run-command.ts'
 import { defer, errorCode, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 180_000
-const page = manual('docs/command.md')
+const page = manual('docs/reference/commands.md')
 
 interface Running {
   readonly output: { stdout: string, stderr: string }
@@ -68,8 +68,7 @@ test('without peers, it shares a database among the processes of a machine', { t
   t.deepEqual([told.address, told.monitor], [address, `http://${monitor}`], 'only on the loopback interface')
   t.deepEqual([(await stat(told.secretFile)).mode & 0o777, (await stat(directory)).mode & 0o777], [0o600, 0o700])
 
-  const db = await page.run<Client<string, string>>('local', { readFileSync, connect, address, directory }, 'db')
-  defer(t, () => db.close())
+  await client(t, [address], readFileSync(`${directory}/quorum-level-client-secret`)).put('greeting', 'hello')
   t.equal(await client(t, [address], readFileSync(told.secretFile)).get('greeting'), 'hello')
   t.equal(await errorCode(client(t, [address], 'not the secret of this node').get('greeting')), 'LEVEL_UNAUTHORIZED')
   t.equal((await http(monitor, '/admin/members'))[0], 404, 'no admin routes without a token')

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
+import { commands } from '../../bin/commands.ts'
 import { markdownOf } from '../../scripts/reference/markdown.ts'
 import { currentPages, regenerated } from '../../scripts/reference/pages.ts'
 
@@ -11,6 +12,11 @@ test('the generated parts of the reference are those of the source', { timeout }
   for (const [path, text] of pages) {
     t.ok(text === readFileSync(path, 'utf8'), `${path} is up to date, or else run: npm run reference`)
   }
+})
+
+test('the reference has the help of each command', { timeout }, async (t) => {
+  const page = readFileSync('docs/reference/commands.md', 'utf8')
+  t.deepEqual(Object.keys(commands).filter(name => !page.includes(`## \`${name}\`\n\n<!-- generated: command ${name} -->`)), [])
 })
 
 test('a region gets a heading for each member, with its comment, type and default', { timeout }, async (t) => {

@@ -15,7 +15,7 @@ import { RestoreSource, sourceOptions } from './source.ts'
 import { age, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
-  /** The replicator of any node of the running cluster. */
+  /** The replicator of any node of the running cluster that can write. */
   into: Running
   /** A sublevel of its database. Default: all of the database. */
   db?: AnyLevel<any, any> | undefined
@@ -24,11 +24,11 @@ export interface RestoreRangeOptions extends SourceOptions {
   gte?: unknown
   lt?: unknown
   lte?: unknown
-  /** Also writes the keys that have another value now. Default: only those that are missing. */
+  /** Also writes the keys that have another value now. Without it, your concurrent writes win. */
   overwrite?: boolean | undefined
   /** Counts, and writes nothing. */
   dryRun?: boolean | undefined
-  /** About so many bytes of keys and values are held at once. A larger range takes several passes. Default: 64 MiB. */
+  /** About so many bytes of entries are held at once. A larger range reads the logs again. Default: 64 MiB. */
   memoryBytes?: number | undefined
 }
 

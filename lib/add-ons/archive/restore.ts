@@ -13,7 +13,7 @@ import { replacedBy } from './timelines.ts'
 import { keepsTtls } from './ttls.ts'
 
 export interface RestoreOptions extends SourceOptions {
-  /** An empty database, or its replicator. A plain database gets no TTLs, idempotency keys or exchanges. */
+  /** An empty database, or its replicator; else `LEVEL_HAS_DATA`. */
   into: AnyLevel | Replicated
   /** Called after each file. Each counts twice: first all are checked, then their contents are written. */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined

@@ -24,8 +24,9 @@ export interface SourceOptions {
   /** Where the archive is. */
   folder: Folder | string
   /**
-   * A time, also as text like `'10 minutes ago'`; the name of a checkpoint; or a position of the log. Default: the
-   * newest state that there is.
+   * A `Date`, a log position, or a string: the newest checkpoint of that name, else a time such as `'10 minutes ago'`,
+   * as for docs/reference/commands.md#restore. A time after the last archived write rejects.
+   * @defaultValue the newest state
    */
   to?: Date | string | number | undefined
   /** Which history, if there are several: see `branches()`. */

@@ -122,12 +122,17 @@ export type FieldsOf<Fields, Indexes, Name> = Name extends keyof Indexes
   : Fields extends readonly unknown[] ? Fields : readonly []
 
 export interface TableOptions<Input, Output, Fields, Indexes> {
-  /** Checks each row that is written, and gives the table its types. */
+  /**
+   * Checks each row that is written: any [Standard Schema](https://standardschema.dev), such as those of zod, valibot
+   * and arktype. Its output is stored. TypeScript takes the rows' type from it, and checks field names, index names,
+   * keys, `eq` and bounds.
+   */
   readonly schema?: Schema<Input, Output> | undefined
   /**
    * Refuses each write of a row that the schema would not leave as it is, or that JSON cannot hold. So `update()` never
    * changes a field that its function has left alone. `ready()` stores a description of the rows, which the commands,
-   * the HTTP API and the data page follow.
+   * the HTTP API and the data page follow. See docs/table-changes.md#make-a-table-strict for an existing table, and
+   * spec/tables.md#tables-that-are-not-strict: those guess what their schema means, which can be wrong.
    * @defaultValue `false`
    * @example
    * table(db, 'users', { strict: true, schema: z.object({ id: z.uuid(), email: z.email() }), key: ['id'] })
@@ -144,8 +149,12 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    * @defaultValue what the library of `schema` gives through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined
-  /** The fields that identify a row: strings or integers. Without it, `insert()` and `put()` take the option `key`. */
+  /**
+   * The fields that identify a row. Each holds a string or a safe integer. The key of a table cannot change. Without
+   * it, `insert()` and `put()` take the option `key`.
+   */
   readonly key?: Fields
+  /** For each name, a list of fields, or `{ fields, unique, each, where }`. A nested field is `'address.city'`. */
   readonly indexes?: Indexes
   /**
    * Reads and the function of `update()` get the schema's defaults in rows that were stored without them. In a
@@ -190,7 +199,7 @@ export interface UpdateOptions extends DelOptions {
 }
 
 export interface PutOptions extends DelOptions {
-  /** The row and its entries expire after this time. */
+  /** The row and its entries expire after this time. Without it, the row becomes permanent. */
   ttlMs?: number | undefined
   /** The row's key, in a table that has no `key` fields. */
   key?: string | undefined
@@ -252,6 +261,10 @@ type RowFilter<Row> = { test (row: never): unknown }['test'] & { test (row: Row)
 export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOptions {
   /** The values of the first fields. The bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
+  /**
+   * Bounds for the next field. In an index, a bound matches only values of its type, so `lt: 5` leaves out `null`, and
+   * `lt: '5'` finds no number. `gt: null` matches all but `null`.
+   */
   gt?: Bound<Row, Fields> | undefined
   gte?: Bound<Row, Fields> | undefined
   lt?: Bound<Row, Fields> | undefined
@@ -260,19 +273,24 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   prefix?: string | undefined
   /** Runs in this process, for each row of the range. It must be synchronous. */
   filter?: RowFilter<Row> | undefined
-  /** @defaultValue 100 for `find()`, which takes at most 10,000; otherwise no limit */
+  /**
+   * The most rows that the call takes.
+   * @defaultValue 100 for `find()`, which takes at most 10,000; otherwise no limit
+   */
   limit?: number | undefined
 }
 
 export interface Query<Row = any, Fields = readonly string[]> extends CountQuery<Row, Fields> {
+  /** Descending order. */
   reverse?: boolean | undefined
-  /** The `cursor` of the previous page. */
+  /** The `cursor` of the previous page, which is `undefined` on the last one. */
   after?: string | null | undefined
 }
 
 export interface PageQuery<Row = any, Fields = readonly string[]> extends Query<Row, Fields> {
   /**
-   * A page ends when `filter` has seen so many rows, even if it is not full.
+   * A page ends when `filter` has seen so many rows, even if it is short or empty. So go on until `cursor` is
+   * `undefined`.
    * @defaultValue 10000
    */
   scanLimit?: number | undefined
@@ -299,6 +317,7 @@ export interface Progress {
 export interface ReadyOptions {
   /** Stops this process's part in the build. A later `ready()` continues it. */
   signal?: AbortSignal | undefined
+  /** Gets the `index` that is being built, and how many `rows` all processes together have scanned. */
   onProgress?: ((progress: Progress) => void) | undefined
 }
 
@@ -330,6 +349,7 @@ export interface CheckOptions {
 }
 
 export interface CheckReport {
+  /** How many rows were checked. */
   rows: number
   /** Entries that a row lacked, or that had another deadline than their row. */
   missing: number
@@ -338,8 +358,9 @@ export interface CheckReport {
   /** Not repaired: change or delete one row of each pair, and check again. At most 100 are listed. */
   duplicates: Duplicate[]
   /**
-   * Not repaired: the keys of values that are no JSON objects, lie under the wrong key, or are too long to index. A
-   * strict table adds the rows that its schema refuses, changes or completes. At most 100 are listed.
+   * Not repaired: the keys of values that are no JSON objects, lie under the wrong key, or have a field that its index
+   * cannot take: an object, an array without `each`, too long a text, or too many elements. A strict table
+   * adds the rows that its schema refuses, changes or completes. At most 100 are listed.
    */
   invalid: string[]
 }

@@ -5,12 +5,14 @@ export interface EraseOptions<K = unknown> extends Bounds<K> {
   /** The sublevel that the bounds belong to. `db` means the same. */
   sublevel?: object | undefined
   db?: object | undefined
+  /** The encoding of the bounds, as for an iterator. */
   keyEncoding?: unknown
   /**
    * How long a node waits for each obstacle, such as an open snapshot or an archive, before it reports it.
    * @defaultValue 30000
    */
   waitMs?: number | undefined
+  /** Rejects the call with `LEVEL_ABORTED`. The other nodes stop within 30 s. */
   signal?: AbortSignal | undefined
 }
 

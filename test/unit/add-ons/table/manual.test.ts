@@ -13,6 +13,8 @@ import { served } from './support.ts'
 
 const timeout = 60_000
 const page = manual('docs/tables.md')
+const changes = manual('docs/table-changes.md')
+const reference = manual('docs/reference/tables.md')
 const recipes = manual('docs/table-recipes.md')
 
 for (const kind of ['node', 'client']) {
@@ -32,18 +34,18 @@ for (const kind of ['node', 'client']) {
     const found = await page.run('queries', { ...scope, console, after: undefined, since: 0 }, '{ rows, cursor, total }')
     t.deepEqual([found, printed], [{ rows: [ticket], cursor: undefined, total: 1 }, ['No sound']])
 
-    const next = await page.run<any>('migrate', scope, 'next')
+    const next = await changes.run<any>('migrate', scope, 'next')
     t.equal(await next.count('byPriority', { eq: ['acme', 3] }), 4)
-    const pages = await page.run<any>('stamps', scope, 'pages')
+    const pages = await reference.run<any>('stamps', scope, 'pages')
     await pages.rows.put('home', { path: 'home', text: '', createdAt: 1, changedAt: 1 })
     const { createdAt, changedAt } = await pages.update('home', (row: object) => ({ ...row, text: 'Welcome' }))
     t.ok(createdAt === 1 && changedAt > 1, 'only the stamp is renewed')
-    t.deepEqual(await page.run('search', scope, '[ann.id, rows.length]'), [1, 1])
+    t.deepEqual(await reference.run('search', scope, '[ann.id, rows.length]'), [1, 1])
     const records = [{ sku: 'a', name: 'Lamp', price: '9.5' }, { sku: 'b', name: 'Desk', price: '0' }]
     const csv = { createReadStream: () => Readable.from(records), parse: () => new PassThrough({ objectMode: true }), pipeline }
-    const products = await page.run<any>('import', { ...scope, ...csv, console }, 'products')
+    const products = await recipes.run<any>('import', { ...scope, ...csv, console }, 'products')
     t.deepEqual((await products.find('primary')).rows, [{ sku: 'a', name: 'Lamp', price: 9.5 }])
-    t.deepEqual(await page.run('adopt', scope, 'keys'), ['user:17'])
+    t.deepEqual(await changes.run('adopt', scope, 'keys'), ['user:17'])
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })
   })
 }
@@ -55,7 +57,7 @@ test('the manual makes a table strict', { timeout }, async (t) => {
   const tickets = await page.run<any>('declare', { db, z, table }, 'tickets')
   t.deepEqual((await tickets.check()).invalid, ['acme/a', 'acme/b'])
   const printed: string[] = []
-  await page.run('rewrite', { tickets, console: { log: (...words: string[]) => printed.push(words.join(' ')) } })
+  await changes.run('rewrite', { tickets, console: { log: (...words: string[]) => printed.push(words.join(' ')) } })
   t.match(printed.join('\n'), /^acme b .*number: .*$/)
   t.deepEqual((await tickets.check()).invalid, ['acme/b'])
 })
