@@ -68,7 +68,8 @@ test('without peers, it shares a database among the processes of a machine', { t
   t.deepEqual([told.address, told.monitor], [address, `http://${monitor}`], 'only on the loopback interface')
   t.deepEqual([(await stat(told.secretFile)).mode & 0o777, (await stat(directory)).mode & 0o777], [0o600, 0o700])
 
-  await client(t, [address], readFileSync(`${directory}/quorum-level-client-secret`)).put('greeting', 'hello')
+  const db = client(t, [address], readFileSync(`${directory}/quorum-level-client-secret`))
+  await db.put('greeting', 'hello')
   t.equal(await client(t, [address], readFileSync(told.secretFile)).get('greeting'), 'hello')
   t.equal(await errorCode(client(t, [address], 'not the secret of this node').get('greeting')), 'LEVEL_UNAUTHORIZED')
   t.equal((await http(monitor, '/admin/members'))[0], 404, 'no admin routes without a token')
