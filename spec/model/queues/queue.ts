@@ -261,7 +261,7 @@ export class QueueModel {
     }
     const areTicks = old.isTick === true && job.isTick === true
     if (areTicks) Object.assign(job, { attempts: old.attempts, excused: old.excused, crashes: old.crashes })
-    if (job.dueAt > this.now) return this.#giveTurn(job, job.dueAt)
+    if (job.isDelayed && job.dueAt > this.now) return this.#giveTurn(job, job.dueAt)
     const hasOldTurn = keepsTurn && !job.isDelayed
     const since = old.group !== undefined || old.isFailing === true ? old.since : Infinity
     this.#giveTurn(job, hasOldTurn ? old.turn : this.now, since)
