@@ -15,7 +15,7 @@ import { keepsTtls } from './ttls.ts'
 export interface RestoreOptions extends SourceOptions {
   /** An empty database, or its replicator; else `LEVEL_HAS_DATA`. */
   into: AnyLevel | Replicated
-  /** Called after each file. Each counts twice: first all are checked, then their contents are written. */
+  /** Gets `{ files, of }` after each file. Each counts twice: first all are checked, then they are written. */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
 }
 

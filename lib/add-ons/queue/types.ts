@@ -76,7 +76,7 @@ export interface QueueOptions<Input = any, Output = Input> {
   attempts?: number | undefined
   /**
    * True: a crash spends no attempt of a job that ran beside others on its `db`. False: each crash spends one. See
-   * docs/queues.md#crashes.
+   * spec/queues.md#crashes.
    * @defaultValue false
    */
   retrySharedCrashes?: boolean | undefined
@@ -231,7 +231,7 @@ export interface Counts {
   readonly running: number
   /** All deaths of the ids that `dead()` lists. */
   readonly dead: number
-  /** For how long the oldest late job or tick has been due; 0 if none is. See docs/queues.md#late-jobs. */
+  /** For how long the oldest late job or tick has been due; 0 if none is. See docs/reference/queues.md#late-jobs. */
   readonly oldestDueMs: number
   /** `waiting` or `dead` is above 10,000, and was estimated from a sample. */
   readonly isEstimate: boolean
