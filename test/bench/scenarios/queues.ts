@@ -50,7 +50,7 @@ export const queues: Scenario = {
     `on PostgreSQL with two synchronous standbys; and with ${bullmqPackage} on one Redis with appendfsync always. ` +
     '"batched" has a localQueue of four times the concurrency, and completeJobBatchDelay 0. A result is a put that commits with ' +
     'the end of the job; an insert in the handler of graphile-worker, which commits separately; and the return value in BullMQ. ' +
-    'An update adds one to a count in one of 10,000 rows. Both are also measured at each commit of --against. ' +
+    'An update adds one to a count in one of 10,000 rows. Each row with a peer is also measured at each commit of --against. ' +
     'Figures are medians of alternating rounds, and ratios are medians of those of each round. ' +
     'A group is a named queue in graphile-worker. ' +
     'The long queue has --queue-jobs waiting jobs, the used one has finished as many, and the many processes are --queue-processes.',
@@ -61,7 +61,7 @@ export const queues: Scenario = {
     { key: 'ratio', title: 'ratio', digits: 2, range: true }
   ],
   async measure (bench) {
-    const commits = bench.parts.some(part => ['jobs-results', 'jobs-updates'].includes(part)) ? bench.lineup.against : []
+    const commits = bench.parts.some(part => part.startsWith('jobs-')) ? bench.lineup.against : []
     return await withLevel(bench, {}, async ours => [
       ...await withCommits(bench, commits, earlier =>
         withGraphile(bench, graphile => withBull(bench, bull => measurePeers(bench, ours, earlier, graphile, bull)))),
@@ -80,8 +80,9 @@ async function measurePeers (bench: Bench, ours: System, earlier: Record<string,
   let queueCount = 0
 
   /** Each contender gets a new queue. */
-  async function compare (title: string, peers: Record<string, System | undefined>, rounds: Rounds): Promise<void> {
+  async function compare (title: string, systems: Record<string, System | undefined>, rounds: Rounds): Promise<void> {
     bench.note(title)
+    const peers = { ...systems, ...earlier }
     const contenders = [ours, ...Object.values(peers)].map(system => system && rounds(system, `q${++queueCount}`))
     const [own, ...others] = await alternate(bench, contenders)
     rows.push(...Object.keys(peers).map((peer, i) => row(`${title} / ${peer}`, own, others[i])))
@@ -89,10 +90,10 @@ async function measurePeers (bench: Bench, ours: System, earlier: Record<string,
 
   if (parts.includes('jobs-done')) await compare('jobs done a second', all, (system, name) => workRounds(bench, system, name))
   if (parts.includes('jobs-results')) {
-    await compare('jobs with results done a second', { ...all, ...earlier }, (system, name) => workRounds(bench, system, name, { kind: 'results' }))
+    await compare('jobs with results done a second', all, (system, name) => workRounds(bench, system, name, { kind: 'results' }))
   }
   if (parts.includes('jobs-updates')) {
-    const peers = { 'graphile-worker, batched': batched['graphile-worker, batched'], ...earlier }
+    const peers = { 'graphile-worker, batched': batched['graphile-worker, batched'] }
     await compare('jobs that update a row done a second', peers, (system, name) => workRounds(bench, system, name, { kind: 'updates' }))
   }
   for (const [kind, title] of [['groups', 'in 1,000 groups'], ['priorities', 'with three priorities']] as const) {
@@ -106,7 +107,7 @@ async function measurePeers (bench: Bench, ours: System, earlier: Record<string,
   }
   if (parts.includes('jobs-latency')) await compare('ms from add to start, idle', all, (system, name) => () => latencyOf(system, name))
   if (parts.includes('jobs-added')) {
-    for (const system of [ours, bull]) await system?.adder.call('addRate', 'added', 64, addWarmUpRounds * roundMs)
+    for (const system of [ours, bull, ...Object.values(earlier)]) await system?.adder.call('addRate', 'added', 64, addWarmUpRounds * roundMs)
     await compare('jobs added a second, c=64', unbatched, ({ adder }, name) => () => adder.call('addRate', name, 64, roundMs))
     await compare('jobs added a second, 1,000 at once', unbatched, ({ adder }, name) => () => adder.call('bulkRate', name, roundMs))
   }
