@@ -45,8 +45,9 @@ export async function resolveQuery (target: QueryTarget, given: Query): Promise<
   })
   const field = new IndexField(target, eq)
   const bounds: Bound[] = []
+  const isEquality = asked !== given
   for (const name of BOUND_NAMES) {
-    if (asked[name] !== undefined) bounds.push(await resolveBound(field, name, asked[name]))
+    if (asked[name] !== undefined) bounds.push(await resolveBound(field, name, asked[name], isEquality))
   }
   const values = Object.fromEntries(bounds.map(({ name, value }) => [name, value]))
   const query = { ...asked, ...values, eq, prefix: meaningsOf(asked.prefix).at(-1) }
@@ -87,7 +88,10 @@ async function resolveEqual (
   return eq
 }
 
-async function resolveBound (field: IndexField, name: Bound['name'], given: unknown): Promise<Bound> {
+/** `isEquality`: the bound stands for the last value of `eq`. */
+async function resolveBound (
+  field: IndexField, name: Bound['name'], given: unknown, isEquality: boolean
+): Promise<Bound> {
   const isDeclaredTime = field.described.format === 'date-time' && periodOf(given) !== undefined
   const text = isDeclaredTime ? given as string : openTextOf(given)
   if (text === undefined) {
@@ -107,7 +111,11 @@ async function resolveBound (field: IndexField, name: Bound['name'], given: unkn
   const end = name === 'gt' || name === 'lte' ? 'last' : 'first'
   if (await hasOnlyNumbers(field)) return { ...bound, value: await toNumber(field, text, end) }
   const period = periodOf(text)
-  if (period !== undefined) return { ...bound, value: await toTimeText(field, text, period, end) }
+  if (period !== undefined) {
+    const value = await toTimeText(field, text, period, end)
+    const keepsText = period.unit === 'time' && await isStoredAsWritten(field, text, value, isEquality)
+    return { ...bound, value: keepsText ? text : value }
+  }
   if (field.described.format === 'date-time' || field.described.format === 'date') {
     throw invalidKey(`${excerptOf(text)} is no date or time: write it like 2026-01-31 or ${TIME_EXAMPLE}`)
   }
@@ -156,6 +164,18 @@ async function toTimeText (field: IndexField, text: string, period: Period, end:
   // All times within the period begin with its text, and each of their characters sorts before the tilde.
   const after = `${text}~`
   return isDeclared || instantOf((await field.first({ gt: text, lt: after }))?.value) !== undefined ? after : text
+}
+
+/**
+ * Whether rows have a time as `text`, and none has it as `converted`: an application may store another form, even in a
+ * strict table. A bound in another zone is converted all the same, since its text would misjudge hours of other rows.
+ */
+async function isStoredAsWritten (
+  field: IndexField, text: string, converted: string, isEquality: boolean
+): Promise<boolean> {
+  const upToSeconds = converted.slice(0, -'.000Z'.length)
+  if (text === converted || !(isEquality || text.startsWith(upToSeconds))) return false
+  return await field.firstEqual(text) !== undefined && await field.firstEqual(converted) === undefined
 }
 
 /** A day that is followed by further conditions cannot become a range. */

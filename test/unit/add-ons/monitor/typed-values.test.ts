@@ -105,6 +105,25 @@ test('a bound that may be misread says why', { timeout }, async (t) => {
   t.match(await said('at', { gte: { typed: '2026-01-30' } }), /Only the 2 times on each side.*the row 3/)
 })
 
+test('a time is found as the application has stored it', { timeout }, async (t) => {
+  const { call, create } = await startTableApi(t)
+  const description = { properties: { at: { type: 'string', format: 'date-time' } } }
+  for (const [i, form] of timeForms.entries()) {
+    for (const isDescribed of [true, false]) {
+      const table = `t${i}${isDescribed}`
+      const rows = [1, 2, 3].map(id => ({ id, at: (id === 2 ? form : iso)(START + id * DAY) }))
+      await create(table, { indexes: { byAt: ['at'] } }, rows, isDescribed ? description : undefined)
+      const at = { typed: rows[1]!.at }
+      const expected: Array<[object, number[]]> = [[{ eq: [at] }, [2]]]
+      if (at.typed.includes('T00:00:00')) expected.push([{ lt: at }, [1]], [{ lte: at }, [1, 2]], [{ gt: at }, [3]], [{ gte: at }, [2, 3]])
+      for (const [query, ids] of expected) {
+        const reply = await call('find', { table, index: 'byAt', ...query })
+        t.deepEqual([reply.rows.map(({ row }: any) => row.id), reply.warnings], [ids, undefined], `${table} ${JSON.stringify(query)}`)
+      }
+    }
+  }
+})
+
 test('an edit changes no digit of another field, and a typed text gets the type of its field', { timeout }, async (t) => {
   const { db, replicator, call, create, write } = await startTableApi(t)
   const literals = ['1234567890123456789', '1234567890123456788', '-9007199254740993', '1234567.123456789012345678', '19.90', '1.0', '-0', '1E3', '1e999', '1e-999', '17', '"\\"1.0"']
