@@ -3,7 +3,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { idOfDeath, latestAmong, withPlace } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
-import { bandPrefix } from './job.ts'
+import { bandPrefix, parseJob } from './job.ts'
 import { OldestDue } from './lateness.ts'
 import type { Lease } from './leases.ts'
 import { overdueMsOf, WORKER_CHARS, workerOf } from './leases.ts'
@@ -58,7 +58,7 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
     const hasAllOthers = isExact || others <= EXACT_MAX
     await Promise.all((hasAllOthers ? [] : bands.map(bandPrefix)).map(prefix =>
       scan(storage, tx, storage.keyAt(prefix), HEAD_MAX, key => { oldest.onWaiting(prefix + key) })))
-    const since = Math.min(now, oldest.result(hasAllOthers))
+    const since = Math.min(now, await oldest.result(hasAllOthers, now, place => readDue(storage, tx, place)))
     const ticks = schedules.map(([, text]) => parseObject(text)).map(value => value?.next ?? value?.nextTick)
     const overdue = leases.filter(([key]) => busy.has(workerOf(storage, key)))
       .map(([, text]) => overdueMsOf((parseObject(text) ?? {}) as Lease, now) || 0)
@@ -143,4 +143,11 @@ async function scan (
     count += chunk.length
   }
   return count
+}
+
+/** When a job that waits behind another is due. An older release has stored no time, so that may be long ago. */
+async function readDue (storage: Storage, tx: Transaction, place: string): Promise<number> {
+  const [text = ''] = await storage.get(tx, [storage.keyAt(place)])
+  const { dueAt, dueKey } = parseJob(place, text)
+  return dueAt ?? (dueKey === undefined ? 0 : timeOf(dueKey))
 }

@@ -1,5 +1,5 @@
 /**
- * Tells from keys alone how late a queue is. See `spec/queues.md`, "Lateness".
+ * Tells from keys how late a queue is. See `spec/queues.md`, "Lateness".
  *
  * A due key has the time at which its job has entered its band. Two kinds of jobs stand for older work, so their due
  * keys and running keys end with a *lateness mark*: the first job of a group, and a job that has replaced a failed one.
@@ -16,6 +16,10 @@ export interface Lateness {
 
 /** Stands where a mark otherwise has the tag of the group. */
 const FAILING = 'failing'
+/** A group that seems so late is checked by reading its second job, which may have been due much later. */
+const CHECKED_FROM_MS = 60_000
+/** So many groups are checked, because each check downloads a payload. */
+const CHECKS_MAX = 16
 
 /** Empty for a job that needs none. */
 export function latenessMark (since: number, isFailing: boolean, group: string | undefined): string {
@@ -37,8 +41,8 @@ export function latenessAt (key: string): Lateness & { readonly tag?: string | u
 /** Collects keys in any order, and finds the earliest time from which one of their jobs is late. */
 export class OldestDue {
   #oldest = Infinity
-  /** The prefixes of the groups that have jobs behind their first. */
-  readonly #heldUp = new Set<string>()
+  /** By the prefix of its group, the place of each job that is next after a first one. */
+  readonly #seconds = new Map<string, string>()
   /** By the tag of its group, when a first job was due that runs or waits for a retry. */
   readonly #begun = new Map<string, number>()
 
@@ -50,7 +54,7 @@ export class OldestDue {
   onWaiting (place: string): void {
     const prefix = groupPrefixAt(place)
     const dueKey = dueKeyOf(place)
-    if (prefix !== undefined) this.#heldUp.add(prefix)
+    if (prefix !== undefined && place <= (this.#seconds.get(prefix) ?? place)) this.#seconds.set(prefix, place)
     if (dueKey === undefined) return
     this.onTime(timeOf(dueKey))
     this.#onMarked(dueKey, timingOf(dueKey) === 'corrected')
@@ -60,10 +64,21 @@ export class OldestDue {
     this.#onMarked(key, true)
   }
 
-  /** Infinity if no job is late. Unless `hasAllGroups`, any group may have further jobs. */
-  result (hasAllGroups: boolean): number {
-    const tags = hasAllGroups ? [...this.#heldUp].map(tagOf) : [...this.#begun.keys()]
-    return tags.reduce((oldest, tag) => Math.min(oldest, this.#begun.get(tag) ?? Infinity), this.#oldest)
+  /**
+   * Infinity if no job is late. Unless `hasAllGroups`, any group may have further jobs. `readDue` tells when the job
+   * at a place behind another is due.
+   */
+  async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
+    const seconds = new Map([...this.#seconds].map(([prefix, place]) => [tagOf(prefix), place]))
+    const groups = [...this.#begun].filter(([tag]) => !hasAllGroups || seconds.has(tag)).sort((a, b) => a[1] - b[1])
+    let oldest = this.#oldest
+    for (const [i, [tag, since]] of groups.entries()) {
+      if (since >= oldest) break
+      const second = seconds.get(tag)
+      if (second === undefined || i === CHECKS_MAX || now - since < CHECKED_FROM_MS) return since
+      oldest = Math.min(oldest, Math.max(since, await readDue(second)))
+    }
+    return oldest
   }
 
   #onMarked (key: string, hasBegun: boolean): void {

@@ -151,13 +151,9 @@ async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasT
   }
   const { since, isFailing = false } = latenessAt(old.dueKey ?? '')
   const key = hasTurn && job.dueAt === undefined ? keyBeside(draft.storage, old) : undefined
-  if (job.schedule === undefined || old.schedule === undefined) {
-    const lateness = { since, isFailing: isFailing || old.attempts > 0 }
-    return await putInBand(draft, { ...job, sequence: old.sequence }, key, lateness)
-  }
-  // Ticks never stop coming, so with new attempts for each, a schedule that always fails would never have a dead job.
-  const { attempts, excused, crashes, error, stack } = old
-  return await putInBand(draft, { ...job, attempts, excused, crashes, error, stack }, key)
+  // Each replacement has all its attempts, so an id that always fails may never have a dead job. It is late instead.
+  const lateness = { since, isFailing: isFailing || old.attempts > 0 }
+  return await putInBand(draft, { ...job, sequence: old.sequence }, key, lateness)
 }
 
 /** A due key at the turn that this job had in its band. */

@@ -8,6 +8,8 @@ export type SuspectLock = 'shared' | 'exclusive'
 export type Embargo = 'draining' | 'alone'
 
 interface NeighbourHost {
+  /** The monotonic clock. */
+  now (): number
   wake (): void
   /** How soon the worker can be without jobs. */
   isolation (): Isolation
@@ -16,7 +18,9 @@ interface NeighbourHost {
 interface Shared {
   readonly members: Set<Neighbours>
   readonly locks: Map<Neighbours, SuspectLock>
-  embargo?: { readonly of: Neighbours, readonly kind: Embargo } | undefined
+  embargo?: { readonly of: Neighbours, readonly kind: Embargo, readonly since: number } | undefined
+  /** No embargo begins before this time. */
+  freeUntil: number
 }
 
 const sharedByOwner = new WeakMap<object, Shared>()
@@ -30,7 +34,7 @@ export class Neighbours {
   readonly #host: NeighbourHost
 
   constructor (owner: object, host: NeighbourHost) {
-    this.#shared = sharedByOwner.get(owner) ?? { members: new Set(), locks: new Map() }
+    this.#shared = sharedByOwner.get(owner) ?? { members: new Set(), locks: new Map(), freeUntil: -Infinity }
     this.#host = host
     this.#wakeOthers()
     this.#shared.members.add(this)
@@ -53,6 +57,9 @@ export class Neighbours {
     return embargo?.of === this ? embargo.kind : undefined
   }
 
+  /** After a suspect has run alone, the others may claim for as long as they had to wait, so that none starves. */
+  get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
+
   /** How soon all other workers can be without jobs. */
   get isolation (): Isolation {
     const all = [...this.#shared.members].filter(member => member !== this).map(member => member.#host.isolation())
@@ -70,7 +77,10 @@ export class Neighbours {
   /** Begins, changes or ends this worker's embargo. It must not begin one while it makes way. */
   impose (kind: Embargo | undefined): void {
     if (this.embargo === kind) return
-    this.#shared.embargo = kind && { of: this, kind }
+    const now = this.#host.now()
+    const since = this.#shared.embargo?.since ?? now
+    if (this.embargo === 'alone' && kind === undefined) this.#shared.freeUntil = now + (now - since)
+    this.#shared.embargo = kind && { of: this, kind, since }
     this.#wakeOthers()
   }
 

@@ -192,8 +192,7 @@ export interface ScheduleOptions {
    */
   coalesce?: boolean | undefined
   /**
-   * True: a tick replaces the job that waits, and waits for the one that runs. Their id is `schedule/NAME`. A
-   * tick that replaces a failed job goes on with that job's attempts.
+   * True: a tick replaces the job that waits, and waits for the one that runs. Their id is `schedule/NAME`.
    * @defaultValue false
    */
   replace?: boolean | undefined

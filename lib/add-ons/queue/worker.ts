@@ -139,7 +139,9 @@ export class Worker {
       this.#end(Object.assign(this.#track(claim, false), { mayHaveEnded: true }), this.#endingOf.refund(claim))
     })
     this.#neighbours = new Neighbours(owner, {
-      wake, isolation: () => this.#isolation(!this.#isClaiming && !this.#claims.isInDoubt && this.#heldCount === 0)
+      now: () => env.now(),
+      wake,
+      isolation: () => this.#isolation(!this.#isClaiming && !this.#claims.isInDoubt && this.#heldCount === 0)
     })
     this.#errors = new ErrorReporter(env, error => { settings.onError(error) })
     this.#changed = new Conditions(env)
@@ -284,6 +286,7 @@ export class Worker {
         if (this.#claims.hasNotedNeighbours) neighbours.impose(undefined)
         return NOTHING
       }
+      if (neighbours.embargo === 'alone') neighbours.impose(undefined)
     }
     const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
     // A job that is claimed now would overtake those that go back.
@@ -292,18 +295,21 @@ export class Worker {
       return NOTHING
     }
     let embargo: Embargo | undefined
+    let freeMs = 0
     const isolation = (): Isolation => {
       const own = this.#isolation(slots === this.#settings.concurrency)
       // Only with this option does it matter whether the suspect was the only job of its process.
       const others = this.#policy.retrySharedCrashes && own !== 'never' ? neighbours.isolation : 'never'
       if (others === 'never') return own
+      freeMs = neighbours.exist ? neighbours.freeMs : 0
+      if (freeMs > 0) return 'soon'
       embargo = own === 'now' && others === 'now' ? 'alone' : 'draining'
       return embargo === 'alone' ? 'now' : 'soon'
     }
     const lock = neighbours.available
     const choice = this.#bands.next(Math.min(room, this.#wantedCount(slots)), lock && { lock, slots, isolation })
     neighbours.impose(embargo)
-    return choice
+    return freeMs > 0 ? { ...choice, waitMs: Math.min(choice.waitMs, freeMs) } : choice
   }
 
   /** How many places to try for so many free slots. */

@@ -26,7 +26,6 @@ export interface NewJob {
   readonly id: string
   readonly group?: string | undefined
   readonly priority?: number | undefined
-  readonly isTick?: boolean | undefined
 }
 
 export interface Job extends NewJob {
@@ -248,7 +247,7 @@ export class QueueModel {
     }
   }
 
-  /** Within the same group, a replacement has the old job's place. A tick goes on with the attempts of the previous. */
+  /** Within the same group, a replacement has the old job's place. */
   #replace (old: Job, job: Job, keepsTurn: boolean): void {
     if (old.group !== job.group) {
       this.#end(old)
@@ -259,14 +258,12 @@ export class QueueModel {
       if (!job.isDelayed && !old.isDelayed) job.dueAt = old.dueAt
       return
     }
-    const areTicks = old.isTick === true && job.isTick === true
-    if (areTicks) Object.assign(job, { attempts: old.attempts, excused: old.excused, crashes: old.crashes })
     if (job.isDelayed && job.dueAt > this.now) return this.#giveTurn(job, job.dueAt)
     const hasOldTurn = keepsTurn && !job.isDelayed
     const since = old.group !== undefined || old.isFailing === true ? old.since : Infinity
     this.#giveTurn(job, hasOldTurn ? old.turn : this.now, since)
     job.isRetry = hasOldTurn && old.isRetry === true
-    job.isFailing = old.isFailing === true || (!areTicks && old.attempts > 0)
+    job.isFailing = old.isFailing === true || old.attempts > 0
   }
 
   #append (job: Job): void {
@@ -307,10 +304,10 @@ export class QueueModel {
 
   #isDue ({ turn = Infinity }: Job): boolean { return turn <= this.now }
 
-  #create ({ name, id, group, priority, isTick }: NewJob, delayMs: number): Job {
+  #create ({ name, id, group, priority }: NewJob, delayMs: number): Job {
     const times = { dueAt: this.now + delayMs, isDelayed: delayMs > 0, turnAt: Infinity, since: Infinity }
     const counts = { attempts: 0, excused: 0, crashes: 0 }
-    return { name, id, group, priority, isTick, state: 'waiting', isSuccessor: false, ...counts, ...times }
+    return { name, id, group, priority, state: 'waiting', isSuccessor: false, ...counts, ...times }
   }
 
   /** Returns the index that the job had. */

@@ -32,7 +32,6 @@ const independent = (code: string): Step => ({ code, isIndependent: true })
 const write = (code: string): Step => ({ code, isIndependent: false })
 const working = (at: string, before: string, work: string): Step => write(`(${before}, { ...await ${work}, sent: await sent(${at}) })`)
 
-/** The program uses only what the version `oldest` has. */
 /** Where two features of a queue meet. `ran` has the jobs that `work(handler)` has started. */
 const PAIRS = [
   '"own id", async jobs => (await jobs.add(2, { id: (await jobs.add(1)).id })).added',
@@ -50,10 +49,10 @@ const PAIRS = [
     await jobs.add(1, { id: "x" }), await work(() => fail(library().PermanentError), () => fail())
     return (await jobs.add(2, { id: "x" })).added
   }`,
-  `"failing schedule", async (jobs, work) => {
+  `"failing schedule", async (jobs, work, ran) => {
     await jobs.schedule("s", "* * * * * *", 0, { replace: true })
     for (let i = 0; i < 4; i++) await work(() => fail())
-    return (await jobs.counts()).dead > 0
+    return [(await jobs.counts()).dead, Math.max(...ran.map(job => job.attempts))]
   }`,
   `"late group", async (jobs, work) => {
     await jobs.add(1, { group: "g" }), await jobs.add(2, { group: "g" }), await work(() => fail())
@@ -61,6 +60,7 @@ const PAIRS = [
   }`
 ]
 
+/** The program uses only what the version `oldest` has. */
 export function generate (seed: number, oldest: string): Program {
   return new Generator(seed, oldest).program(seed)
 }

@@ -117,7 +117,7 @@ export async function compareWithModel (seed: number, random: Random, features: 
     if (schedule !== undefined && stepAt % 1000 === 0) {
       const name = `tick ${stepAt}`
       history.push(name)
-      model.add({ name, id: schedule.replace ? 'schedule/s' : name, isTick: true }, schedule)
+      model.add({ name, id: schedule.replace ? 'schedule/s' : name }, schedule)
     }
     await reach(ACT_AT)
   }

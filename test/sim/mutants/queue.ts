@@ -22,7 +22,7 @@ export const queueMutants: readonly Mutant[] = [
   inRepeats('a last attempt runs beside other suspects', 'job', ' || job.attempts >= attempts)', ')'),
   inModel('a replacement loses the place of the retry', 'moves', 'return await takeOver(draft, job, successor.job,', 'return await takeOver(draft, { ...job, sequence: successor.job.sequence }, successor.job,'),
   inModel('a group is late only from when its job is the first', 'moves', 'Math.max(own, latenessAt(dueKey).since ?? 0)', 'Infinity'),
-  inModel('each tick has all its attempts', 'moves', '{ ...job, attempts, excused, crashes, error, stack }', 'job'),
+  inModel('an id that keeps failing and being replaced is never late', 'moves', 'isFailing || old.attempts > 0', 'false'),
   inModel('a success leaves a death as the last fate', 'endings', 'job.hasDeaths === true', 'false'),
   inModel('a running job does not hold its generated id', 'lookup', 'await findAmongRunning(draft, id, keys) !== undefined', 'false'),
   inModel('a dying job keeps a new one out', 'moves', 'return holder !== undefined && isDying(holder.job)', 'return false'),

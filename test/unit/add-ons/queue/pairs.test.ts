@@ -3,6 +3,7 @@ import test from 'tape'
 import { z } from 'zod'
 import { PermanentError, queue } from '../../../../lib/add-ons/queue/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
+import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import type { SimClient } from '../../../sim/harness/client-sockets.ts'
 import { simulatedClients } from '../handle/support.ts'
 import { never, quiet, simulatedQueue } from './support.ts'
@@ -101,6 +102,61 @@ test('other queues make way for a suspect only until it is a long job', { timeou
   })
   await pass(3000)
   t.deepEqual(starts.map(at => Math.round((at - starts[0]!) / 500)), [0, 4])
+})
+
+test('other queues get their share of the time between suspects', { timeout }, async (t) => {
+  const { cluster, db, open, until, sleep } = await simulatedQueue()
+  await until(db.batch(upTo(6).flatMap(i => {
+    const place = `${'0'.repeat(15)}1-${'0'.repeat(25)}${i}~alone`
+    return [
+      { type: 'put' as const, key: `!jobs!!due!${place}`, value: JSON.stringify({ id: `s${i}`, attempts: 1, crashes: 3 }) },
+      { type: 'put' as const, key: `!jobs!!index!id/s${i}`, value: place }
+    ]
+  })))
+  await until(Promise.all(upTo(40).map(i => queue(db, 'mails').add(i))))
+  const process = open()
+  const mailsBefore: number[] = []
+  let [mails, running, mostAtOnce] = [0, 0, 0]
+  async function run (ms: number): Promise<void> {
+    mostAtOnce = Math.max(mostAtOnce, ++running)
+    await sleep(ms)
+    running--
+  }
+  queue(process.db, 'mails').work(() => ++mails && run(100))
+  queue(process.db, 'jobs', { retrySharedCrashes: true }).work(() => mailsBefore.push(mails) && run(500))
+  await cluster.run(() => mailsBefore.length === 6, 20_000)
+  t.deepEqual([mailsBefore.slice(1).map((count, i) => count - mailsBefore[i]! >= 3), mostAtOnce], [Array(5).fill(true), 1])
+})
+
+test('a schedule with replace that always fails is late, and each tick has all its attempts', { timeout }, async (t) => {
+  const { jobs, open, until, pass } = await simulatedQueue({ attempts: 2, backoffMs: DAY_MS })
+  await until(jobs.schedule('s', '* * * * * *', 0, { replace: true }))
+  const attempts = new Set<number>()
+  open().jobs.work(job => {
+    attempts.add(job.attempts)
+    throw new Error('no')
+  }, quiet)
+  await pass(6000)
+  const { dead, oldestDueMs } = await until(jobs.counts())
+  t.deepEqual([[...attempts], dead, oldestDueMs > 3000], [[1], 0, true])
+})
+
+test('behind a long job, a group is late only from when its next job is due', { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, names: ['a'], skipIdleTime: true }).start()
+  const jobs = queue(cluster.machine('a').replicator, 'jobs', { leaseMs: DAY_MS })
+  const lateAfter = async (minutes: number) => {
+    await cluster.run(() => false, minutes * 60_000)
+    return Math.round((await cluster.until(jobs.counts())).oldestDueMs / 60_000)
+  }
+  jobs.work(() => never)
+  await cluster.until(jobs.add(0, { group: 'g' }))
+  await cluster.until(jobs.add(1, { id: 'next', group: 'g', delayMs: DAY_MS }))
+  t.equal(await lateAfter(20), 0, 'it is delayed')
+  await cluster.until(jobs.runNow('next'))
+  t.equal(await lateAfter(3), 3, 'its delay has ended')
+  await cluster.until(jobs.cancel('next'))
+  await cluster.until(jobs.add(2, { group: 'g' }))
+  t.equal(await lateAfter(2), 2, 'it was added later')
 })
 
 test('a schedule adds no ticks from before it was stored, whatever the clock that stored it', { timeout }, async (t) => {
