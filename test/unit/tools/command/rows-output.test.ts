@@ -23,7 +23,7 @@ test('CSV: formulas stay text, and numbers stay numbers', { timeout: 10_000 }, a
 })
 
 test('CSV: a sign after a separator is guarded, but a negative number and the value of JSON are kept', { timeout: 10_000 }, async (t) => {
-  t.equal(csv.line(['a;=1', 'a,"+1', 'a\n - b', 'a\t@b', 'a;-1,b']), `"a;'=1","a,""'+1","a\n '- b","a\t'@b","a;'-1,b"\r\n`)
+  t.equal(csv.line(['a;=1', 'a,"+1', 'a\n - b', 'a\t@b', 'a;-1,b']), '"a;\'=1","a,""\'+1","a\n \'- b","a\t\'@b","a;\'-1,b"\r\n')
   t.equal(csv.line(['52.5, -13.4', 'a=b-c', [1, -2, -3e-9], ['a', '=b']]), '"52.5, -13.4",a=b-c,"[1,-2,-3e-9]","[""a"",""\\u003db""]"\r\n')
   t.equal(new CsvWriter({ verbatim: true }).line(['=1', 'a;=1', ['a', '=b']]), '=1,"a;=1","[""a"",""=b""]"\r\n')
 })
