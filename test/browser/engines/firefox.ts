@@ -50,6 +50,20 @@ export function onUncaught (page: Page, onError: (error: Error) => void): void {
   page.on('pageerror', error => { if (!FAILED_WEB_SOCKET.test(error.stack ?? '')) onError(error) })
 }
 
+let runs = 0
+
+/**
+ * Playwright can learn of a navigation after scripts have already run in the new page, and then fails the script that
+ * is under way there. So the page keeps each script's result, and a second request gets it without running the script again.
+ */
+async function runOnce (page: Page, expression: string): Promise<string> {
+  const once = `(globalThis.testResults ??= {})[${++runs}] ??= (${expression})`
+  return await page.evaluate<string>(once).catch(async (error: Error) => {
+    if (!error.message.includes('Execution context was destroyed')) throw error
+    return await page.evaluate<string>(once)
+  })
+}
+
 export async function start (lifetime: Lifetime): Promise<Driver> {
   const context = await newContext(lifetime)
   return {
@@ -57,7 +71,8 @@ export async function start (lifetime: Lifetime): Promise<Driver> {
       const page = await context.newPage()
       onUncaught(page, onError)
       return {
-        run: expression => page.evaluate<string>(expression),
+        run: expression => runOnce(page, expression),
+        leave: expression => page.evaluate<string>(expression),
         navigate: url => page.goto(url, { waitUntil: 'commit', timeout: 0 }),
         close: () => page.close()
       }
