@@ -21,7 +21,7 @@ const help = `Checks the models of the protocol: see spec/model/README.md.
   npm run model                  all searches, the real code against the model, and each planted bug in both
   npm run model -- --save        the same, and then writes the results into that page
   npm run model -- --quick       smaller bounds, and most planted bugs of the models
-  npm run model -- --ci          like --quick, unless a model has changed since the last --save
+  npm run model -- --ci          like the first, but only if a model has changed since the last --save
   npm run model -- --bug NAME    the trace of one planted bug
 
 The planted bugs are: ${bugNames.join(', ')}.
@@ -131,11 +131,14 @@ const options = readOptions()
 if (Object.keys(options).length > 1) refuse('Give at most one option.')
 if (options.bug !== undefined && !Object.hasOwn(bugs, options.bug)) refuse('There is no such bug.')
 if (options.help === true) process.stdout.write(help)
-else {
+else if (options.ci === true && savedResults().includes(digestOfModels())) {
+  // The searches are deterministic and use nothing of `lib`, so they would give the same results again.
+  console.log('Not searched again: spec/model/README.md has the results of these files.')
+} else {
   // The tsx loader names each function at run time, which slows a search down.
   await build({ entryPoints: ['test/model/job.ts'], outfile: program, bundle: true, platform: 'node', format: 'esm' })
   process.on('exit', () => { rmSync(program) })
-  const isQuick = options.quick === true || (options.ci === true && savedResults().includes(digestOfModels()))
+  const isQuick = options.quick === true
   const hasPassed = await (options.bug === undefined ? checkAll(isQuick, options.save === true) : showBug(options.bug as BugName))
   process.exitCode = hasPassed ? 0 : 1
 }
