@@ -1,20 +1,18 @@
 /**
- * `npm run test:save` generates the costs of the files, the time by group in test/README.md and the digests of the slow
- * checks from the records of the last runs. Whatever no record covers stays as it is.
+ * `npm run test:save` generates the costs of the files and the digests of the slow checks from the records of the last
+ * runs. Whatever no record covers stays as it is.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { costs } from './test/costs.ts'
 import type { RunRecord } from './test/records.ts'
-import { readRecords, RECORDS_FOLDER, timeByGroup } from './test/records.ts'
+import { readRecords, RECORDS_FOLDER } from './test/records.ts'
 import { digestsOf, PASSED_FILE, readPassed, slowChecks } from './test/slow-checks.ts'
 import { isInRest, nameOf } from './test/tiers.ts'
 
 const COSTS_FILE = 'scripts/test/costs.ts'
-const README_FILE = 'test/README.md'
 
 function saveTimes (records: readonly RunRecord[]): void {
   const saved = { ...costs }
-  let readme = readFileSync(README_FILE, 'utf8')
   for (const [tier, option] of [['quick', '--quick'], ['rest', '--ci']] as const) {
     const record = records.find(record => record.tier === tier && record.isWhole)
     if (record === undefined) {
@@ -24,14 +22,8 @@ function saveTimes (records: readonly RunRecord[]): void {
     // Most files of the quick tier take less than a second, which is the default there.
     const times = record.times.filter(({ file, seconds }) => tier === 'rest' ? isInRest(file) : seconds >= 1)
     saved[tier] = Object.fromEntries(times.map(({ file, seconds }) => [nameOf(file), Math.round(seconds)]))
-
-    const place = new RegExp(`(?<=<!-- times of ${tier} -->\n)[^]*?(?=<!-- end -->)`)
-    if (!place.test(readme)) throw new Error(`${README_FILE} has no place for the times of ${tier}`)
-    const caption = `\`npm test -- ${option}\` took ${Math.round(record.seconds)} s on ${record.machine}:`
-    readme = readme.replace(place, () => `${caption}\n\n${timeByGroup(record.times)}\n\n`)
-    console.log(`Saved the times of ${option} in ${COSTS_FILE} and ${README_FILE}.`)
+    console.log(`Saved the times of ${option} in ${COSTS_FILE}.`)
   }
-  writeFileSync(README_FILE, readme)
   writeFileSync(COSTS_FILE, costsModule(saved))
 }
 

@@ -15,10 +15,13 @@ export interface Job {
   seconds: number
 }
 
-/** Starting a process and loading the library takes over a second, so short files share a process up to this length. */
-const jobSeconds = 30
+/**
+ * A job takes about four seconds of CPU to compile, to load and to optimise the library, so files share a process up to
+ * this length. The other tiers have short jobs, so that a short run or a single group keeps every CPU busy.
+ */
+const jobSeconds: Readonly<Record<Tier, number>> = { quick: 30, rest: 180, all: 30 }
 /** Groups whose files never share a process. */
-const isolated = ['browser', 'cluster', 'level', 'released']
+const isolated = ['browser', 'cluster', 'level']
 /** Groups that never wait for a real timer. */
 const computing = ['property', 'sim', 'tidy', 'transcript']
 
@@ -35,7 +38,7 @@ export function planJobs ({ files, tier }: Selection): Job[] {
     const [first] = last?.files ?? []
     const isAlike = first !== undefined && groupOf(first) === groupOf(file) && needsLoader(first) === needsLoader(file) &&
       !isolated.includes(groupOf(file)) && !isSlow
-    if (last !== undefined && isAlike && last.seconds + seconds <= jobSeconds && last.files.length < FILES_MAX) {
+    if (last !== undefined && isAlike && last.seconds + seconds <= jobSeconds[tier] && last.files.length < FILES_MAX) {
       last.name = `${nameOf(first)} and ${last.files.length} more`
       last.files.push(file)
       last.seconds += seconds

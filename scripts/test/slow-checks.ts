@@ -8,6 +8,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { pairsCheckOf } from '../../test/support/left-out.ts'
 import { releases, releasesSince } from '../../test/support/releases.ts'
+import { costs } from './costs.ts'
+import { nameOf } from './tiers.ts'
 
 export interface SlowCheck {
   /** Its name in `TEST_LEAVE_OUT`: a release, its pairs, or a test file as `nameOf()` gives it. */
@@ -22,7 +24,7 @@ export type Digests = Readonly<Record<string, string>>
 
 export const PASSED_FILE = '.ci/passed.json'
 /** Each check has its turn on one of this many consecutive commits. */
-export const TURNS = 4
+export const TURNS = 6
 
 /** The tests that loop over `mixedReleases`. */
 export const mixedClusterTests: readonly string[] = [
@@ -91,10 +93,29 @@ function testFile (name: string): string {
   return `test/${name}.test.ts`
 }
 
+/** An estimate of the elapsed seconds. Checks that have a test file in common each count their share of it. */
+export function secondsOfCheck ({ tests }: SlowCheck): number {
+  const shareOf = (file: string): number =>
+    (costs.rest[nameOf(file)] ?? 0) / slowChecks.filter(other => other.tests.includes(file)).length
+  return tests.reduce((sum, file) => sum + shareOf(file), 0)
+}
+
+/** The checks of each turn. The longest remaining check joins the shortest turn, so all turns take about as long. */
+export function planTurns (): SlowCheck[][] {
+  const turns = Array.from({ length: TURNS }, () => ({ checks: [] as SlowCheck[], seconds: 0 }))
+  for (const check of [...slowChecks].sort((a, b) => secondsOfCheck(b) - secondsOfCheck(a))) {
+    const shortest = turns.reduce((a, b) => b.seconds < a.seconds ? b : a)
+    shortest.checks.push(check)
+    shortest.seconds += secondsOfCheck(check)
+  }
+  return turns.map(({ checks }) => checks)
+}
+
 /** The names of the checks that need not run. Without a number of the commit, there are none. */
 export function checksToLeaveOut (commitNumber: number | null, current: Digests, passed: Digests): string[] {
   if (commitNumber === null) return []
-  return Object.keys(current).filter((name, i) => i % TURNS !== commitNumber % TURNS && current[name] === passed[name])
+  const due = planTurns()[commitNumber % TURNS]?.map(({ name }) => name) ?? []
+  return Object.keys(current).filter(name => !due.includes(name) && current[name] === passed[name])
 }
 
 /** How many commits the history has, or null if git cannot tell. In a shallow clone, the count would never advance. */

@@ -6,7 +6,8 @@ import { ENGINE_TURNS, engineRuns, engineRunsToLeaveOut, sourceOf } from '../../
 import { planJobs } from '../../scripts/test/jobs.ts'
 import { select, UsageError } from '../../scripts/test/select.ts'
 import {
-  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, slowChecks, slowFiles, TURNS, withoutVersions
+  checksToLeaveOut, countCommits, digestsOf, filesOf, mixedClusterTests, planTurns, secondsOfCheck, slowChecks, slowFiles,
+  TURNS, withoutVersions
 } from '../../scripts/test/slow-checks.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { releases } from '../support/releases.ts'
@@ -23,6 +24,13 @@ test('a slow check runs in its turn, and always if it has changed or never passe
     t.same(runs, [1, TURNS, TURNS], name)
   }
   t.same(checksToLeaveOut(null, current, current), [], 'without the history, all run')
+})
+
+test('no turn is longer than another by more than its shortest check', { timeout }, async (t) => {
+  const turns = planTurns().map(checks => checks.map(secondsOfCheck))
+  const sum = (seconds: number[]): number => seconds.reduce((a, b) => a + b, 0)
+  const least = Math.min(...turns.map(sum))
+  for (const turn of turns) t.ok(sum(turn) - Math.min(...turn) <= least, `${Math.round(sum(turn))} s beside ${Math.round(least)} s`)
 })
 
 test('Firefox and WebKit run the short set on every commit, and each other test in one turn', { timeout }, async (t) => {
