@@ -1,12 +1,13 @@
 /**
- * Installs the package as a user does, with npm into an empty folder, once as it would be published and once from a git
- * URL, and runs three nodes there; the first one with other tools, too. Needs `dist`, and the registry. What is not
- * committed, a git URL does not give.
+ * Installs the package as it would be published, with npm into an empty folder, and uses it there: with three nodes,
+ * with other tools, and as the manual shows. Needs `dist`, and the registry. With `--git`, it also installs the last
+ * commit from a git URL, which must give the same files.
  */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { parseArgs } from 'node:util'
 import { checkCommands } from './check-commands.ts'
 import { checkTools, tools } from './check-tools.ts'
 import { checkTutorial } from './check-tutorial.ts'
@@ -42,33 +43,38 @@ const program = `
   await Promise.all(nodes.map(({ db }) => db.close()))
 `
 
+const { values: options } = parseArgs({ options: { git: { type: 'boolean' } } })
 const folder = mkdtempSync(join(tmpdir(), 'quorum-level-'))
 
 try {
   const [packed] = JSON.parse(
     run('.', 'npm', 'pack', '--ignore-scripts', '--json', '--loglevel=error', '--pack-destination', folder)
   )
-  const clone = join(folder, 'clone')
-  run('.', 'git', 'clone', '--quiet', '.', clone)
-
   const published = use('published', join(folder, packed.filename), ...tools)
   checkTools(join(folder, 'published'))
   await checkCommands(join(folder, 'published'))
   await checkTutorial(join(folder, 'tutorial'), join(folder, packed.filename))
-  const cloned = use('cloned', `git+${pathToFileURL(clone).href}`)
-  if (cloned.join() !== published.join()) {
-    throw new Error(`A git URL gives\n${cloned.join('\n')}\n\nand not\n${published.join('\n')}`)
-  }
   console.log(
-    'quorum-level: installed as published and from a git URL; three nodes ran, one with esbuild, ' +
-      'Rollup and Jest, and the tutorial and the commands of the manual'
+    'quorum-level: installed as published; three nodes ran, one with esbuild, Rollup and Jest, ' +
+      'and the tutorial and the commands of the manual'
   )
+  if (options.git === true) checkGitUrl(published)
 } catch (err) {
   const { message, stdout = '', stderr = '' } = err as Error & { stdout?: string, stderr?: string }
   console.error(`${message}\n${stdout}${stderr}`)
   process.exitCode = 1
 } finally {
   rmSync(folder, { recursive: true, force: true })
+}
+
+function checkGitUrl (published: readonly string[]): void {
+  const clone = join(folder, 'clone')
+  run('.', 'git', 'clone', '--quiet', '.', clone)
+  const cloned = use('cloned', `git+${pathToFileURL(clone).href}`)
+  if (cloned.join() !== published.join()) {
+    throw new Error(`A git URL gives\n${cloned.join('\n')}\n\nand not\n${published.join('\n')}`)
+  }
+  console.log('quorum-level: installed from a git URL, with the same files; three nodes ran')
 }
 
 /** Returns the files of the installed package. */

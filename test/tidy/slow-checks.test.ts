@@ -138,7 +138,7 @@ if (process.platform === 'linux') {
     t.equal(status, 0)
     t.match(calls, /^node-20: .*scripts\/test\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
     t.match(calls, /^node-24: .*eslint/m)
-    t.doesNotMatch(calls, /kubernetes\.js|wine|windows|inherited/)
+    t.doesNotMatch(calls, /kubernetes\.js|wine|windows|--git|inherited/)
     t.match(stdout, /\n {2}tests +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
   })
 
@@ -147,6 +147,7 @@ if (process.platform === 'linux') {
     t.same(runs.map(({ status }) => status), [0, 1])
     for (const { calls } of runs) t.match(calls, /install-kubernetes[^]*--ci \[\]/)
     t.match(runs[0]!.calls, /install-wine[^]*check-windows/)
+    t.match(runs[0]!.calls, /check-install\.ts --git/)
   })
 
   test('.ci/run refuses an unknown argument before it runs anything', { timeout }, async (t) => {
