@@ -74,8 +74,12 @@ test('two tabs write offline, reload, come back, and are refused once', { timeou
   await shows([first, second, bob], 'Live | Buy milk', 'a write reaches all pages')
 
   await first.evaluate('navigator.serviceWorker.ready.then(() => {})')
+  // The page draws the list again while the button is held down, which must not lose the click.
+  await second.locator('li', { hasText: 'Buy milk' }).getByRole('button', { name: 'Claim' }).hover()
+  await second.mouse.down()
   await setOffline(true)
-  await click(second, 'Buy milk', 'Claim')
+  await shows([second], 'Offline | Buy milk', 'the page notices that it is offline')
+  await second.mouse.up()
   await add(first, 'Water <b>plants</b>')
   await click(second, 'Water', 'Claim')
   const waiting = 'Offline, 3 pending | Buy milk pending ann | Water <b>plants</b> pending ann'

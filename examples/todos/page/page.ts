@@ -41,12 +41,33 @@ async function render (): Promise<void> {
   if (copy.status === 'live' && copy.error !== null) $('status').append(`: ${copy.error.message}`)
   $('status').className = copy.status
   $<HTMLInputElement>('text').disabled = !copy.complete
-  $('todos').replaceChildren(...todos.map(([id, todo]) => todoRow(id, todo, pending.some(({ args }) => args.id === id))))
-  $('rejected').replaceChildren(...rejected.map(rejectionRow))
+  update($('todos'), todos.map(([id, todo]) => todoRow(id, todo, pending.some(({ args }) => args.id === id))))
+  update($('rejected'), rejected.map(rejectionRow))
+}
+
+/** Keeps the elements that have not changed. A button that is replaced loses its focus and a click that has begun. */
+function update (list: HTMLElement, rows: HTMLElement[]): void {
+  const ids = new Set(rows.map(row => row.dataset.id))
+  for (const old of list.querySelectorAll('li')) if (!ids.has(old.dataset.id)) old.remove()
+  // The rows that remain are in order, so each row is either at its place or new.
+  for (const [index, row] of rows.entries()) {
+    const old = list.children[index] as HTMLElement | undefined
+    if (old !== undefined && old.dataset.id === row.dataset.id) updateRow(old, row)
+    else list.insertBefore(row, old ?? null)
+  }
+}
+
+function updateRow (old: HTMLElement, row: HTMLElement): void {
+  if (old.className !== row.className || old.children.length !== row.children.length) return old.replaceWith(row)
+  for (const [index, cell] of [...row.children].entries()) {
+    const oldCell = old.children[index] as Element
+    if (!oldCell.isEqualNode(cell)) oldCell.replaceWith(cell)
+  }
 }
 
 function todoRow (id: string, { text, owner, done }: Todo, isPending: boolean): HTMLElement {
   const row = element('li', '', done ? 'done' : '')
+  row.dataset.id = id
   row.append(element('span', text, 'text'), element('span', isPending ? 'pending' : '', 'pending'), element('span', owner ?? '', 'owner'))
   if (done) row.append(button('Remove', () => change('remove', id, text)))
   else if (owner === null) row.append(button('Claim', () => change('claim', id, text)))
@@ -56,6 +77,7 @@ function todoRow (id: string, { text, owner, done }: Todo, isPending: boolean): 
 
 function rejectionRow ({ id, name, args, reason }: Mutation & { reason: string }): HTMLElement {
   const row = element('li', '')
+  row.dataset.id = id
   row.append(element('span', `Could not ${name} “${args.text}”: ${reason}`, 'text'), button('Dismiss', () => copy.dismiss(id)))
   return row
 }
