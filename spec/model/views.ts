@@ -223,7 +223,7 @@ export class ViewModel extends Model {
     this.persist(id, { log: prefix(this.disk(id).log, position) })
   }
 
-  /** By log or by copy. A source tells its view before its data, so the node has promised that epoch. */
+  /** By log or by copy. The node has promised the epoch that committed these data: see "Catching up" in ../protocol.md. */
   fetch (id: Id, log: Log): void {
     this.require('catch-up-excluded', this.isExcluded(id))
     this.require('fetch-committed', this.isCommitted(log, this.disk(id).promised))

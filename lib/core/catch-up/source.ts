@@ -8,6 +8,7 @@ import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
 import { Operations } from '../model/operations.ts'
+import type { OwnViews } from '../members/own-views.ts'
 import { unconfirmedNotice } from '../model/unconfirmed.ts'
 import type { Peers } from '../members/peers.ts'
 import { PORTION_BYTES, Portions } from './portions.ts'
@@ -20,6 +21,7 @@ const FETCH_ITEMS = 1_000_000
 const PARK_MS = 1000
 
 type SourceParts = Readonly<{
+  ownViews: OwnViews
   peers: Peers
   health: Health
   log: Log
@@ -28,8 +30,8 @@ type SourceParts = Readonly<{
   standing: Standing
 }>
 
-/** A request that waits for the end of an apply. One for each peer: it has no more under way. */
-type Request = Message & { type: 'copy' | 'verify' }
+/** A request that waits for the end of an apply, or for `#mayServe()`. One for each peer: it has no more under way. */
+type Request = Message & { type: 'fetch' | 'copy' | 'verify' }
 
 /**
  * Gives members that are not live what they lack: the committed log, or a copy of the data, chunk by chunk, each when
@@ -37,12 +39,15 @@ type Request = Message & { type: 'copy' | 'verify' }
  */
 export class Source {
   readonly #host: Host
+  readonly #ownViews: OwnViews
   readonly #peers: Peers
   readonly #health: Health
   readonly #log: Log
   readonly #application: Application
   readonly #copying: Copying
   readonly #standing: Standing
+  /** The epoch that this node had promised when it started. No later view has committed the data on its disk then. */
+  readonly #promisedAtStart: number
   readonly #fetching = new Map<MemberId, { readonly from: number, readonly common: number, readonly bytes: number }>()
   readonly #logPortions = new Portions()
   readonly #copyPortions = new Portions()
@@ -62,14 +67,16 @@ export class Source {
   readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
   #digesting: { readonly peers: Set<MemberId>, readonly position: number } | null = null
 
-  constructor (host: Host, { peers, health, log, application, copying, standing }: SourceParts) {
+  constructor (host: Host, { ownViews, peers, health, log, application, copying, standing }: SourceParts) {
     this.#host = host
+    this.#ownViews = ownViews
     this.#peers = peers
     this.#health = health
     this.#log = log
     this.#application = application
     this.#copying = copying
     this.#standing = standing
+    this.#promisedAtStart = ownViews.vow.epoch
   }
 
   onDown (peer: MemberId): void {
@@ -92,6 +99,10 @@ export class Source {
   onFetch (peer: MemberId, request: Message & { type: 'fetch' }, mayPark = true): void {
     const { tail, base, committed } = this.#log
     if (!this.#copying.complete || this.#fetching.has(peer)) return
+    if (!this.#mayServe(peer)) {
+      this.#waiting.set(peer, request)
+      return
+    }
     const common = tail.common(request.outline)
     if (mayPark && common >= committed && (this.#following.has(peer) || this.#isFollowingLearner(peer))) {
       this.#parked.delete(peer)
@@ -111,6 +122,8 @@ export class Source {
     const fetching = this.#fetching.get(peer)
     if (fetching?.from !== from) return
     this.#fetching.delete(peer)
+    // This node has stopped being a source meanwhile, so the peer will ask another.
+    if (!this.#mayServe(peer)) return
     // What follows may have been cut meanwhile.
     this.#fetched(peer, fetching.common, groups[0]?.first === from ? groups : [], fetching.bytes)
   }
@@ -129,6 +142,12 @@ export class Source {
   serve (): void {
     this.#unpark()
     for (const [peer, request] of this.#waiting) {
+      if (!this.#mayServe(peer)) continue
+      if (request.type === 'fetch') {
+        this.#waiting.delete(peer)
+        this.onFetch(peer, request)
+        continue
+      }
       if (!this.#copying.atRest || this.#application.applied < request.applied || this.#reading.has(peer)) continue
       // An outvoted node gives no data. It still gives digests: its repair may need the vote of the node that asks.
       if (request.type === 'copy' && this.#host.isDamaged === true) continue
@@ -162,6 +181,18 @@ export class Source {
     if (this.#digesting?.position !== position) return
     for (const peer of this.#digesting.peers) this.#host.send(peer, { type: 'digest', position, digest })
     this.#digesting = null
+  }
+
+  /**
+   * Data that this node got by catching up may be from any view up to its promise, also from one that it never knew or
+   * has forgotten in a restart. A peer that took them with a lower promise could still follow a deposed coordinator,
+   * and would stop because their logs differ. An observer follows no coordinator.
+   */
+  #mayServe (peer: MemberId): boolean {
+    const { knownView, installedView, vow, isPromised } = this.#ownViews
+    if (!isPromised || this.#peers.isObserver(peer)) return true
+    const dataEpochMax = installedView?.epoch === knownView?.epoch ? this.#promisedAtStart : vow.epoch
+    return Math.max(knownView?.epoch ?? 0, this.#peers.status(peer)?.promised ?? 0) >= dataEpochMax
   }
 
   #isFollowingLearner (peer: MemberId): boolean {

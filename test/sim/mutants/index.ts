@@ -223,6 +223,22 @@ export const mutants: readonly Mutant[] = [
     replace: ''
   },
   {
+    name: 'a restarted source gives data of a view that it has forgotten',
+    file: 'lib/core/catch-up/source.ts',
+    find: 'this.#promisedAtStart = ownViews.vow.epoch',
+    replace: 'this.#promisedAtStart = 0',
+    test: 'test/transcript/restarted-source.test.ts',
+    failure: 'does not stop for a difference'
+  },
+  {
+    name: 'a source passes on data of a view that it never knew',
+    file: 'lib/core/catch-up/source.ts',
+    find: '? this.#promisedAtStart : vow.epoch',
+    replace: '? this.#promisedAtStart : Math.min(vow.epoch, this.#promisedAtStart)',
+    test: 'test/transcript/restarted-source.test.ts',
+    failure: 'h holds the request'
+  },
+  {
     name: 'admission of a joiner that has not caught up',
     file: 'lib/core/views/membership.ts',
     find: 'const follows = caughtUp &&',

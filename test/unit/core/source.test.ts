@@ -27,6 +27,10 @@ class FakeHost extends PartHost {
   complete = true
   unconfirmed = null
   settledData = true
+  vow = { epoch: 2 }
+  knownView = { epoch: 2 }
+  installedView = { epoch: 2 }
+  get isPromised () { return this.vow.epoch > this.knownView.epoch }
   sent: Array<readonly [string, Message]> = []
   effects: Effect[] = []
 
@@ -262,4 +266,58 @@ tape('a portion that has grown still fits into a frame', { timeout }, async (t) 
   t.deepEqual(answers(...new Array(16).fill(small)), [2, 2, 4, 8], 'it doubles')
   t.deepEqual(answers(...new Array(11).fill(small), huge), [2, 2, 4, 3, 1], 'a huge write is not added')
   t.deepEqual(answers(...new Array(8).fill(crowded)), [1, 1, 2, 2, 2], 'nor are too many operations')
+})
+
+const requests: Record<string, [ask: (source: Source) => void, answer: string]> = {
+  fetch: [source => source.onFetch('b', fetch(3)), 'b: 4,6 after 3@1, committed 6'],
+  copy: [source => source.onRequest('b', { type: 'copy', after: null, applied: 0 }), 'b: snapshot at 6@2']
+}
+
+for (const [type, [ask, answer]] of Object.entries(requests)) {
+  tape(`a node that started with a promise beyond its view holds a ${type} request of a member that has promised less`, { timeout }, async (t) => {
+    const asked = ({ promised = 3, observer = false, atStart = 4 } = {}) => {
+      const host = Object.assign(new FakeHost(setUp().host.tail), { committed: 6, applied: 6, vow: { epoch: atStart } })
+      const status = { promised }
+      const peers = { status: () => observer ? null : status, isObserver: () => observer }
+      const source = new Source(host, playedBy(host, { peers }))
+      host.vow = { epoch: 5 }
+      ask(source)
+      const after = (change: () => void) => {
+        change()
+        source.serve()
+        return host.take()
+      }
+      return { host, source, status, after }
+    }
+
+    const promising = asked()
+    t.deepEqual(promising.after(() => {}), [])
+    t.deepEqual(promising.after(() => { promising.status.promised = 4 }), [answer], 'until the member has promised as much')
+    t.deepEqual(promising.after(() => {}), [], 'it answers once')
+
+    const learning = asked()
+    t.deepEqual(learning.after(() => { learning.host.knownView = { epoch: 3 } }), [], 'an earlier view is not enough')
+    t.deepEqual(learning.after(() => { learning.host.knownView = { epoch: 4 } }), [], 'it may be catching up again, with the promise 5')
+    t.deepEqual(learning.after(() => { learning.host.knownView = { epoch: 5 } }), [answer], 'or until it knows a view of its promise')
+
+    const leaving = asked()
+    leaving.source.onDown('b')
+    t.deepEqual(leaving.after(() => { leaving.host.knownView = { epoch: 5 } }), [], 'a request ends with its session')
+
+    t.deepEqual(asked({ promised: 4 }).host.take(), [answer], 'a member with that promise does not wait')
+    t.deepEqual(asked({ observer: true }).host.take(), [answer], 'an observer does not wait')
+    t.deepEqual(asked({ atStart: 2, promised: 2 }).host.take(), [answer], 'a promise since the start holds nothing back')
+  })
+}
+
+tape('a load is not answered if its node has begun to catch up meanwhile, with a higher promise than the member', { timeout }, async (t) => {
+  for (const [promised, answers] of [[3, []], [5, ['b: 3 after 2@1, committed 6']]] as const) {
+    const { host } = setUp({ committed: 6 })
+    const source = new Source(host, playedBy(host, { peers: { status: () => ({ promised }), isObserver: () => false } }))
+    host.tail.drop(3)
+    source.onFetch('b', fetch(2))
+    Object.assign(host, { vow: { epoch: 5 }, knownView: { epoch: 3 } })
+    source.onLoaded('b', 3, [group(1, 3)])
+    t.deepEqual(host.take(), answers, `the member has promised ${promised}`)
+  }
 })
