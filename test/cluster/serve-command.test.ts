@@ -207,9 +207,11 @@ test('docs/backup.md: restore from snapshots of volumes', { timeout }, async (t)
   let nodes = [0, 1, 2].map(start)
   await Promise.all(nodes.map(node => node.ready()))
   const db = client(t, peers, secret)
+  // The position of a snapshot counts only applied writes. This value is too large for a deferred apply.
+  const value = 'x'.repeat(600_000)
   for (const i of [0, 1]) {
-    await db.put(`before snapshot ${i}`, 'paid')
-    t.equal(await client(t, [peers[i]!], secret).get(`before snapshot ${i}`), 'paid')
+    await db.put(`before snapshot ${i}`, value)
+    t.ok(await client(t, [peers[i]!], secret).get(`before snapshot ${i}`) === value, `db${i} has applied the write`)
     // The files of a stopped process stand still, as they do for a snapshot.
     nodes[i]!.signal('SIGSTOP')
     await cp(file(`db${i}`), file(`snapshot${i}`), { recursive: true })
