@@ -3,6 +3,7 @@ import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { assertNotOutdated } from '../base/outdated-store.ts'
+import { adapterOf } from '../base/store-adapter.ts'
 import { optionLimits } from '../config/limits.ts'
 import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
@@ -56,7 +57,7 @@ export interface InterceptOptions extends Partial<WriteLimits> {
 export interface Interception {
   /** The storage itself. Works from `gate.onStoreOpen()` until the promise of `gate.onStoreClosing()` settles. */
   readonly store: RawStore
-  /** The path for this database's own files, inside its directory; null if it has no directory. */
+  /** The path for this database's own files, inside its directory; null if it has none. It may be no LevelDB. */
   readonly directory: string | null
   /** Whether `store` can be used now. */
   readonly isOpen: boolean
@@ -111,7 +112,7 @@ export function intercept (
     keyBytesMax: options.keyBytesMax ?? optionLimits.keyBytesMax.value,
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
     writeBytesMax: options.writeBytesMax ?? optionLimits.writeBytesMax.value
-  })
+  }, adapterOf(root)?.checkOptions)
   const unapplied = new Unapplied(() => gate.unapplied())
   const ranges = new RangeReads({ gate, store, submission, unapplied, rootPrefix, native: ownKinds(root), toData })
   const view = { db: level, prefix: new Uint8Array(0), rootPrefix }
@@ -259,8 +260,8 @@ export function intercept (
 
 /** The directory for the files of a database on disk; null for any other, as in a browser. */
 function directoryOf (root: PrivateLevel, prefix: Uint8Array): string | null {
-  const { location } = root as { readonly location?: unknown }
-  if (typeof location !== 'string' || location === '' || !isLevelDb(root)) return null
+  const location = isLevelDb(root) ? (root as { readonly location?: unknown }).location : adapterOf(root)?.location
+  if (typeof location !== 'string' || location === '') return null
   const name = toHex(prefix.length > PREFIX_MAX ? sha256(prefix) : prefix)
   return `${location}/quorum-level${prefix.length === 0 ? '' : `-${name}`}`
 }

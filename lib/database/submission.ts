@@ -54,8 +54,13 @@ export class Submission {
   readonly #gate: WriteGate
   readonly #keys: TransactedKeys
   readonly #prefixLength: number
+  readonly #check: ((options: object) => void) | undefined
 
-  constructor (gate: WriteGate, keys: TransactedKeys, prefixLength: number, limits: WriteLimits) {
+  /** `check` throws for an operation, or the options of a call, that the store's adapter refuses. */
+  constructor (
+    gate: WriteGate, keys: TransactedKeys, prefixLength: number, limits: WriteLimits, check?: (options: object) => void
+  ) {
+    this.#check = check
     this.#keys = keys
     this.#gate = gate
     this.#prefixLength = prefixLength
@@ -91,6 +96,7 @@ export class Submission {
    * `call` holds the options that the operation may inherit. `isOnly`: they apply to no other operation.
    */
   add (writer: WriteDraft, operation: PrivateOperation, call: CallOptions = noOptions, isOnly = false): void {
+    this.#check?.(operation)
     const { type, key: given, value, sublevel, ttlMs, ephemeral, keepTtl, idempotencyKey, db } = operation
     if (idempotencyKey !== undefined && idempotencyKey !== call.idempotencyKey) {
       this.#gate.onUnknownOption('idempotencyKey')
@@ -137,6 +143,7 @@ export class Submission {
 
   /** Submits one write. Throws at once if it breaks a limit; then nothing is submitted. */
   submit (writer: WriteDraft, options: CallOptions = noOptions): Promise<void> {
+    this.#check?.(options)
     const { level, owns } = writer
     const body = writer.finish()
     const step = stepOf(options)

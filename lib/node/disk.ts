@@ -81,9 +81,10 @@ export class Disk {
     let doing = 'The log and the state of this node could not be read'
     let files: FileLog | null = null
     try {
+      const guard = directory?.guard
+      if (guard !== undefined) await guard.assertOwn(store)
       const place = directory === null ? null : await directory.files()
       files = place === null ? null : fileLog(place, logBytesMax, env)
-      const guard = directory?.guard
       if (guard !== undefined) await guard.inspect(true)
       const found = await recover(store, files, isStopping)
       if (isStopping()) return null
@@ -106,7 +107,7 @@ export class Disk {
       await store.batch(startBatch({ id, start, history }, sync && recovered.intact, part), { sync: true })
       guard?.onStarted({ id, start }, found.recovered)
       // A founder's data are not in the replicator's log, so they must not depend on the store's own log.
-      if (guard !== undefined && identity === null && recovered.data !== '') await store.flush()
+      if (guard !== undefined && store.flushes && identity === null && recovered.data !== '') await store.flush()
       doing = 'The log could not be prepared, or moved to where it is to be'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
       const log = await openLog(store, { log: files, isThere: inFiles, isWanted, base: recovered.base }, env)

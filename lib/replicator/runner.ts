@@ -252,6 +252,7 @@ export class Runner {
   async purge (force: boolean): Promise<void> {
     await this.db.open({ passive: true })
     try {
+      await this.directory?.guard?.assertOwn(this.interception.store)
       const files = (await this.directory?.files()) ?? null
       const log = files === null ? null : fileLog(files, this.#settings.logBytesMax, this.#env)
       await this.directory?.guard?.forget()

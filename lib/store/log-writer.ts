@@ -167,7 +167,7 @@ export class LogWriter {
       if (view !== null) operations.push({ type: 'put', key: viewKey, value: encodeView(view) })
       if (copied) {
         // The snapshot is not in the replicator's log, and LevelDB silently skips damaged parts of its own log.
-        if (this.#guard !== undefined) await this.#store.flush()
+        if (this.#guard !== undefined && this.#store.flushes) await this.#store.flush()
         operations.push({ type: 'del', key: copyKey })
       }
       if (unconfirmed === null) operations.push({ type: 'del', key: unconfirmedKey })

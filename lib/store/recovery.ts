@@ -313,7 +313,7 @@ async function openRecords (
     throw new ReplicatorError(
       codes.logCorrupt,
       'The log of this node is in files, and this database has no directory where they could be. ' +
-        'Nothing was changed.'
+        "Nothing was changed. Give compatLevel() the option 'location' that it had before."
     )
   }
   const records = log.recover(logFile)

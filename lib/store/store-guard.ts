@@ -21,6 +21,11 @@ export type KeptRecords = Pick<Persist, 'vow' | 'view' | 'accepted'>
  * if they find some, and do nothing for a store whose files are unknown. See `spec/leveldb.md`.
  */
 export interface StoreGuard {
+  /**
+   * Rejects if the store is no LevelDB, and the node's directory is that of a node which the store does not know. The
+   * log there must not be taken for a leftover: the path may be wrong, or the store may have silently lost everything.
+   */
+  assertOwn (store: Store): Promise<void>
   /** Checks the files at a start. Call it before the store opens, if possible, and again afterwards. */
   inspect (isOpen: boolean): Promise<void>
   /** Throws LEVEL_LOG_CORRUPT if the store has lost a record that this node had made durable. */

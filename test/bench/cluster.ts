@@ -25,6 +25,8 @@ export interface ClusterOptions {
   library?: string
   /** The folder in which RocksDB is installed, which is then the store. Default: classic-level. */
   rocksdb?: string
+  /** Whether `compatLevel()` gets the option `location`. */
+  hasLocation?: boolean
 }
 
 /** A node: a database on disk, an address, and a process unless it was killed. */
@@ -105,7 +107,7 @@ export class Cluster {
   }
 
   #makeNode (port: number, peers: readonly number[]): ClusterNode {
-    const { replicator, library, rocksdb, watchMemory = false } = this.#options
+    const { replicator, library, rocksdb, hasLocation, watchMemory = false } = this.#options
     return new ClusterNode({
       // Not by its port, which another cluster before may have had.
       location: join(this.#bench.folder, `node-${++made}`),
@@ -114,6 +116,7 @@ export class Cluster {
       watchMemory,
       library,
       rocksdb,
+      hasLocation,
       // As the manual advises; `'fixed'`, so that a row of the tables is about one role of the writer.
       replicator: { host, port, peers: peers.map((port) => ({ host, port })), minConsensus: 1, coordinator: 'fixed', ...replicator }
     })

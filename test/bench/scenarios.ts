@@ -25,6 +25,7 @@ import { scaling } from './scenarios/scaling.ts'
 import { scrub } from './scenarios/scrub.ts'
 import { slowMember } from './scenarios/slow-member.ts'
 import { sql } from './scenarios/sql.ts'
+import { storeMemory } from './scenarios/store-memory.ts'
 import { stores } from './scenarios/stores.ts'
 import { tableBulk } from './scenarios/table-bulk.ts'
 import { tables } from './scenarios/tables.ts'
@@ -32,4 +33,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, checkout, embedded, tables, tableBulk, queues, changes, live, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, checkout, embedded, tables, tableBulk, queues, changes, live, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

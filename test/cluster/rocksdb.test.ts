@@ -23,10 +23,14 @@ const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 const patient = { minConsensus: 1, writeTimeoutMs: 120_000, readTimeoutMs: 120_000 }
 
-test('RocksDB: nodes are killed and restarted under load', { timeout }, async (t) => {
+function testBothLogs (title: string, run: (t: test.Test, hasLocation: boolean) => Promise<void>): void {
+  for (const hasLocation of [false, true]) test(`RocksDB${hasLocation ? ' with location' : ''}: ${title}`, { timeout }, t => run(t, hasLocation))
+}
+
+testBothLogs('nodes are killed and restarted under load', async (t, hasLocation) => {
   t.comment(`TEST_SEED=${seed}`)
   const random = new Random(seed)
-  const cluster = await startCluster(t, { rocksdb, replicator: { writeTimeoutMs: 800, readTimeoutMs: 800 } })
+  const cluster = await startCluster(t, { rocksdb, hasLocation, replicator: { writeTimeoutMs: 800, readTimeoutMs: 800 } })
   await cluster.ready()
   const load = new Load(cluster.nodes, { random, clientsPerNode: 3, keys, isPaced: true })
   load.start()
@@ -45,11 +49,12 @@ test('RocksDB: nodes are killed and restarted under load', { timeout }, async (t
   await audit(t, cluster, load)
   for (const { name, config } of cluster.nodes) {
     t.ok(readdirSync(config.location).some(file => file.startsWith('OPTIONS-')), `${name} has a file that only RocksDB writes`)
+    t.equal(existsSync(join(config.location, 'quorum-level')), hasLocation, 'it has log files only with location')
   }
 })
 
-test('RocksDB: an empty node is refilled under load, although it is killed during the copy', { timeout }, async (t) => {
-  const cluster = await startCluster(t, { rocksdb, replicator: { ...patient, logBytesMax: 256 * 1024 } })
+testBothLogs('an empty node is refilled under load, although it is killed during the copy', async (t, hasLocation) => {
+  const cluster = await startCluster(t, { rocksdb, hasLocation, replicator: { ...patient, logBytesMax: 256 * 1024 } })
   await cluster.ready()
   const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')]
   const bulk = { first: 0, count: 1500, bytes: 4096, perWrite: 20 }

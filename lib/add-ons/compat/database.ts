@@ -1,7 +1,10 @@
 import { AbstractLevel } from 'abstract-level'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import type { StoreAdapter } from '../../base/store-adapter.ts'
+import { ADAPTER } from '../../base/store-adapter.ts'
+import { assertNoColumn, checkCalls } from './columns.ts'
 import { CompatIterator } from './iterator.ts'
-import type { OldStore } from './old-store.ts'
+import type { OldChainedBatch, OldStore } from './old-store.ts'
 
 type Options = Record<string, unknown>
 interface Operation { readonly type: string, readonly key: Uint8Array, readonly value?: Uint8Array }
@@ -18,12 +21,15 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   readonly #calls = new Set<Promise<unknown>>()
 
   /** `format` is that in which the store takes bytes. */
-  constructor (store: OldStore, format: string, options: object) {
+  constructor (store: OldStore, format: string, options: object, location: string | undefined) {
     const { permanence, seek, snapshots, createIfMissing, errorIfExists } = store.supports
     const features = { permanence, seek, createIfMissing, errorIfExists, implicitSnapshots: snapshots === true }
     super({ encodings: { [format]: true }, has: true, ...features } as object, options)
     this.#store = store
     this.#formats = { keyEncoding: format, valueEncoding: format }
+    const adapter: StoreAdapter = { location, checkOptions: options => { assertNoColumn(store, options) } }
+    Object.defineProperty(this, ADAPTER, { value: adapter })
+    checkCalls(this, adapter.checkOptions)
   }
 
   async _open ({ createIfMissing, errorIfExists, ...options }: Options): Promise<void> {
@@ -78,9 +84,31 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   }
 
   /** Each write is a batch, because `put()` and `del()` of RocksDB drop the option `sync`. */
-  #write (operations: readonly Operation[], { sync }: Options): Promise<void> {
+  #write (operations: readonly Operation[], given: Options): Promise<void> {
+    assertNoColumn(this.#store, given)
+    for (const operation of operations) assertNoColumn(this.#store, operation)
+    const options = { ...this.#formats, sync: given['sync'] === true }
+    if ('columns' in this.#store) return this.#track(this.#writeChained(operations, options))
     const plain = operations.map(({ type, key, value }) => type === 'put' ? { type, key, value } : { type, key })
-    return this.#track(this.#store.batch(plain, { ...this.#formats, sync: sync === true }))
+    return this.#track(this.#store.batch(plain, options))
+  }
+
+  /**
+   * RocksDB, the store with `columns`, never frees the native batch that it makes of an array. Other stores get arrays,
+   * because nothing shows that their chained batches are atomic, or take `sync`.
+   */
+  async #writeChained (operations: readonly Operation[], options: Options): Promise<void> {
+    const batch = (this.#store as unknown as { batch (): OldChainedBatch }).batch()
+    try {
+      for (const { type, key, value } of operations) {
+        if (type === 'put') batch.put(key, value, this.#formats)
+        else batch.del(key, this.#formats)
+      }
+    } catch (error) {
+      await batch.close()
+      throw error
+    }
+    await batch.write(options)
   }
 
   #rangeOf (options: Options): Options {

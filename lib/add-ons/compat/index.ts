@@ -8,6 +8,15 @@ import type { OldEncoding, OldStore } from './old-store.ts'
 
 export type { OldStore }
 
+export interface CompatOptions<K, V> extends AbstractDatabaseOptions<K, V> {
+  /**
+   * The store's directory, in which a node then keeps its log in files. From then on, the node needs this option.
+   *
+   * @defaultValue none: the log is in the store
+   */
+  location?: string | undefined
+}
+
 const METHODS = ['keyEncoding', 'valueEncoding', 'open', 'close', 'getMany', 'batch', 'clear', 'iterator'] as const
 const STANDARD_ENCODINGS = ['utf8', 'json', 'buffer', 'view', 'hex', 'base64']
 
@@ -19,10 +28,10 @@ const databases = new WeakMap<OldStore, { readonly status: string }>()
  *
  * Throws LEVEL_NOT_SUPPORTED for a store that cannot be replicated safely in this way.
  *
- * @example const replicator = Replicator(compatLevel(new RocksLevel('./data')))
+ * @example const replicator = Replicator(compatLevel(new RocksLevel('./data'), { location: './data' }))
  */
 export function compatLevel<K = string, V = string> (
-  store: OldStore, options: AbstractDatabaseOptions<K, V> = {}
+  store: OldStore, options: CompatOptions<K, V> = {}
 ): AbstractLevel<Uint8Array, K, V> {
   if (!METHODS.every(name => typeof store?.[name] === 'function')) {
     throw new TypeError("The argument 'store' must be a database of abstract-level 1 or 2, not a levelup or leveldown")
@@ -40,9 +49,31 @@ export function compatLevel<K = string, V = string> (
     throw new ReplicatorError(codes.alreadyWrapped, 'compatLevel() has this store already: use its first result')
   }
   const { keyEncoding = copyOf(store.keyEncoding()), valueEncoding = copyOf(store.valueEncoding()) } = options
-  const db = new CompatDatabase<K, V>(store, format, { ...options, keyEncoding, valueEncoding })
+  const location = locationOf(store, options.location)
+  const db = new CompatDatabase<K, V>(store, format, { ...options, keyEncoding, valueEncoding }, location)
+  if ((store as { type?: unknown }).type === 'many-level') {
+    warn(
+      "many-level and rave-level drop the option 'sync', so a power cut can lose acknowledged writes, and two nodes " +
+        'on one such store lose updates. Give each node its own store, and use quorum-level/client in other processes'
+    )
+  }
   databases.set(store, db)
   return db as AnyLevel<K, V>
+}
+
+function locationOf (store: OldStore, location: unknown): string | undefined {
+  if (location == null) return undefined
+  if (typeof location !== 'string' || location === '') {
+    throw new TypeError("The option 'location' must be the path of the store's directory")
+  }
+  if (store.supports.permanence === true) return location
+  warn("The option 'location' of compatLevel() gives this store no log files, because its data do not outlast it")
+  return undefined
+}
+
+function warn (message: string): void {
+  if (typeof globalThis.process?.emitWarning === 'function') globalThis.process.emitWarning(message)
+  else console.warn(message)
 }
 
 function binaryFormatOf (store: OldStore): string {

@@ -18,6 +18,13 @@ export interface OldStore {
   iterator (options: any): OldIterator
 }
 
+export interface OldChainedBatch {
+  put (key: any, value: any, options: any): unknown
+  del (key: any, options: any): unknown
+  write (options: any): Promise<void>
+  close (): Promise<void>
+}
+
 export interface OldEncoding {
   readonly format: string
   readonly commonName: string

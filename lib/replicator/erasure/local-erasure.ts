@@ -97,7 +97,9 @@ export class LocalErasure implements Waiter {
     if (!this.#node.standing.isWitness) await this.#eraseLog()
     await this.#eraseOverwritten()
     if (!db.supports.permanence) return
-    if (location === null) throw new Error('Its store is not a LevelDB, so its files cannot be checked')
+    if (location === null || !this.#store.flushes) {
+      throw new Error('Its store is not a LevelDB, so its files cannot be checked')
+    }
 
     // An image has links to tables, or copies of them.
     const hasNoImage = async (): Promise<boolean> => (await namesIn(join(location, 'quorum-level-images'))).length === 0

@@ -2,9 +2,12 @@ import { dirname } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { DataChunk } from '../copy.ts'
+import { readStoredState } from '../recovery.ts'
+import { parseName } from '../segment.ts'
 import type { Store } from '../store.ts'
 import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
 import type { KeptRecords, Pace, StoreGuard, TableCheck } from '../store-guard.ts'
+import { nodeFiles } from '../system-files.ts'
 import { TableChecker } from './checker.ts'
 import { DamageMarker, FIRST_MANIFEST } from './damage-marker.ts'
 import { Damage } from './format.ts'
@@ -32,6 +35,7 @@ export interface GuardHost {
 
 /** Finds damage in a LevelDB database. It keeps two files in the node's directory: `watermark` and `damaged`. */
 export class DamageDetector implements StoreGuard {
+  readonly #directory: string
   readonly #location: string
   readonly #marker: DamageMarker
   readonly #host: GuardHost
@@ -43,6 +47,7 @@ export class DamageDetector implements StoreGuard {
 
   /** `directory`: the node's own, inside that of the database. */
   constructor (directory: string, host: GuardHost) {
+    this.#directory = directory
     this.#location = dirname(directory)
     this.#marker = new DamageMarker(directory)
     this.#host = host
@@ -66,6 +71,26 @@ export class DamageDetector implements StoreGuard {
     })
     if (isOpen) await this.#watermark.load()
     this.#isInspected = !isOpen
+  }
+
+  async assertOwn (store: Store): Promise<void> {
+    if (store.hasForeignFiles !== true) return
+    const owner = await this.#watermark.owner()
+    const { identity, logFile } = await readStoredState(store)
+    if (logFile !== '' && !await this.#hasLog()) {
+      throw new ReplicatorError(
+        codes.logCorrupt,
+        `The log of this node is in files, but ${this.#directory} has none. Nothing was changed. ` +
+          `Give compatLevel() the option 'location' that it had before. If it has that, the log is lost. ${damageRemedy}`
+      )
+    }
+    if (owner === null || owner === identity?.id) return
+    throw new ReplicatorError(
+      codes.logCorrupt,
+      `${this.#directory} belongs to a node that this store does not know: either the option 'location' of ` +
+        'compatLevel() names the directory of another store, or this store has lost its data. Nothing was changed. ' +
+        'Correct the option, or restore a backup. If you have replaced the store on purpose, delete that directory'
+    )
   }
 
   assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void {
@@ -96,6 +121,7 @@ export class DamageDetector implements StoreGuard {
 
   checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null> {
     return this.#judge(async () => {
+      if (store.hasForeignFiles === true) return null
       const all = await (ranges === null ? this.#checker.survey() : this.#checker.tables())
       if (all === null) return null
       const bounds = ranges?.map(([from, to]) => [rootKey(store, from), rootKey(store, to)] as const)
@@ -132,6 +158,10 @@ export class DamageDetector implements StoreGuard {
   /** Resolves when the guard's files are written. */
   settled (): Promise<void> {
     return this.#writing
+  }
+
+  async #hasLog (): Promise<boolean> {
+    return (await (await nodeFiles(this.#directory)).list()).some(name => parseName(name) != null)
   }
 
   async #assertNotMarked (isOpen: boolean): Promise<void> {

@@ -64,6 +64,11 @@ export class Watermark {
       : marked.directory === this.#origin?.directory && marked.lock !== this.#origin.lock
   }
 
+  /** The id of the node that has started here last; null if that is not known. */
+  async owner (): Promise<string | null> {
+    return (await this.#read())?.id ?? null
+  }
+
   async mayHavePeers (): Promise<boolean> {
     const mark = await this.#read()
     return mark !== null && mark.hasPeers !== false

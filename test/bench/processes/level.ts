@@ -13,10 +13,15 @@ export async function openLevel (location: string): Promise<Level> {
 }
 
 /** RocksDB from the folder in which it is installed. It lacks `getSync()` and the methods of LevelDB, such as `compactRange()`. */
-export async function openRocksLevel (location: string, installed: string): Promise<Level> {
+export function bareRocksLevel (location: string, installed: string): Level {
   const { RocksLevel } = createRequire(join(installed, 'package.json'))('@nxtedition/rocksdb')
+  return new RocksLevel(location)
+}
+
+/** The same through `compatLevel()`. */
+export async function openRocksLevel (location: string, installed: string, hasLocation = false): Promise<Level> {
   const { compatLevel } = await import('../../../lib/add-ons/compat/index.ts')
-  const db = compatLevel(new RocksLevel(location))
+  const db = compatLevel(bareRocksLevel(location, installed), hasLocation ? { location } : {})
   await db.open()
   return db as Level
 }

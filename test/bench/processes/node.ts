@@ -53,6 +53,8 @@ export interface NodeConfig {
   library?: string | undefined
   /** The folder in which RocksDB is installed, which is then the store. Default: classic-level. */
   rocksdb?: string | undefined
+  /** Whether `compatLevel()` gets the option `location`. */
+  hasLocation?: boolean | undefined
 }
 
 export interface CatchUp {
@@ -102,7 +104,7 @@ const { Replicator } = config.library === undefined ? await import('../../../ind
 const footprint = footprintMethods()
 // A node takes no image into a database that was open before it was wrapped.
 const db: Level = config.rocksdb !== undefined
-  ? await openRocksLevel(config.location, config.rocksdb)
+  ? await openRocksLevel(config.location, config.rocksdb, config.hasLocation)
   : config.wrapsFirst === true ? new ClassicLevel(config.location) : await openLevel(config.location)
 if (config.watchMemory === true) footprint.watchMemory()
 

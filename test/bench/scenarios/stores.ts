@@ -32,9 +32,9 @@ function workloadsOf ({ settings: { readEntries: entries, roundMs, warmUpReads, 
   return [reads('get', 'get', 1), reads('get', 'get', 16), reads('getMany of 10', 'getMany', 1), reads('range of 100', 'range', 1), puts(1), puts(64)]
 }
 
-async function compare (bench: Bench, classic: Cluster, rocks: Cluster): Promise<Row[]> {
+async function compare (bench: Bench, classic: Cluster, rocks: Cluster, located: Cluster): Promise<Row[]> {
   const { readEntries, rounds } = bench.settings
-  const clusters = [classic, rocks]
+  const clusters = [classic, rocks, located]
   bench.note('filling the stores')
   for (const cluster of clusters) await cluster.fill(cluster.coordinator, { entries: readEntries, valueBytes, numbered: true })
 
@@ -42,12 +42,12 @@ async function compare (bench: Bench, classic: Cluster, rocks: Cluster): Promise
   for (const { name, warmUp, measure } of workloadsOf(bench)) {
     bench.note(name)
     await Promise.all(clusters.map(warmUp))
-    const rates: [number[], number[]] = [[], []]
+    const rates: [number[], number[], number[]] = [[], [], []]
     for (let round = 0; round < rounds; round++) {
-      for (const i of round % 2 === 0 ? [0, 1] : [1, 0]) rates[i]!.push(await measure(clusters[i]!))
+      for (const i of clusters.map((_, turn) => (round + turn) % clusters.length)) rates[i]!.push(await measure(clusters[i]!))
     }
-    const [classicPerSecond, rocksPerSecond] = [median(rates[0]), median(rates[1])]
-    rows.push({ name, values: { classicPerSecond, rocksPerSecond, ratio: rocksPerSecond / classicPerSecond } })
+    const [classicPerSecond, rocksPerSecond, locationPerSecond] = [median(rates[0]), median(rates[1]), median(rates[2])]
+    rows.push({ name, values: { classicPerSecond, rocksPerSecond, ratio: rocksPerSecond / classicPerSecond, locationPerSecond, locationRatio: locationPerSecond / classicPerSecond } })
   }
   for (const cluster of clusters) await cluster.verify()
   return rows
@@ -61,10 +61,14 @@ export const stores: Scenario = {
   columns: [
     { key: 'classicPerSecond', title: 'classic-level', digits: 0 },
     { key: 'rocksPerSecond', title: 'RocksDB', digits: 0 },
-    { key: 'ratio', title: 'RocksDB / classic-level', digits: 2, range: true }
+    { key: 'ratio', title: 'RocksDB / classic-level', digits: 2, range: true },
+    { key: 'locationPerSecond', title: 'with location', digits: 0 },
+    { key: 'locationRatio', title: 'with location / classic-level', digits: 2, range: true }
   ],
   async measure (bench) {
     const rocksdb = installPackage(rocksdbPackage, bench.note)
-    return await Cluster.use(bench, {}, classic => Cluster.use(bench, { rocksdb }, rocks => compare(bench, classic, rocks)))
+    return await Cluster.use(bench, {}, classic => Cluster.use(bench, { rocksdb }, rocks =>
+      Cluster.use(bench, { rocksdb, hasLocation: true }, located => compare(bench, classic, rocks, located))
+    ))
   }
 }

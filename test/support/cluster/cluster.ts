@@ -21,6 +21,8 @@ export interface ClusterOptions {
   proxies?: boolean
   /** The `url` of `oldStores()`, to run the nodes on RocksDB. One that is added has the store of those that it knows. */
   rocksdb?: string
+  /** Whether `compatLevel()` gets the option `location`. */
+  hasLocation?: boolean
 }
 
 /** The module under test. A build can be tested instead of the source. */
@@ -71,6 +73,7 @@ export class Cluster {
       location: join(this.directory, `${name}-${port}`),
       entry,
       rocksdb: knows[0]?.config.rocksdb,
+      hasLocation: knows[0]?.config.hasLocation,
       detours: [],
       replicator: { host: HOST, port, peers, ...replicator }
     })
@@ -173,6 +176,7 @@ export async function createCluster (t: Lifetime, options: ClusterOptions = {}):
     location: join(directory, name),
     entry,
     rocksdb: options.rocksdb,
+    hasLocation: options.hasLocation,
     // Nodes tell each other the addresses of third ones: each must go its own way there, wherever it has the address from.
     detours: addresses.flatMap((peer) => {
       const proxy = proxies.get(`${name}>${peer.name}`)

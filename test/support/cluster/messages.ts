@@ -21,6 +21,8 @@ export interface NodeConfig {
   entry: string | null
   /** The URL of a module that exports `RocksLevel`, which is then the store. Default: classic-level. */
   rocksdb?: string | undefined
+  /** Whether `compatLevel()` gets the option `location`. */
+  hasLocation?: boolean | undefined
   /** The first time that it catches up in this way, the process stands still, until it is released: in the middle, however fast it is. */
   haltAt?: SyncPhase
 }

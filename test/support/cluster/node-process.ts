@@ -24,7 +24,7 @@ const { Replicator } = config.entry === null
   : await import(config.entry) as typeof import('../../../index.ts')
 type Options = NonNullable<Parameters<typeof Replicator>[1]>
 
-const makeStore = await loadStore(config.rocksdb)
+const makeStore = await loadStore(config.rocksdb, config.hasLocation)
 const db = makeStore<string, string>(config.location, { keyEncoding: 'utf8', valueEncoding: 'utf8' })
 const detours = new Map(config.detours.map(({ port, through }) => [port, through]))
 const transport = detours.size === 0 ? {} : { transport: (port: number, host: string) => connect(detours.get(port) ?? port, host) }

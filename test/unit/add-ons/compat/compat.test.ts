@@ -1,4 +1,6 @@
 /** Installs packages at its first run. */
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -76,6 +78,18 @@ for (const name of ['RocksLevel', 'MemoryLevel1', 'MemoryLevel2'] as const) {
       synced.push(args[1].sync)
       return batch(...args)
     }
+    if (name === 'RocksLevel') {
+      const chain = store._chainedBatch.bind(store)
+      store._chainedBatch = () => {
+        const chained = chain()
+        const write = chained._write.bind(chained)
+        chained._write = (...args: any[]) => {
+          synced.push(args[0].sync)
+          return write(...args)
+        }
+        return chained
+      }
+    }
     const db: any = compatLevel(store)
     defer(t, () => db.close())
     await db.open()
@@ -90,6 +104,36 @@ for (const name of ['RocksLevel', 'MemoryLevel1', 'MemoryLevel2'] as const) {
     t.deepEqual([permanence, implicitSnapshots, explicitSnapshots, Boolean(getSync), additionalMethods], [name === 'RocksLevel', true, false, false, {}])
   })
 }
+
+test('RocksDB keeps no batch of a finished write', { timeout }, async (t) => {
+  const attached = new Set<object>()
+  class Watched extends (await oldStores()).RocksLevel {
+    attachResource (resource: object): void { attached.add(resource); super.attachResource(resource) }
+    detachResource (resource: object): void { attached.delete(resource); super.detachResource(resource) }
+  }
+  const db = compatLevel(new Watched(await tempDirectory(t)) as any)
+  defer(t, () => db.close())
+  await db.put('a', '1')
+  await db.del('a')
+  await db.batch([{ type: 'put', key: 'a', value: '1' }])
+  await db.batch().del('a').write()
+  t.equal(attached.size, 0)
+})
+
+test("many-level, and a store in memory with 'location', get a warning and work", { timeout }, async (t) => {
+  const [{ MemoryLevel1 }, location] = await Promise.all([oldStores(), tempDirectory(t)])
+  // The guest of many-level has this type, and rave-level inherits it.
+  const guest = Object.assign(new MemoryLevel1(), { type: 'many-level' })
+  for (const [store, options, expected] of [[guest, {}, /rave-level drop the option 'sync'/], [new MemoryLevel1(), { location }, /'location'/]] as const) {
+    const warning = once(process, 'warning')
+    const db = compatLevel(store, options)
+    defer(t, () => db.close())
+    await Replicator(db).ready()
+    t.match((await warning)[0].message, expected)
+  }
+  t.deepEqual(readdirSync(location), [])
+  for (const location of ['', true]) t.match(refusalOf(() => compatLevel(new MemoryLevel1(), { location } as any)), /^TypeError: The option 'location'/)
+})
 
 test('RocksDB is closed also during a read, and a second opening gets its error', { timeout }, async (t) => {
   const [{ RocksLevel }, directory] = await Promise.all([oldStores(), tempDirectory(t)])

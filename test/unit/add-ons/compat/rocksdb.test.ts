@@ -18,7 +18,8 @@ test("the manual's example stores its value in RocksDB", { timeout }, async (t) 
   class InDirectory extends RocksLevel {
     constructor (location: string) { super(join(directory, location)) }
   }
-  const scope = { RocksLevel: InDirectory, Replicator, compatLevel }
+  const inDirectory = (store: any, options: any) => compatLevel(store, { ...options, location: join(directory, options.location) })
+  const scope = { RocksLevel: InDirectory, Replicator, compatLevel: inDirectory }
   const { db, replicator } = await manual('docs/stores.md').run<any>('rocksdb', scope, '{ db, replicator }')
   const { status } = replicator
   await db.close()
