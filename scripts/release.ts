@@ -7,7 +7,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { NEWEST_LEVEL } from '../lib/core/model/level.ts'
 import { run } from './run.ts'
 
-const VERSION = /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)$/
+const VERSION = /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-[a-z]+\.(0|[1-9]\d*))?$/
 const MAKE_FIXTURES = ['--import', 'tsx', 'test/support/make-released.ts']
 
 /** A replacement of the first match in a file. */
@@ -26,7 +26,7 @@ function nextVersion (args: readonly string[], version: string): string {
     fail(`Usage: npm run release -- NEXT\nThis releases ${version}, and begins the version NEXT.`)
   }
   const invalid = [version, next].find(text => !VERSION.test(text))
-  if (invalid !== undefined) fail(`'${invalid}' is not a version of three numbers, such as 1.2.0.`)
+  if (invalid !== undefined) fail(`'${invalid}' is not a version such as 1.2.0 or 1.2.0-rc.1.`)
   if (next.localeCompare(version, 'en', { numeric: true }) <= 0) {
     fail(`This releases ${version}, the version in package.json. Name the version to begin after it, not ${next}.`)
   }
