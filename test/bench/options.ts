@@ -33,6 +33,7 @@ const presets = {
   replacementValueBytes: { full: 100, quick: 100, about: 'of each of them, beside a key of 16' },
   pendingWrites: { full: 4000, quick: 4000, about: 'that are held up to see what they take; a node sends 4,096, the others queue' },
   loadMegabytes: { full: 300, quick: 30, about: 'that are loaded into one node, and then ten times as many' },
+  overwriteMegabytes: { full: 400, quick: 20, about: 'that are written to ten keys of RocksDB, twice' },
   ttlWrites: { full: 1_800_000, quick: 60_000, about: 'puts with a TTL, while the heap is watched' },
   idleMs: { full: 5000, quick: 2000, about: 'for which processes are watched while nothing happens' },
   fairnessMs: { full: 2000, quick: 800, about: 'for which writes are measured beside each disturbance' },

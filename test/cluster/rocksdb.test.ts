@@ -24,7 +24,7 @@ const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 const patient = { minConsensus: 1, writeTimeoutMs: 120_000, readTimeoutMs: 120_000 }
 
 function testBothLogs (title: string, run: (t: test.Test, hasLocation: boolean) => Promise<void>): void {
-  for (const hasLocation of [false, true]) test(`RocksDB${hasLocation ? ' with location' : ''}: ${title}`, { timeout }, t => run(t, hasLocation))
+  for (const hasLocation of [false, true]) test(`RocksDB${hasLocation ? ' with location' : ''}: ${title}`, { timeout }, async (t) => { await run(t, hasLocation) })
 }
 
 testBothLogs('nodes are killed and restarted under load', async (t, hasLocation) => {

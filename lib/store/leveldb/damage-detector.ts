@@ -81,7 +81,7 @@ export class DamageDetector implements StoreGuard {
       throw new ReplicatorError(
         codes.logCorrupt,
         `The log of this node is in files, but ${this.#directory} has none. Nothing was changed. ` +
-          `Give compatLevel() the option 'location' that it had before. If it has that, the log is lost. ${damageRemedy}`
+          `Give compatLevel() the option 'location' that it had before. Otherwise the log is lost. ${damageRemedy}`
       )
     }
     if (owner === null || owner === identity?.id) return

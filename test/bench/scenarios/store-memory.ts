@@ -8,12 +8,12 @@ import type { Row, Scenario } from '../scenario.ts'
 export const storeMemory: Scenario = {
   name: 'store-memory',
   title: 'Memory on RocksDB',
-  about: 'The resident memory of one process after 400 MB were written to ten keys, in values of 100 kB, and after as much again. ' +
+  about: 'The resident memory of one process after overwriteMegabytes were written to ten keys, in values of 100 kB, and after as much again. ' +
     'A node should need at most twice the memory of bare RocksDB.',
   columns: [
-    { key: 'megabytes', title: 'MB after 400 MB', digits: 0 },
+    { key: 'megabytes', title: 'MB', digits: 0 },
     { key: 'ratio', title: '/ bare', digits: 2, range: true },
-    { key: 'laterMegabytes', title: 'MB after 800 MB', digits: 0 }
+    { key: 'laterMegabytes', title: 'MB after twice the writes', digits: 0 }
   ],
   async measure (bench) {
     const rocksdb = installPackage(rocksdbPackage, bench.note)
@@ -24,7 +24,7 @@ export const storeMemory: Scenario = {
       const config: OverwriterConfig = { kind, rocksdb, location: await mkdtemp(join(bench.folder, 'overwritten-')) }
       const child = await Child.start<OverwriterMethods>('overwriter', config)
       try {
-        const overwrite = async (): Promise<number> => await child.call('overwrite', 4000, 100_000) / 1e6
+        const overwrite = async (): Promise<number> => await child.call('overwrite', 10 * bench.settings.overwriteMegabytes, 100_000) / 1e6
         const megabytes = await overwrite()
         bare ??= megabytes
         rows.push({ name: kind, values: { megabytes, ratio: megabytes / bare, laterMegabytes: await overwrite() } })

@@ -44,7 +44,7 @@ for (const before of [0, 3]) {
     const [sound, options] = [join(parent, 'sound'), { logBytesMax: 512 * 1024 }]
     if (before > 0) await run(sound, undefined, before, options)
     await run(sound, sound, 20, options)
-    const name = readdirSync(sound).findLast(name => name.endsWith('.log'))!
+    const name = readdirSync(sound).filter(name => name.endsWith('.log')).at(-1)!
     const bytes = readFileSync(join(sound, name))
     const outcomes = new Set<string>()
     // The steps are small at the beginning, where the records of the start are.
