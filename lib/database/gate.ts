@@ -5,8 +5,8 @@ import type { TransactionView } from './transaction-view.ts'
 
 /** What the log has for the keys of a point read, as of its call. */
 export interface Lookup {
-  /** For each key, its last unapplied operation. Undefined: read that key from the store, in this turn. */
-  readonly operations: ReadonlyArray<Operation | undefined>
+  /** The last unapplied operation of every key. Empty if no key has one: then read the store, in this turn. */
+  readonly operations: readonly Operation[]
   /**
    * Resolves with true when these operations are committed, or with false if the read has to begin again. Null if there
    * are none.

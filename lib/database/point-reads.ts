@@ -56,8 +56,8 @@ export function pointReads (
     }
     const { operations, confirmed } = lookup
     if (confirmed === null) return read(keys)
-    const known = operations.map(op => op && { value: own(op.type === 'put' ? op.value : null) })
-    return Promise.all([fill(keys, known, read), confirmed]).then(([values, isConfirmed]) => {
+    const values = operations.map(op => own(op.type === 'put' ? op.value : null))
+    return confirmed.then(isConfirmed => {
       if (isConfirmed) return values
       store.assertUsable()
       return gated(keys, own, read)

@@ -41,15 +41,12 @@ export class PendingReads {
 
   /** `core` has to be readable. Null if the read has to wait for an apply instead. */
   lookUp (core: Core, keys: readonly Uint8Array[]): Lookup | null {
-    const operations: Array<Operation | undefined> = []
+    const operations: Operation[] = []
     let last = 0
     let searched = 0
     for (const key of keys) {
       const position = core.pending.position(key)
-      if (position === 0) {
-        operations.push(undefined)
-        continue
-      }
+      if (position === 0) continue
       const entry = core.tail.entryAt(position)
       if (entry?.kind !== 'write') return null
       const written = new Operations(entry.body)
@@ -60,6 +57,8 @@ export class PendingReads {
       operations.push(operation)
       last = Math.max(last, position)
     }
+    // A store may read later than its call, and its values would then be newer than those from the log.
+    if (last > 0 && operations.length < keys.length) return null
     return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
   }
 

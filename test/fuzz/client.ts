@@ -25,6 +25,7 @@ import { ClientMessages, hiddenKeys, neighbours } from './client-targets.ts'
 import type { Finding } from './decoders.ts'
 import { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
+import { seededStore } from '../sim/harness/seeded-store.ts'
 
 /** In the keys and values that the client must not see. It never sends this itself. */
 const CANARY = 'CANARY'
@@ -51,7 +52,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
   const access: { sublevel?: string, readOnly?: boolean } = accesses[seed % accesses.length] ?? {}
   const root = access.sublevel === undefined ? '' : `!${access.sublevel}!`
   const problems: string[] = []
-  const cluster = new SimCluster({ seed, names: ['a'], replicator: { secret: 'the secret of the members' } as MachineOptions, disk: { snapshots: seed % 12 < 8 } })
+  const cluster = new SimCluster({ seed, names: ['a'], replicator: { secret: 'the secret of the members' } as MachineOptions, disk: { ...seededStore(seed), snapshots: seed % 12 < 8 } })
   const machine = cluster.machine('a')
   const [groups, bytes] = [new Groups(), { keyEncoding: 'view', valueEncoding: 'view' }]
   const order = new OneOrder(groups)

@@ -14,6 +14,7 @@ import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random, SimCluster } from '../../lib/tools/sim/index.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { folderOf } from './harness/share.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const FROM = Number(process.env['ARCHIVE_FROM'] ?? 1)
 const seeds = searchSeeds(Number(process.env['ARCHIVE_SEEDS'] ?? 40), 2).map(seed => FROM - 1 + seed)
@@ -37,7 +38,7 @@ class Deployment {
 
   constructor (seed: number, members = 3) {
     const replicator = { autopilot: { members }, failureTimeoutMs: 1000, logger }
-    this.cluster = new SimCluster({ seed, names: [...'abcde'].slice(0, members), replicator })
+    this.cluster = new SimCluster({ seed, disk: seededStore(seed), names: [...'abcde'].slice(0, members), replicator })
     this.random = new Random(seed ^ 0x570b)
     if (process.env['TRANSCRIPT'] !== undefined) this.cluster.world.onLine = line => { console.log(`# ${line}`) }
   }

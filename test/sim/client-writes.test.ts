@@ -8,6 +8,7 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import { searchSeeds } from '../support/tier.ts'
 import type { SimClient, SimConnection } from './harness/client-sockets.ts'
 import { ClientSockets, tenants } from './harness/client-sockets.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const timeout = { timeout: 3_600_000 }
 const MINUTE = 60_000
@@ -50,7 +51,7 @@ interface Call {
 async function runMix (seed: number): Promise<{ calls: Call[], problems: string[] }> {
   const random = new Random(seed)
   const network = { delayMinMs: 0.02, delayMaxMs: random.pick([0.5, 5]) }
-  const { cluster, sockets } = await readyCluster({ seed, network, replicator: { minConsensus: 1, valueBytesMax: 1000, failureTimeoutMs: 1000 } })
+  const { cluster, sockets } = await readyCluster({ seed, disk: seededStore(seed), network, replicator: { minConsensus: 1, valueBytesMax: 1000, failureTimeoutMs: 1000 } })
   const { world } = cluster
   const plainMs = random.pick([1500, 4000])
   const { db, connections } = sockets.connect('client', { timeoutMs: plainMs, failureTimeoutMs: FAILURE_MS })

@@ -337,7 +337,7 @@ tape('point reads, short ranges, other ranges and a quiet feed force no apply, a
   await cluster.until((async () => {
     for (let i = 0; i < 100; i++) {
       await db.put('k', String(i))
-      assert.deepEqual([await db.get('k'), db.getSync('k'), await db.hasMany(['j', 'k'])], [`${i}`, `${i}`, [false, true]])
+      assert.deepEqual([await db.get('k'), db.getSync('k'), await db.hasMany(['k', 'k'])], [`${i}`, `${i}`, [true, true]])
       assert.deepEqual([await db.keys({ gte: 'l' }).all(), await db.values({ limit: 10 }).all()], [[], [`${i}`]])
       applies.add(nodeOf(replicator).core!.applied)
     }

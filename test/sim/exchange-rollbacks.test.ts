@@ -8,6 +8,7 @@ import { exchange } from '../../lib/add-ons/exchange/index.ts'
 import { leaveWriter, takeWriter } from '../../lib/add-ons/exchange/writer.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { MemoryFolder } from '../unit/add-ons/archive/memory-folder.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const ROLLED_BACK = 'LEVEL_EXCHANGE_ROLLED_BACK'
 const PORT = 2
@@ -16,7 +17,7 @@ const PORT = 2
 async function run (seed: number, courier: 'streams' | 'folder', burst = 0): Promise<string> {
   const [errors, warnings]: [string[], string[]] = [[], []]
   const logger = { debug () {}, info () {}, error () {}, warn (text: string) { warnings.push(text) } }
-  const cluster = new SimCluster({ seed, peers: { a: [], b: [], c: [] }, replicator: { name: undefined, logger }, disk: { snapshots: seed % 4 !== 0 } }).start()
+  const cluster = new SimCluster({ seed, peers: { a: [], b: [], c: [] }, replicator: { name: undefined, logger }, disk: { ...seededStore(seed), snapshots: seed % 4 !== 0 } }).start()
   const random = cluster.world.random.fork()
   const [folder, keepMs, machine] = [new MemoryFolder(), random.pick([1, 1e9]), cluster.machine('a')]
   const open = (site: string, isOnline = true) => {

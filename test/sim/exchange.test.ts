@@ -16,6 +16,7 @@ import { SimCluster } from '../../lib/tools/sim/index.ts'
 import type { Delta, Running } from '../support/sites.ts'
 import { carry, carrySome, deliver, exported, outrunLog, runSite } from '../support/sites.ts'
 import { isQuick, scaled } from '../support/tier.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`)
 const TRIO = ['a1', 'a2', 'a3']
@@ -45,7 +46,7 @@ async function run (seed: number): Promise<string[]> {
     peers: Object.fromEntries([...TRIO.map(name => [name, TRIO.filter(other => other !== name)]), ...SINGLES.map(name => [name, []])]),
     replicator: { name: undefined, logBytesMax: 65_536, failureTimeoutMs: 1000, writeTimeoutMs: 3000, readTimeoutMs: 3000 },
     replicators: Object.fromEntries(TRIO.map(name => [name, { minConsensus: 1 }])),
-    disk: { snapshots: seed % 4 !== 0 }
+    disk: { ...seededStore(seed), snapshots: seed % 4 !== 0 }
   })
   const { world, machines } = cluster
   const random = world.random.fork()

@@ -10,13 +10,14 @@ import { table } from '../../lib/add-ons/table/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { ClientSockets } from './harness/client-sockets.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const timeout = 600_000
 const never = new Promise<never>(() => {})
 const times = <T>(length: number, each: (i: number) => T) => Array.from({ length }, (_, i) => each(i))
 
 async function startCluster (seed: number, limits = {}, snapshots = true) {
-  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1, writeTimeoutMs: 1000, failureTimeoutMs: 500, ...limits } })
+  const cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { minConsensus: 1, writeTimeoutMs: 1000, failureTimeoutMs: 500, ...limits } })
   for (const machine of cluster.machines) machine.behaviour.snapshots = snapshots
   const sockets = new ClientSockets(cluster)
   await cluster.start().run(() => cluster.ready)

@@ -12,6 +12,7 @@ import type { SimProcess } from '../../lib/tools/sim/process.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { ClientSockets } from './harness/client-sockets.ts'
 import { QueuePromises } from './harness/queue-promises.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const timeout = 3_600_000
 const TROUBLE_MS = 12_000
@@ -25,7 +26,7 @@ const MACHINE_FAULTS = ['kill', 'cutPower', 'cut', 'clock'] as const
 async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Promise<string[]> {
   const random = new Random(seed)
   const timeouts = { writeTimeoutMs: 1000, readTimeoutMs: 1000, failureTimeoutMs: 500 }
-  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1, ...timeouts } })
+  const cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { minConsensus: 1, ...timeouts } })
   const sockets = new ClientSockets(cluster)
   await cluster.start().run(() => cluster.ready)
   const { world } = cluster

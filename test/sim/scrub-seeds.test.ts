@@ -6,7 +6,7 @@ import { clusterOf } from './harness/cluster-of.ts'
 import { damage, damageKinds, replicaOf } from './harness/damage.ts'
 import { Nemesis } from './harness/nemesis.ts'
 import { drawSettings, faultKinds, SMALL_LOG } from './harness/settings.ts'
-import { noTrials } from './harness/trials.ts'
+import { noTrials, storeTrials } from './harness/trials.ts'
 
 const SEEDS = Number(process.env['SCRUB_SEEDS'] ?? scaled(10))
 const FROM = Number(process.env['SCRUB_FROM'] ?? 1)
@@ -25,6 +25,7 @@ async function run (seed: number): Promise<{ problems: string[], repairs: number
   const settings = {
     ...drawn,
     ...noTrials,
+    ...storeTrials(seed),
     // At the highest rates, no node runs for long enough to scrub.
     faults: Object.fromEntries(faultKinds.map(kind => [kind, Math.min(drawn.faults[kind], 0.3)])) as typeof drawn.faults,
     nodes,

@@ -5,6 +5,7 @@ import { table } from '../../lib/add-ons/table/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { simulatedClients } from '../unit/add-ons/handle/support.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const ROWS = 240
 const declared = { key: ['id'], indexes: { byRank: ['shop', 'rank'], byTag: { fields: ['tags'], each: 'tags' } } }
@@ -12,7 +13,7 @@ const declared = { key: ['id'], indexes: { byRank: ['shop', 'rank'], byTag: { fi
 /** Returns what is wrong, and whether the bulk calls have met the other writers. */
 async function runSeed (seed: number) {
   const random = new Random(seed)
-  const { cluster, a, connect, until } = await simulatedClients({ seed })
+  const { cluster, a, connect, until } = await simulatedClients({ seed, disk: seededStore(seed) })
   const sleep = (ms: number) => new Promise<void>(resolve => { cluster.world.schedule(ms, 'sleep', resolve) })
   const open = (owner: any) => table(owner, 'tickets', declared as any) as Table
   const isOnClient = seed % 2 === 0

@@ -6,13 +6,14 @@ import { storedTable, TemporaryStorage } from '../../lib/add-ons/table/stored-ta
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { simulatedTrio } from '../support/simulated-trio.ts'
 import { scaled } from '../support/tier.ts'
+import { seededStore } from './harness/seeded-store.ts'
 
 const ROWS = 60
 
 test('a restore beside a writer, on a node that dies, gives no unique value twice and loses no write', { timeout: 120_000 }, async (t) => {
   const seen = { cut: 0, refused: 0 }
   for (let seed = 0; seed < Math.max(3, scaled(8)); seed++) {
-    const { cluster, a, b, c, until, pass } = await simulatedTrio({ seed })
+    const { cluster, a, b, c, until, pass } = await simulatedTrio({ seed, disk: seededStore(seed) })
     const random = cluster.world.random.fork()
     const slots = table(a.replicator, 'slots', { key: ['id'], indexes: { byStart: { fields: ['start'], unique: true } } })
     await until(slots.ready())

@@ -16,8 +16,18 @@ export interface DiskBehaviour {
    * file.
    */
   holes: boolean
-  /** The store has them, to be asked for; IndexedDB has none. */
+  /** Whether the store supports explicit snapshots. IndexedDB does not. */
   snapshots: boolean
+  /**
+   * Whether `getMany()` and `hasMany()` may read a later state than that of their call, as in RocksDB.
+   * @defaultValue `false`
+   */
+  lateReads?: boolean
+  /**
+   * Whether the store's calls may take effect and finish in any order, as in a busy thread pool.
+   * @defaultValue `false`
+   */
+  reorders?: boolean
   /** The probability that a write fails; it may have reached the disk all the same. */
   failedWrites: number
   failedReads: number
@@ -38,6 +48,8 @@ export const goodDisk: DiskBehaviour = {
   fileChanges: 0,
   holes: false,
   snapshots: true,
+  lateReads: false,
+  reorders: false,
   failedWrites: 0,
   failedReads: 0,
   full: false,

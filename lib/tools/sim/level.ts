@@ -19,6 +19,10 @@ const manifest = {
   implicitSnapshots: true
 }
 
+/** With `reorders`, this share of a call's steps is delayed, by at most so many milliseconds. */
+const STALL_CHANCE = 0.2
+const STALL_MS = 8
+
 type Options = { keyEncoding?: string, snapshot?: object | null }
 type RangeOptions = Options & {
   gt?: Uint8Array
@@ -111,7 +115,7 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
     const landing = Math.max(now, this.#writesDone) + this.#random.skewed(0.01, writeMs)
     this.#writesDone = landing
 
-    await this.#calls.wait(0, landing - now)
+    await this.#calls.wait(0, landing - now + this.#stallMs())
     if (this.#failure !== null) throw this.#failure.error
     const land = (): number => {
       if (fileChanges > 0 && this.#random.chance(fileChanges)) this.#disk.changeFile()
@@ -130,6 +134,15 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
       this.#disk.spoil()
       throw error
     }
+    if (this.#behaviour.reorders === true) await this.#calls.wait(0, this.#stallMs())
+  }
+
+  #stallMs (): number {
+    return this.#behaviour.reorders === true && this.#random.chance(STALL_CHANCE) ? this.#random.next() * STALL_MS : 0
+  }
+
+  #waitForRead (): Promise<void> {
+    return this.#calls.wait(this.#behaviour.readMs, this.#stallMs())
   }
 
   async _get (key: Uint8Array, options: Options): Promise<Uint8Array | undefined> {
@@ -142,15 +155,15 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
 
   /**
    * A replicator puts methods of its own in the place of those above. As in classic-level, `getMany()` and `hasMany()`
-   * take a snapshot when they are called. A read of one key may see a later state.
+   * take a snapshot when they are called, unless the disk has `lateReads`. A read of one key may see a later state.
    */
   async #getMany (keys: Uint8Array[], options: Options, hasSnapshot = false): Promise<Array<Uint8Array | undefined>> {
     const texts = keys.map(toText)
     const read = (): Array<Uint8Array | undefined> => texts.map(text => this.#read(text, options))
-    const atCall = hasSnapshot ? read() : null
-    if (this.#random.chance(0.5)) await this.#calls.wait(this.#behaviour.readMs)
+    const atCall = hasSnapshot && this.#behaviour.lateReads !== true ? read() : null
+    if (this.#random.chance(0.5)) await this.#waitForRead()
     const values = atCall ?? read()
-    await this.#calls.wait(this.#behaviour.readMs)
+    await this.#waitForRead()
     this.#calls.checkRead()
     return values
   }
@@ -177,7 +190,7 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
     const entries =
       snapshot instanceof SimSnapshot ? snapshot.entries.filter(([key]) => isInRange(key)) : this.#disk.range(from, to)
     return new SimIterator<K, V>(this, options, entries, isInRange, async () => {
-      await this.#calls.wait(this.#behaviour.readMs)
+      await this.#waitForRead()
       this.#calls.checkRead()
     })
   }

@@ -34,6 +34,9 @@ export interface System extends Omit<Servers, 'config'> {
   checkouts: number
 }
 
+/** Empty for this tree. */
+interface Build { commit?: string, library?: string }
+
 type WithServers = <T>(use: (servers: Servers) => Promise<T>) => Promise<T>
 
 const secret = 'the secret of the members'
@@ -46,18 +49,27 @@ export async function withSystems<T> (bench: Bench, processes: number, use: (sys
   return await startRest([])
 }
 
-/** HTTP servers that each hold a member are the first system, and as many on PostgreSQL are the second, if it is installed. */
+/** HTTP servers that each hold a member: those of this tree, and those of each commit. The last system is on PostgreSQL, if it is installed. */
 export async function withWebServers<T> (bench: Bench, use: (systems: System[]) => Promise<T>): Promise<T> {
   const [withPeer] = await postgresServers(bench)
+  const builds = [{}, ...await buildsOf(bench)]
+  const startRest = async (started: System[]): Promise<T> => {
+    const build: Build | undefined = builds[started.length]
+    if (build !== undefined) return await withPages(build, await membersOf(bench, build), system => startRest([...started, system]))
+    return await (withPeer?.(({ config }) => withPages({}, Array(webServers).fill(config), peer => use([...started, peer]))) ?? use(started))
+  }
+  return await startRest([])
+}
+
+async function membersOf (bench: Bench, { library }: Build): Promise<MemberConfig[]> {
   const peers = (await freePorts(webServers)).map(port => ({ host: '127.0.0.1', port }))
-  const members = peers.map(({ host, port }): MemberConfig => ({
+  return peers.map(({ host, port }) => ({
     system: 'member',
     location: join(bench.folder, `member-${port}`),
     port,
+    library,
     replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed' }
   }))
-  return await withPages(members, ours =>
-    withPeer?.(({ config }) => withPages(Array(webServers).fill(config), peer => use([ours, peer]))) ?? use([ours]))
 }
 
 export function isOurs ({ config }: System): boolean {
@@ -76,13 +88,17 @@ export async function areAllLive ({ config, clients, cluster }: System): Promise
 }
 
 export async function chooseServers (bench: Bench): Promise<WithServers[]> {
-  const all = [levelServers(bench, {})]
+  return [...[{}, ...await buildsOf(bench)].map(build => levelServers(bench, build)), ...await postgresServers(bench)]
+}
+
+async function buildsOf (bench: Bench): Promise<Build[]> {
+  const builds: Build[] = []
   for (const commit of bench.lineup.against) {
     const library = await buildCommit(resolveCommit(commit))
     if (!existsSync(new URL(addOnOf('queue', library)))) throw new UsageError(`--against ${commit}: this scenario needs 0.6.0 or later`)
-    all.push(levelServers(bench, { commit, library }))
+    builds.push({ commit, library })
   }
-  return [...all, ...await postgresServers(bench)]
+  return builds
 }
 
 /** Empty if PostgreSQL is not installed. */
@@ -96,7 +112,7 @@ async function postgresServers (bench: Bench): Promise<WithServers[]> {
   return [use => withPostgres(bench.folder, port => use({ config: { system: 'pg', port, installed } }))]
 }
 
-function levelServers (bench: Bench, { commit, ...build }: { commit?: string, library?: string }): WithServers {
+function levelServers (bench: Bench, { commit, ...build }: Build): WithServers {
   return use => Cluster.use(bench, { replicator: { secret }, ...build }, async cluster => {
     // Only the coordinator serves, so the clients stay with it.
     await cluster.coordinator.call('serveClients')
@@ -121,8 +137,8 @@ async function withShop<T> (servers: Omit<Servers, 'config'>, configs: Array<Sys
   }
 }
 
-function withPages<T> (configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
-  return withShop({}, configs, async system => {
+function withPages<T> (build: Build, configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
+  return withShop(build, configs, async system => {
     await system.clients[0]!.call('fillPages')
     const result = await use(system)
     const added = sum(await Promise.all(system.clients.map(client => client.call('reviewsAdded'))))

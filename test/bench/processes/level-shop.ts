@@ -17,6 +17,8 @@ export interface MemberConfig {
   location: string
   port: number
   replicator: ReplicatorOptions
+  /** The URL of another build's index.js. */
+  library: string | undefined
 }
 
 const rowsPerFill = 250
@@ -38,9 +40,9 @@ export async function connectClient (port: number, library: string | undefined):
 }
 
 /** Resolves when the member is ready, for which the others must be starting too. */
-export async function startMember ({ location, port, replicator }: MemberConfig): Promise<Replicator<any>> {
+export async function startMember ({ location, port, replicator, library }: MemberConfig): Promise<Replicator<any>> {
   // Loaded here, so that the process of a client has neither.
-  const [{ ClassicLevel }, { Replicator }] = await Promise.all([import('classic-level'), import('../../../index.ts')])
+  const [{ ClassicLevel }, { Replicator }] = await Promise.all([import('classic-level'), library === undefined ? import('../../../index.ts') : import(library)])
   const member = Replicator(new ClassicLevel(location, { cacheSize }), replicator)
   await member.listen({ host: '127.0.0.1', port })
   await member.ready()

@@ -29,7 +29,7 @@ async function openShop (): Promise<Shop> {
   if (config.system === 'pg') return postgresShop(config.port, config.installed)
   if (config.system === 'quorum-level') return await levelShop(await connectClient(config.port, config.library), config.library)
   member = await startMember(config)
-  return await levelShop(member)
+  return await levelShop(member, config.library)
 }
 
 /** Resolves with the body of the response. */

@@ -14,7 +14,7 @@ export const embedded: Scenario = {
     'Rates are medians of alternating rounds, and ratios are medians of those of each round. ' +
     'Each page is verified, and so are the stock, orders, jobs and reviews on each member.',
   parts: embeddedRows.map(({ part }) => part),
-  columns: [{ key: 'perSecond', title: 'requests/s', digits: 0 }, ...peerColumns, demotedColumn],
+  columns: [{ key: 'perSecond', title: 'requests/s', digits: 0 }, ...peerColumns, { key: 'gain', title: 'this tree / that commit', digits: 2 }, demotedColumn],
   measure: bench => withWebServers(bench, async systems => {
     const rows = await measureRates(bench, embeddedRows.filter(({ part }) => bench.parts.includes(part)), systems)
     bench.note('verifying')

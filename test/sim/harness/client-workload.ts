@@ -26,6 +26,8 @@ export class ClientWorkload {
   readonly #thinkMs: number
   /** The callers that have not ended. */
   readonly #callers = new Set<{ readonly client: SimClient, readonly what: string }>()
+  /** Whether the nodes have explicit snapshots. Without them, they refuse those of a client. */
+  hasSnapshots = true
   #lastId = 0
   #isActive = true
 
@@ -113,7 +115,8 @@ export class ClientWorkload {
     const of = <Kind extends Body>(body: Kind, call: () => Promise<Partial<Kind> | void>): [Body, () => Promise<unknown>] =>
       [body, async () => Object.assign(body, await call())]
 
-    switch (random.below(11)) {
+    const drawn = random.below(11)
+    switch (drawn === 7 && !this.hasSnapshots ? 5 : drawn) {
       case 0: return of({ kind: 'put', key, value }, () => db.put(key, value))
       case 1: return of({ kind: 'put', key, value }, () => db.put(key, value, { idempotencyKey: value } as object))
       case 2: return of({ kind: 'del', key }, () => db.del(key))

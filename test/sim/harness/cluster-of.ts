@@ -7,6 +7,7 @@ import { minConsensusOf, SMALL_LOG } from './settings.ts'
 /** The machines of a run, as they are at the beginning. */
 export function clusterOf (settings: SimSettings): SimCluster {
   const { nodes, writeTimeoutMs, failureTimeoutMs, delayMaxMs, bandwidth, syncMs, driftMax, durability, log, logBytesMax, changes } = settings
+  const { holes, plainStores, lateReads, reorders } = settings
   const names = [...'abcdefg'].slice(0, nodes)
   const cluster = new SimCluster({
     seed: settings.seed,
@@ -31,7 +32,7 @@ export function clusterOf (settings: SimSettings): SimCluster {
     peers: changes === null ? {} : founderPeers(settings, names, changes),
     network: { delayMinMs: 0.02, delayMaxMs, bandwidth },
     // Without syncs, it is assumed that a power cut leaves no hole.
-    disk: { syncMs, fileChanges: durability === 'disk' ? 0.05 : 0, holes: settings.holes, snapshots: !settings.plainStores },
+    disk: { syncMs, fileChanges: durability === 'disk' ? 0.05 : 0, holes, snapshots: !plainStores, lateReads, reorders },
     driftMax
   })
   addObservers(cluster, settings)

@@ -4,6 +4,7 @@ import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { vowKey } from '../../../lib/store/layout.ts'
+import { seededStore } from './seeded-store.ts'
 
 export const FAILURE_MS = 1000
 export const DEAD_AFTER_MS = 8000
@@ -43,7 +44,7 @@ export class Fleet {
   readonly #failingNames = new Map<string, DnsFailure>()
 
   constructor (seed: number) {
-    this.cluster = new SimCluster({ seed, names: [] })
+    this.cluster = new SimCluster({ seed, disk: seededStore(seed), names: [] })
     if (process.env['TRANSCRIPT'] !== undefined) this.cluster.world.onLine = line => { console.log(`# ${line}`) }
     this.#write(0)
   }

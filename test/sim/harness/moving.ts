@@ -1,6 +1,7 @@
 /** One seeded run of a cluster whose machines change their addresses, under a DNS server that is not to be trusted. */
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import type { Random, SimMachine } from '../../../lib/tools/sim/index.ts'
+import { seededStore } from './seeded-store.ts'
 
 const DIALLED_MAX = 64
 /** From the last fault until all are connected: a slow lookup, the next one, and a recheck of an address. */
@@ -31,7 +32,7 @@ export class MovingRun {
   #serial = 0
 
   constructor (seed: number) {
-    this.cluster = new SimCluster({ seed, replicator: { minConsensus: 1, failAfter: 4 } })
+    this.cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { minConsensus: 1, failAfter: 4 } })
     this.#random = this.cluster.world.random.fork()
     this.#layout = layouts[seed % layouts.length] as typeof layouts[number]
     this.#hasHostNames = this.#usesDns && this.#random.chance(0.4)

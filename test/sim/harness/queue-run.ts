@@ -13,6 +13,7 @@ import type { Job as ModelJob } from '../../../spec/model/queues/queue.ts'
 import { QueueModel } from '../../../spec/model/queues/queue.ts'
 import type { SimClient } from './client-sockets.ts'
 import { ClientSockets } from './client-sockets.ts'
+import { seededStore } from './seeded-store.ts'
 
 export const FEATURES = [
   'id', 'generated id', 'replace', 'group', 'priority', 'delay', 'backoff', 'RetryLater', 'onDead', 'crash', 'retrySharedCrashes', 'close',
@@ -33,7 +34,7 @@ const nameOf = ({ payload, tick }: Job): string => tick === undefined ? payload 
 
 /** Rejects at the first difference, with the steps that have led to it. */
 export async function compareWithModel (seed: number, random: Random, features: ReadonlySet<Feature>): Promise<void> {
-  const cluster = new SimCluster({ seed, names: ['a'] })
+  const cluster = new SimCluster({ seed, disk: seededStore(seed), names: ['a'] })
   const sockets = new ClientSockets(cluster)
   await cluster.start().run(() => cluster.ready)
   const { replicator, process } = cluster.machine('a')

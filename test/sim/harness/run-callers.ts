@@ -3,6 +3,7 @@ import type { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import type { ClientSockets, SimClient } from './client-sockets.ts'
 import { readyCluster } from './client-sockets.ts'
+import { seededStore } from './seeded-store.ts'
 
 const MINUTE = 60_000
 const ENTRIES = 300
@@ -116,7 +117,7 @@ export type Caller = keyof typeof scenes
 export async function runCallers (seed: number, caller: Caller): Promise<string[]> {
   const random = new Random(seed ^ 0xca11)
   const network = { delayMinMs: 2, delayMaxMs: random.pick([3, 20]) }
-  const { cluster, sockets } = await readyCluster({ seed, network, ...caller === 'idle' && alone })
+  const { cluster, sockets } = await readyCluster({ seed, disk: seededStore(seed), network, ...caller === 'idle' && alone })
   const { db } = sockets.connect('loader')
   await cluster.until(db.batch(times(ENTRIES, i => ({ type: 'put', key: `data/${100 + i}`, value: 'x'.repeat(2000) }))))
   const problems: string[] = []

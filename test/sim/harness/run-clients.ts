@@ -17,6 +17,7 @@ import { Locks } from './locks.ts'
 import { Nemesis } from './nemesis.ts'
 import type { SimSettings } from './settings.ts'
 import { faultKinds, readSettings } from './settings.ts'
+import { storeTrials } from './trials.ts'
 
 const CLIENTS = 3
 const LOOK_MS = 100
@@ -54,6 +55,7 @@ export async function runClients (
   world.onLine = onLine
   const [order, errors, sockets] = [new OneOrder(new Groups()), new NodeErrors(), new ClientSockets(cluster)]
   const workload = new Workload(world, settings.thinkMs)
+  workload.hasSnapshots = !settings.plainStores
   // Clients are paused in every run, so one may lose a lock although no node has a fault.
   const locks = new Locks(cluster, { ...settings, faults: { ...settings.faults, pause: 1 } })
   const nemesis = new Nemesis(cluster, settings, {
@@ -183,6 +185,7 @@ function drawSettings (seed: number, theme: Theme, random: Random): SimSettings 
     localReads: random.chance(0.3),
     locks: theme === 'locks' || theme === 'delays' ? 1 : 0,
     brief: random.chance(0.5),
+    ...storeTrials(seed),
     faults: Object.fromEntries(faults)
   }))
 }

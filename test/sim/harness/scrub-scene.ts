@@ -1,5 +1,6 @@
 import type { MachineOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
+import { seededStore } from './seeded-store.ts'
 
 /** A ready cluster with the keys k000, k001 …, and the codes of the errors that each machine has emitted. */
 export async function scene (
@@ -7,7 +8,7 @@ export async function scene (
   { names = 'abc', keys = 20, valueBytes = 10, own = {} as Record<string, MachineOptions>, seed = 1 } = {}
 ) {
   const replicator = { consistency: 'strong', minConsensus: Math.floor((names.length - 1) / 2), ...options } as const
-  const cluster = new SimCluster({ seed, names: [...names], replicator, replicators: own })
+  const cluster = new SimCluster({ seed, disk: seededStore(seed), names: [...names], replicator, replicators: own })
   const errors: string[] = []
   const watch = (machine: SimMachine): void => {
     machine.onError = ({ code }: Error & { code?: string }) => {

@@ -34,6 +34,8 @@ function candidates (settings: SimSettings): SimSettings[] {
   if (settings.locks > 1) smaller.push({ ...settings, locks: settings.locks - 1 })
   if (settings.upgrades > 0) smaller.push({ ...settings, upgrades: 0 })
   if (settings.plainStores) smaller.push({ ...settings, plainStores: false })
+  if (settings.lateReads) smaller.push({ ...settings, lateReads: false })
+  if (settings.reorders) smaller.push({ ...settings, reorders: false })
   if (settings.consumers > 0) smaller.push({ ...settings, consumers: 0 }, { ...settings, consumers: settings.consumers - 1 })
   smaller.push(...withFewerChanges(settings), ...withFewerObservers(settings))
   if (settings.leftOut > 0) smaller.push({ ...settings, leftOut: settings.leftOut - 1 })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Load } from './slow-load.ts'
+import { seededStore } from './seeded-store.ts'
 
 const ONE_WAY_MS = 0.25
 /** Longer than the first hold of a learner. */
@@ -24,7 +25,7 @@ export class SlowLinkRun {
   constructor (seed: number) {
     const names = [...seed % 2 === 0 ? 'abcde' : 'abc']
     const network = { delayMinMs: ONE_WAY_MS, delayMaxMs: 1.2 * ONE_WAY_MS }
-    this.#cluster = new SimCluster({ seed, names, network, replicator: { minConsensus: 1 } })
+    this.#cluster = new SimCluster({ seed, disk: seededStore(seed), names, network, replicator: { minConsensus: 1 } })
     const { machines, world: { random } } = this.#cluster
     this.#victim = random.pick(machines)
     this.#distant = random.pick([null, names.length === 3 ? this.#victim : random.pick(machines)])

@@ -12,6 +12,7 @@ import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import type { Package } from '../../support/packages.ts'
 import { ClientSockets } from './client-sockets.ts'
+import { seededStore } from './seeded-store.ts'
 
 const CALLS = 30
 const TERMS: Term[] = [
@@ -91,7 +92,7 @@ async function allPages (tab: Table, name: string, query: object, limit: number)
 async function runSeed (seed: number, seen: Set<string>, released: Package | undefined): Promise<string[]> {
   const random = new Random(seed)
   const timeouts = { writeTimeoutMs: 1500, readTimeoutMs: 1500, failureTimeoutMs: 500 }
-  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1, ...timeouts } })
+  const cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { minConsensus: 1, ...timeouts } })
   const sockets = new ClientSockets(cluster)
   await cluster.start().run(() => cluster.ready)
   const clients = ['x', 'y'].map(name => sockets.connect(name, { timeoutMs: 1500, failureTimeoutMs: 400 }).db)

@@ -1,5 +1,6 @@
 import { Random } from '../../../lib/tools/sim/random.ts'
 import type { SimSettings } from './settings.ts'
+import { seededStore } from './seeded-store.ts'
 
 /**
  * What months do to a cluster, in minutes; and calls that few clients make. Each is drawn by itself, so that what else
@@ -15,6 +16,10 @@ export interface Trials {
   transactions: number
   /** Stores have no snapshots. */
   plainStores: boolean
+  /** Stores may read many keys later than the call. */
+  lateReads: boolean
+  /** Stores finish their calls in any order. */
+  reorders: boolean
   /** So many programs follow what happens, each on one node after the other. */
   consumers: number
   /** So many callers of each process want locks, and nothing else happens but that keys go; 0: a run of the other kind. */
@@ -66,6 +71,8 @@ export const noTrials: Trials = {
   allCalls: false,
   transactions: 0,
   plainStores: false,
+  lateReads: false,
+  reorders: false,
   consumers: 0,
   locks: 0,
   goingBytes: 0,
@@ -79,6 +86,12 @@ export const noTrials: Trials = {
   starts: 0,
   largeValue: false,
   chronic: null
+}
+
+/** The settings for the store of `seededStore()`. */
+export function storeTrials (seed: number): Pick<Trials, 'plainStores' | 'lateReads' | 'reorders'> {
+  const { snapshots, ...timing } = seededStore(seed)
+  return { plainStores: !snapshots, ...timing }
 }
 
 export function drawTrials (settings: SimSettings): void {
@@ -102,7 +115,7 @@ export function drawTrials (settings: SimSettings): void {
   if (nodes > 1 && deaths.chance(0.1)) settings.chronic = drawDeaths(deaths, settings)
   const deals = new Random(seed ^ 0xdea1)
   if (deals.chance(0.4)) settings.transactions = deals.pick([1, 2, 5])
-  settings.plainStores = deals.chance(0.15)
+  Object.assign(settings, storeTrials(seed), { plainStores: deals.chance(0.15) })
   settings.smallLimits = new Random(seed ^ 0x5a11).chance(0.2)
   const feeds = new Random(seed ^ 0xfeed5)
   if (feeds.chance(0.4)) settings.consumers = feeds.pick([1, 2, 4])

@@ -5,6 +5,7 @@
 import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random, SimCluster } from '../../../lib/tools/sim/index.ts'
 import { ModelCheck } from '../checkers/model-check.ts'
+import { seededStore } from './seeded-store.ts'
 
 /** How many storms `npm run model` runs on the real code. Each planted bug must show in one of these. */
 export const STORMS = 100
@@ -29,7 +30,7 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
       writeTimeoutMs: 1000
     },
     network: { delayMinMs: 0.1, delayMaxMs },
-    disk: { syncMs: random.pick([2, 30]) },
+    disk: { ...seededStore(seed), syncMs: random.pick([2, 30]) },
     driftMax: 0.05
   })
   const { world } = cluster

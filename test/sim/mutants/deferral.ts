@@ -75,6 +75,19 @@ export const deferralMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'deferral: a read mixes values of the log with later ones of the store',
+    file: 'lib/node/pending-reads.ts',
+    find: 'if (position === 0) continue',
+    replace: 'if (position === 0) { operations.length++; continue }',
+    with: [{
+      file: 'lib/database/point-reads.ts',
+      find: 'return confirmed.then(isConfirmed => {',
+      replace: 'return Promise.all([fill(keys, Array.from(operations, (op, i) => op && { value: values[i] }), read), confirmed])' +
+        '.then(([values, isConfirmed]) => {'
+    }],
+    test: 'test/sim/one-state.test.ts'
+  },
+  {
     name: 'deferral: a short range keeps a write that was cut',
     file: 'lib/database/range-reads.ts',
     find: 'merged ?? over([])',

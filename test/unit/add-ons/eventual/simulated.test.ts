@@ -1,5 +1,6 @@
 import test from 'tape'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
+import { seededStore } from '../../../sim/harness/seeded-store.ts'
 
 const timeout = 120_000
 const seeds = Number(process.env.EVENTUAL_SEEDS ?? 3)
@@ -17,7 +18,7 @@ async function converge (cluster: SimCluster, keys: number): Promise<Array<[stri
 test('nodes write through cuts, kills and power cuts, and converge with every write', { timeout }, async (t) => {
   for (let seed = 1; seed <= seeds; seed++) {
     // b relays.
-    const cluster = new SimCluster({ seed, replicator: { consistency: 'eventual' }, peers: { a: ['b'], b: [], c: ['b'] } }).start()
+    const cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { consistency: 'eventual' }, peers: { a: ['b'], b: [], c: ['b'] } }).start()
     const { random } = cluster.world
     const written: Array<[string, string]> = []
     for (let i = 10; i < 40; i++) {

@@ -4,6 +4,7 @@ import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import type { MachineOptions, SimMachine } from '../../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import { MemoryFolder } from '../archive/memory-folder.ts'
+import { seededStore } from '../../../sim/harness/seeded-store.ts'
 
 export const INTERVAL_MS = 1000
 
@@ -78,7 +79,7 @@ export class SimSites {
   readonly cluster: SimCluster
 
   constructor (seed = 1) {
-    this.cluster = new SimCluster({ seed, names: [] })
+    this.cluster = new SimCluster({ seed, disk: seededStore(seed), names: [] })
   }
 
   /** A new site, or one that was killed. */
