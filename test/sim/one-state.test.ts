@@ -10,7 +10,7 @@ tape('each read has the sum of the accounts, on a store that reads late', { time
     const random = new Random(seed)
     const disk = { lateReads: true, reorders: true, snapshots: seed % 2 === 0, readMs: 100 }
     const { cluster, a, connect, until } = await simulatedClients({ seed, disk })
-    const { db: client } = connect()
+    const { db: client } = connect('reader')
     const readers = [...cluster.machines.map(({ replicator, db }) => [replicator, db]), [client, client]]
       .map(([owner, db]: any) => waysToSum(owner, db.sublevel('bank'), disk.snapshots))
     const transfer = await until(openAccounts(a.db.sublevel('bank'), random))

@@ -55,6 +55,15 @@ export function equalsJson (value: unknown, json: unknown): boolean {
   return names.length === Object.keys(value).length && names.every(name => equalsJson(value[name], json[name]))
 }
 
+/** Whether two values differ at most in their type, case, spaces and punctuation, or are forms of one time. */
+export function isRespelled (a: unknown, b: unknown): boolean {
+  const lettersOf = (value: unknown): string =>
+    [...leavesOf(value, '', [])].join().replace(/\\[nrt]|[^\p{L}\p{N}]/gu, '').toLowerCase()
+  if (typeof a === 'number' && typeof b === 'number') return a === b
+  const isTime = typeof b === 'string' && /^\d{4}-\d\d-\d\dT/.test(b)
+  return lettersOf(a) === lettersOf(b) || (isTime && (typeof a === 'number' ? a : Date.parse(`${a}`)) === Date.parse(b))
+}
+
 /** The field that a path belongs to, as an index would name it. */
 export function fieldNameOf (path: ValuePath): string {
   return path.filter(step => typeof step === 'string').join('.')

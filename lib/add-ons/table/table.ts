@@ -47,7 +47,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     const { declared, name } = storage
     this.#validator = declared.strict === undefined
       ? new TrialValidator(declared, name)
-      : new StrictValidator(declared, declared.strict.stamps)
+      : new StrictValidator(declared, name, declared.strict.stamps)
     this.#timeForms = new TimeFormWarning(storage, () => describeRows(declared, name))
     this.#writer = new RowWriter(storage, this.#validator, this.#timeForms)
     this.#reader = new RowReader(storage)

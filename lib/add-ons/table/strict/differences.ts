@@ -56,7 +56,7 @@ export function unintendedChange (
 }
 
 /** Computes a value once for all paths that differ only in their array positions. */
-function remember<Value> (values: Map<string, Value>, path: ValuePath, compute: () => Value): Value {
+export function remember<Value> (values: Map<string, Value>, path: ValuePath, compute: () => Value): Value {
   const key = JSON.stringify(path.map(step => typeof step === 'number' ? 0 : step))
   if (!values.has(key)) values.set(key, compute())
   return values.get(key) as Value

@@ -2,19 +2,43 @@
  * Tools run no schema, so a stored row can have values that its schema would change, such as a capital in an address.
  * An update that leaves such a value alone keeps it as it is. See `spec/tables.md`, "Strict tables".
  */
+import { pairOf } from '../element-groups.ts'
 import type { ElementPairs, Place } from '../element-pairs.ts'
 import { placeWithin, ROOT } from '../element-pairs.ts'
-import { asStored, equalsJson, fieldNameOf, isPlain, leavesOf, setField, valueAt } from '../json.ts'
+import { invalidRow } from '../errors.ts'
+import type { ValuePath } from '../json.ts'
+import { asStored, equalsJson, fieldNameOf, isPlain, isRespelled, leavesOf, setField, textsAt, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { isObject } from '../keys.ts'
-import { differences } from './differences.ts'
+import { replacedIssue } from '../unknown-fields.ts'
+import { differences, remember } from './differences.ts'
+
+/** How often each value occurs, by its field and its JSON. */
+type Counts = ReadonlyMap<string, number>
+
+/** What one call of `restore()` knows and finds. */
+interface Pass {
+  readonly given: unknown
+  readonly counts: Counts
+  readonly pairs: ElementPairs
+  /** The fields in which a value is kept against the schema. */
+  readonly kept: Set<string>
+  /** The kept values that the schema would do more to than respell, such as a version. By their object's path. */
+  readonly outdated: Map<string, string>
+  /** The values that the function has set, and that have come out of the schema as the old ones. */
+  readonly replaced: ValuePath[]
+}
 
 export class UntouchedValues {
   readonly #stored: Row
   readonly #normalized: Row
   readonly #stamps: readonly string[]
-  /** The values of the stored row that the schema changes or removes. */
-  readonly #changedAnyway: Set<string>
+  readonly #storedCounts: Counts
+  readonly #normalizedCounts: Counts
+  /** The fields in which the schema gives the stored row a new value. To drop an element gives it none. */
+  readonly #changedFields = new Set<string>()
+  /** The JSON of the stored objects within arrays, by their path. */
+  readonly #storedObjects = new Map<string, Set<string>>()
   /** The arrays that stay as they are. A second call gets them with new stamps, and would take them for changed. */
   readonly #wholeArrays = new Set<string>()
 
@@ -23,53 +47,97 @@ export class UntouchedValues {
     this.#stored = stored
     this.#normalized = normalized
     this.#stamps = stamps
-    const remaining = this.#valuesOf(normalized, ROOT)
-    this.#changedAnyway = new Set([...this.#valuesOf(stored, ROOT)].filter(value => !remaining.has(value)))
+    this.#storedCounts = this.#countsOf(stored, ROOT)
+    this.#normalizedCounts = this.#countsOf(normalized, ROOT)
+    for (const [field, text] of leavesOf(normalized, '', stamps)) {
+      if (this.#isNew(`${field}=${text}`, this.#normalizedCounts)) this.#changedFields.add(field)
+    }
   }
 
-  /** Puts those values back into `row`, which the schema has made of `given`. */
-  async restore (given: unknown, row: Row, pairs: ElementPairs): Promise<void> {
-    await this.#restored(given, row, ROOT, pairs, false)
+  /**
+   * Puts those values back into `row`, which the schema has made of `given`. Throws if one of them may have made the
+   * schema ignore what the function has set, as the old version of a row does in a schema that upgrades it.
+   * Resolves with the names of their fields.
+   */
+  async restore (given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
+    const counts = this.#countsOf(given, ROOT)
+    const pass: Pass = { given, counts, pairs, kept: new Set(), outdated: new Map(), replaced: [] }
+    await this.#restored(given, row, ROOT, pass, false)
+    for (const path of pass.replaced) {
+      const cause = path.map((_, end) => pass.outdated.get(JSON.stringify(path.slice(0, end)))).find(Boolean)
+      if (cause !== undefined) throw invalidRow([replacedIssue(path, cause)])
+    }
+    return [...pass.kept]
   }
 
   /** What is stored in place of `output`. `isUntouched`: its array stays as it is, but for the stamps. */
-  async #restored (
-    given: unknown, output: unknown, place: Place, pairs: ElementPairs, isUntouched: boolean
-  ): Promise<unknown> {
-    const isStamp = this.#stamps.includes(fieldNameOf(place.input))
-    if (given === undefined || isStamp || equalsJson(given, output)) return output
+  async #restored (given: unknown, output: unknown, place: Place, pass: Pass, isUntouched: boolean): Promise<unknown> {
+    const field = fieldNameOf(place.input)
+    if (given === undefined || this.#stamps.includes(field) || equalsJson(given, output)) return output
     if (isPlain(given) && isObject(output)) {
       for (const [name, value] of Object.entries(given)) {
         const old = Object.hasOwn(output, name) ? output[name] : undefined
-        const restored = await this.#restored(value, old, placeWithin(place, name), pairs, isUntouched)
+        const restored = await this.#restored(value, old, placeWithin(place, name), pass, isUntouched)
         if (restored !== old) setField(output, name, restored)
       }
       return output
     }
     if (!Array.isArray(given) || !Array.isArray(output)) {
-      return isUntouched || this.#isKept(given, place) ? given : output
+      if (!isUntouched && !this.#isKept(given, output, place, pass)) {
+        if (this.#isReplaced(given, output, place, pass)) pass.replaced.push(place.input)
+        return output
+      }
+      if (output !== undefined && !isRespelled(given, output)) {
+        pass.outdated.set(JSON.stringify(place.input.slice(0, -1)), field)
+      }
+      pass.kept.add(field)
+      return given
     }
 
     const path = JSON.stringify(place.input)
     if (this.#isKeptWhole(given, output, place)) this.#wholeArrays.add(path)
     const isWhole = isUntouched || this.#wholeArrays.has(path)
-    const { positions } = await pairs.of(given, output, place)
     const elements = isWhole ? asStored({ given }).given as unknown[] : output
-    for (const [i, at] of positions.entries()) {
-      if (at === undefined) continue
-      elements[isWhole ? i : at] = await this.#restored(given[i], output[at], placeWithin(place, i, at), pairs, isWhole)
+    for (const pair of (await pass.pairs.of(given, output, place)).map(pairOf)) {
+      if (isWhole && (pair === undefined || pair[0] !== pair[1])) pass.kept.add(field)
+      if (pair === undefined) continue
+      const [i, at] = pair
+      elements[isWhole ? i : at] = await this.#restored(given[i], output[at], placeWithin(place, i, at), pass, isWhole)
     }
     return elements
   }
 
   /** The function may have moved the elements of an array, so a value within one counts in any position. */
-  #isKept (given: unknown, place: Place): boolean {
-    if (isInArray(place)) {
-      const values = [...this.#valuesOf(given, place)]
-      return values.length > 0 && values.every(value => this.#changedAnyway.has(value))
-    }
-    const { input } = place
-    return equalsJson(given, valueAt(this.#stored, input)) && !equalsJson(given, valueAt(this.#normalized, input))
+  #isKept (given: unknown, output: unknown, place: Place, pass: Pass): boolean {
+    if (this.#isSet(given, place, pass)) return false
+    if (!isInArray(place)) return !equalsJson(given, valueAt(this.#normalized, place.input))
+    const values = [...this.#countsOf(given, place).keys()]
+    if (values.length === 0 || values.some(value => this.#normalizedCounts.has(value))) return false
+    const fields = [...leavesOf(output, fieldNameOf(place.input), this.#stamps)].map(([field]) => field)
+    return fields.every(field => this.#changedFields.has(field)) || isRespelled(given, output)
+  }
+
+  #isSet (given: unknown, place: Place, pass: Pass): boolean {
+    if (!isInArray(place)) return !equalsJson(given, valueAt(this.#stored, place.input))
+    if (![...this.#countsOf(given, place).keys()].some(value => this.#isNew(value, pass.counts))) return false
+    // The function may have given the same value to another element.
+    const outer = place.input.slice(0, -1)
+    if (typeof place.input.at(-1) === 'number') return true
+    const texts = remember(this.#storedObjects, outer, () => new Set(textsAt(this.#stored, outer)))
+    return !texts.has(JSON.stringify(valueAt(pass.given, outer), (_, value) => typeof value === 'bigint' ? '' : value))
+  }
+
+  #isNew (value: string, counts: Counts): boolean {
+    return (counts.get(value) ?? 0) > (this.#storedCounts.get(value) ?? 0)
+  }
+
+  /** Another spelling of the old value rightly comes out as that value, unless the schema can have copied it. */
+  #isReplaced (given: unknown, output: unknown, place: Place, pass: Pass): boolean {
+    if (output === undefined || !this.#isSet(given, place, pass)) return false
+    if (![...this.#countsOf(output, place).keys()].every(value => this.#normalizedCounts.has(value))) return false
+    const outer = valueAt(pass.given, place.input.slice(0, -1))
+    return !isRespelled(given, output) ||
+      (typeof output === 'string' && output !== '' && isPlain(outer) && Object.values(outer).includes(output))
   }
 
   /** The function has left the array alone, the schema changes it anyway, and the update costs it no further value. */
@@ -77,12 +145,16 @@ export class UntouchedValues {
     if (isInArray(place) || !equalsJson(given, valueAt(this.#stored, place.input))) return false
     const normalized = valueAt(this.#normalized, place.input)
     if (differences(given, normalized, this.#stamps, place.input).next().done === true) return false
-    const [remaining, now] = [this.#valuesOf(normalized, place), this.#valuesOf(output, place)]
-    return [...this.#valuesOf(given, place)].every(value => now.has(value) || !remaining.has(value))
+    const [remaining, now] = [this.#countsOf(normalized, place), this.#countsOf(output, place)]
+    return [...this.#countsOf(given, place).keys()].every(value => now.has(value) || !remaining.has(value))
   }
 
-  #valuesOf (value: unknown, { input }: Place): Set<string> {
-    return new Set([...leavesOf(value, fieldNameOf(input), this.#stamps)].map(([field, text]) => `${field}=${text}`))
+  #countsOf (value: unknown, { input }: Place): Counts {
+    const counts = new Map<string, number>()
+    for (const [field, text] of leavesOf(value, fieldNameOf(input), this.#stamps)) {
+      counts.set(`${field}=${text}`, (counts.get(`${field}=${text}`) ?? 0) + 1)
+    }
+    return counts
   }
 }
 

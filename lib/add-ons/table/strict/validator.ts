@@ -9,14 +9,18 @@ import { describeIssues, invalidRow } from '../errors.ts'
 import type { ValuePath } from '../json.ts'
 import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
-import { addMissingFields, keepUnknownFields, unpairedIssue } from '../row-shape.ts'
+import { addMissingFields } from '../missing-fields.ts'
 import type { Issue, Schema, Validation } from '../types.ts'
+import { keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { RowUpdate, RowValidator } from '../validation.ts'
 import { andThen, storedRowOf } from '../validation.ts'
 import type { Difference } from './differences.ts'
 import { differences, unintendedChange } from './differences.ts'
 import { lossIn } from './losses.ts'
 import { UntouchedValues } from './untouched.ts'
+
+/** The most warnings that a table prints. The names of fields can come from the data. */
+const WARNINGS_MAX = 256
 
 /** A stored row, as the function of an update gets it. */
 interface Completed {
@@ -27,10 +31,13 @@ interface Completed {
 
 export class StrictValidator implements RowValidator {
   readonly #declared: Declaration
+  readonly #table: string
   readonly #stamps: readonly string[]
+  readonly #warnedFields = new Set<string>()
 
-  constructor (declared: Declaration, stamps: readonly string[]) {
+  constructor (declared: Declaration, table: string, stamps: readonly string[]) {
     this.#declared = declared
+    this.#table = table
     this.#stamps = stamps
   }
 
@@ -55,11 +62,20 @@ export class StrictValidator implements RowValidator {
 
     const kept = this.#keepValues(schema, stored, given, row, untouched)
     // An asynchronous schema may read this table.
-    await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
+    const keptFields = await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
     if (untouched !== undefined) assertKey(row)
     const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
     if (unintended !== undefined) throw invalidRow([leftAloneIssue(unintended)])
+    for (const field of keptFields) this.#warnOfKept(field)
     return row
+  }
+
+  #warnOfKept (field: string): void {
+    if (this.#warnedFields.has(field) || this.#warnedFields.size === WARNINGS_MAX) return
+    this.#warnedFields.add(field)
+    console.warn(`quorum-level: In the table ${this.#table}, an update has kept a value of ${quoted(field)} that the ` +
+      "schema would change. If the schema is meant to set it at each write, add it to 'stamps'. Otherwise rewrite " +
+      'such rows with put(): check() lists them')
   }
 
   /** A default that differs between two runs of the schema would never be stored, so a read does not return it. */
@@ -115,14 +131,17 @@ export class StrictValidator implements RowValidator {
     })
   }
 
-  /** Gives `row` the unknown fields and the untouched values again. It must then pass, but for those values. */
+  /**
+   * Gives `row` the unknown fields and the untouched values again. It must then pass, but for those values, with whose
+   * fields this resolves.
+   */
   async #keepValues (
     schema: Schema, stored: Row, given: unknown, row: Row, untouched: UntouchedValues | undefined
-  ): Promise<void> {
+  ): Promise<string[]> {
     const validate = (candidate: Row): ReturnType<typeof attempt> => attempt(schema, candidate)
     const pairs = new ElementPairs(validate, given, this.#stamps)
     const { kept, unpaired } = await keepUnknownFields(validate, pairs, stored, given, row)
-    await untouched?.restore(given, row, pairs)
+    const keptFields = await untouched?.restore(given, row, pairs) ?? []
     const isLost = (path: ValuePath): boolean =>
       [...differences(valueAt(given, path), valueAt(row, path), this.#stamps, path)]
         .some(({ from }) => from !== undefined)
@@ -131,7 +150,7 @@ export class StrictValidator implements RowValidator {
       // A field that the schema strips from the old row may mean something to it in the new one.
       const issues = kept.length === 0 ? [] : await this.#issuesOf(schema, row)
       if (issues.length > 0) throw invalidRow([keptFieldsIssue(kept, issues)])
-      return
+      return []
     }
     const output = await validate(copyOf(row))
     const second = storedFormOf(output, row)
@@ -139,6 +158,7 @@ export class StrictValidator implements RowValidator {
     await untouched.restore(row, second.value, new ElementPairs(validate, row, this.#stamps))
     const changed = [...differences(row, second.value, this.#stamps)].find(each => !isStripped(each, output))
     if (changed !== undefined) throw invalidRow([changedOutputIssue(changed)])
+    return keptFields
   }
 
   /** `original` is a copy of `given`, which the schema does not get. */

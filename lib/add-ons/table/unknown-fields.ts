@@ -1,0 +1,168 @@
+/** An update keeps the fields of a stored row that the schema of this program does not know. */
+import { quoted } from '../../base/quoted.ts'
+import { groupElements, pairOf } from './element-groups.ts'
+import type { ElementPairs, Place, Validate } from './element-pairs.ts'
+import { placeWithin, ROOT } from './element-pairs.ts'
+import { invalidRow } from './errors.ts'
+import type { ValuePath } from './json.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt } from './json.ts'
+import type { Row } from './keys.ts'
+import { isObject } from './keys.ts'
+import type { Issue } from './types.ts'
+
+export interface UnknownFields {
+  /** The names of those that were put back. */
+  readonly kept: string[]
+  /** The arrays in which it is not known to which elements they belong. */
+  readonly unpaired: ValuePath[]
+}
+
+/**
+ * Puts the fields of `stored` that the schema does not know back into `row`, which the schema has made of `given`.
+ * A field is unknown if the schema strips it from the stored row. The caller removes one by setting it to `undefined`.
+ * Throws if the old value of such a field would replace one that the caller has set.
+ */
+export async function keepUnknownFields (
+  validate: Validate, pairs: ElementPairs, stored: Row, given: unknown, row: Row
+): Promise<UnknownFields> {
+  const fields: UnknownFields = { kept: [], unpaired: [] }
+  if (!hasLostFields(stored, row)) return fields
+  const unknown = await unknownPaths(validate, stored, given, row, pairs.stamps)
+
+  /** Elements of an array may have moved, so their unknown fields come from `given`, and not from `old`. */
+  async function restore (target: unknown, given: unknown, old: unknown, path: string, place: Place): Promise<void> {
+    if (Array.isArray(target) && Array.isArray(given)) {
+      const unknowns = given.map(element => [...fieldsWithin(element, `${path}[]`)].filter(([at]) => unknown.has(at)))
+      if (unknowns.every(({ length }) => length === 0)) return
+      for (const group of await pairs.of(given, target, place)) {
+        // If all elements of a group have the same unknown fields, it does not matter which one an output comes from.
+        const texts = new Set(group.inputs.map(i => JSON.stringify(unknowns[i])))
+        const i = group.inputs.find(i => unknowns[i]?.length !== 0)
+        if (i === undefined || group.outputs.length === 0) continue
+        const isNested = unknowns[i]?.some(([at]) => at.includes('[]', path.length + 2)) === true
+        if (!pairOf(group) && (texts.size > 1 || isNested || group.outputs.length > group.inputs.length)) {
+          if (!fields.unpaired.includes(place.input)) fields.unpaired.push(place.input)
+          continue
+        }
+        for (const at of group.outputs) {
+          await restore(target[at], given[i], given[i], `${path}[]`, placeWithin(place, i, at))
+        }
+      }
+    } else if (isObject(target) && isObject(given) && isObject(old)) {
+      for (const [name, value] of Object.entries(old)) {
+        const inner = path + JSON.stringify(name)
+        if (Object.hasOwn(target, name)) {
+          if (typeof value !== 'object') continue
+          await restore(target[name], given[name], value, inner, placeWithin(place, name))
+        } else if (unknown.has(inner) && !(Object.hasOwn(given, name) && given[name] === undefined)) {
+          assertNothingReplaced(target, given, name, value, place.input)
+          setField(target, name, value)
+          fields.kept.push(name)
+        }
+      }
+    }
+  }
+
+  /** `value` is the old one of the unknown field `name`. The schema may have copied it into a field that it knows. */
+  function assertNothingReplaced (target: Row, given: Row, name: string, value: unknown, path: ValuePath): void {
+    if (Object.hasOwn(given, name) && given[name] !== value && !equalsJson(asStored({ v: given[name] }).v, value)) {
+      const message = 'The function has set this field, which the schema does not know. Declare it, or leave it alone'
+      throw invalidRow([{ message, path: [...path, name] }])
+    }
+    if (typeof value !== 'string' || value === '') return
+    const isSet = (field: string): boolean => given[field] !== undefined &&
+      !textsAt(stored, [...path, field]).includes(JSON.stringify(given[field]))
+    const field = Object.keys(target).find(field => target[field] === value && !isRespelled(given[field], value) &&
+      !pairs.stamps.includes(fieldNameOf([...path, field])) && isSet(field) && !isSet(name))
+    if (field !== undefined) throw invalidRow([replacedIssue([...path, field], name)])
+  }
+
+  if (unknown.size > 0) await restore(row, given, stored, '', ROOT)
+  return fields
+}
+
+export function unpairedIssue (path: ValuePath): Issue {
+  const message = 'The elements of this array have fields that the schema does not know, and nothing shows which ' +
+    'element it has made of which, so those fields could go to the wrong element. Let the schema pass or declare the ' +
+    'fields, or give each element an id'
+  return { message, path }
+}
+
+/** `cause` names the field of the stored row that makes the schema do so, or may. */
+export function replacedIssue (path: ValuePath, cause: string): Issue {
+  const message = 'The schema has replaced the value that the function has set by an old one, perhaps because of the ' +
+    `stored field ${quoted(cause)}. Rewrite the row with put() first`
+  return { message, path }
+}
+
+async function unknownPaths (
+  validate: Validate, stored: Row, given: unknown, row: Row, stamps: readonly string[]
+): Promise<Set<string>> {
+  const strippedNow = (paths: string[]): string[] => {
+    const stripped = paths.length === 0 ? undefined : lostPaths(given, row, stamps).stripped
+    return paths.filter(path => stripped?.has(path))
+  }
+  // A stored row of an older shape may be valid only with what the caller has added.
+  for (const candidate of [stored, { ...stored, ...given as Row }]) {
+    const result = await validate(copyOf(candidate))
+    if (result.issues !== undefined) continue
+    const { stripped, dropped } = lostPaths(stored, result.value, stamps)
+    return new Set([...stripped, ...strippedNow([...dropped])])
+  }
+  return new Set(strippedNow([...fieldsWithin(stored, '')].map(([path]) => path)))
+}
+
+/** Each field within `value`, at any depth, with its path. The elements of an array share a path. */
+function * fieldsWithin (value: unknown, path: string): Generator<[path: string, value: unknown]> {
+  if (Array.isArray(value)) for (const element of value) yield * fieldsWithin(element, `${path}[]`)
+  if (!isPlain(value)) return
+  for (const [name, inner] of Object.entries(value)) {
+    if (inner !== undefined) yield [path + JSON.stringify(name), inner]
+    yield * fieldsWithin(inner, path + JSON.stringify(name))
+  }
+}
+
+/** Compares arrays by position, so a moved element can count as a loss. */
+function hasLostFields (before: unknown, after: unknown): boolean {
+  if (Array.isArray(before) && Array.isArray(after)) return before.some((each, i) => hasLostFields(each, after[i] ?? {}))
+  return isObject(before) && isObject(after) &&
+    Object.entries(before).some(([name, value]) => !Object.hasOwn(after, name) || hasLostFields(value, after[name]))
+}
+
+/**
+ * The paths of the fields that a schema has `stripped` from its `input`. Those of elements that it may have `dropped`
+ * stand apart, because nothing shows whether it knows them.
+ */
+function lostPaths (
+  input: unknown, output: unknown, stamps: readonly string[]
+): Record<'stripped' | 'dropped', Set<string>> {
+  const lost = { stripped: new Set<string>(), dropped: new Set<string>() }
+  /** The schema has made the values `after` of the values `before`, in any order. */
+  function compare (before: unknown[], after: unknown[], path: string, names: ValuePath, drops: number): void {
+    const [from, to] = [before.filter(Array.isArray), after.filter(Array.isArray)]
+    if (from.length > 0 && (to.length > 0 || drops > 0)) {
+      const [elements, made] = [from.flat(), to.flat()]
+      for (const { inputs, outputs } of groupElements(elements, made, names, stamps)) {
+        const drops = Math.max(0, inputs.length - outputs.length)
+        compare(inputs.map(i => elements[i]), outputs.map(i => made[i]), `${path}[]`, names, drops)
+      }
+    }
+    if (drops === 0 && !after.some(isObject)) return
+    const [had, has] = [valuesByName(before), valuesByName(after)]
+    for (const [name, values] of had) {
+      const [inner, left] = [path + JSON.stringify(name), has.get(name) ?? []]
+      if (values.length > left.length) lost[values.length - left.length > drops ? 'stripped' : 'dropped'].add(inner)
+      if (values.some(value => typeof value === 'object')) compare(values, left, inner, [...names, name], drops)
+    }
+  }
+  if (hasLostFields(input, output)) compare([input], [output], '', [], 0)
+  return lost
+}
+
+function valuesByName (objects: unknown[]): Map<string, unknown[]> {
+  const values = new Map<string, unknown[]>()
+  for (const [name, value] of objects.filter(isObject).flatMap(Object.entries)) {
+    if (values.get(name)?.push(value) === undefined) values.set(name, [value])
+  }
+  return values
+}

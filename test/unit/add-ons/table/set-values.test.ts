@@ -1,0 +1,64 @@
+/** An update stores what its function has set, or is refused. `released/history/array-updates` searches for more. */
+import { z } from 'zod'
+import { caught, onBoth } from './support.ts'
+
+const id = z.int()
+
+onBoth('a new element is not taken for one that the schema drops', async (t, { users }) => {
+  for (const email of [z.string().toLowerCase(), z.string().transform(text => text.replace('Bob', 'robert'))]) {
+    const invitation = z.object({ email, role: z.string().default('member'), mayPay: z.boolean().optional(), day: z.int().default(9) })
+    const schema = z.object({ id, invited: z.array(invitation).transform(all => all.filter(({ day }) => day > 1)) })
+    for (const strict of [true, false]) {
+      await users().put({ id: 1, invited: [{ email: 'ann', role: 'member', mayPay: true, day: 1 }] })
+      const { invited } = await users({ strict, schema }).update(1, (row: any) => { row.invited.push({ email: 'Bob' }) })
+      t.deepEqual(invited, [invitation.parse({ email: 'Bob' })])
+    }
+  }
+})
+
+onBoth('an upgrade does not put an old value over a new one', async (t, { users }) => {
+  t.capture(console as any, 'warn')
+  const older = z.object({ id, version: z.literal(1), name: z.string() }).transform(({ id, name }) => ({ id, version: 2, title: name }))
+  const schema = z.union([z.object({ id, version: z.literal(2), title: z.string() }), older])
+  for (const [strict, title] of [[true, 'new'], [true, 'Old'], [false, 'new']]) {
+    const notes = users({ strict, schema })
+    await users().put({ id: 1, version: 1, name: 'old' })
+    t.match((await caught(notes.update(1, row => { row.title = title }))).message, /title: .*put\(\)/)
+    await notes.put((await notes.get(1))!)
+    t.deepEqual(await notes.update(1, row => { row.title = title }), { id: 1, version: 2, title })
+  }
+})
+
+onBoth('the change of an unknown field is not undone silently', async (t, { users }) => {
+  await users().put({ id: 1, added: [1] })
+  for (const strict of [true, false]) {
+    const rows = users({ strict, schema: z.object({ id }) })
+    t.match((await caught(rows.update(1, row => { row.added = [2] }))).message, /added: .*does not know/)
+    t.deepEqual(await rows.update(1, row => { row.added = [1] }), { id: 1, added: [1] })
+  }
+})
+
+onBoth('a kept value warns once for each field, and does not block a form that sends the others again', async (t, { users }) => {
+  const warnings = t.capture(console as any, 'warn')
+  const stored = { id: 1, changedAt: 5, tags: ['b', 'a'], age: 7, born: '2020-01-02T00:00:00.000Z', pets: [{ unknown: 1 }] }
+  const schema = z.object({
+    id,
+    changedAt: z.number().transform(() => Date.now()),
+    tags: z.array(z.string()).transform(tags => tags.sort()),
+    age: z.coerce.number(),
+    born: z.coerce.date(),
+    pets: z.array(z.object({}))
+  })
+  await users().put(stored)
+  const rows = users({ strict: true, schema })
+  for (let i = 0; i < 2; i++) t.deepEqual(await rows.update(1, row => ({ ...row, age: '7', born: '2020-01-02' })), stored)
+  t.deepEqual(warnings().map(({ args }) => /of '(\w+)'.*'stamps'.*put\(\)/.exec(String(args[0]))?.[1]), ['changedAt', 'tags'])
+})
+
+onBoth('a read gives no element the defaults of another', async (t, { users }) => {
+  const line = z.object({ sku: z.string(), isPinned: z.boolean().optional() })
+  const schema = z.object({ id, lines: z.array(line).transform(all => all.sort((a, b) => Number(!a.isPinned) - Number(!b.isPinned))) })
+  const stored = { id: 1, lines: [{ sku: 'pen' }, { sku: 'pen', isPinned: true }] }
+  await users().put(stored)
+  for (const strict of [true, false]) t.deepEqual(await users({ strict, schema, defaults: true }).get(1), stored)
+})
