@@ -10,8 +10,8 @@ const nodeFrom = (entry: string): string =>
   `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/net/transports/websocket.js'`
 
 const pages = [
-  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 175_400 },
-  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 211_900 },
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 176_000 },
+  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 212_600 },
   { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 13_300 }
 ]
 

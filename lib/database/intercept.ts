@@ -209,9 +209,9 @@ export function intercept (
 
   for (const [name, method] of Object.entries(replacements)) instance.define(name, method)
   if (isRoot) interceptFileMethods(level, instance, gate)
+  const restoreClose = interceptCloseCalls(level, gate)
   const sublevels = interceptSublevels(level, ranges, gate, rootPrefix)
 
-  const restoreClose = interceptCloseCalls(level, gate)
   level.on('closing', onClosing)
   if (level.status === 'open') {
     const isUsable = !isOrphan() && store.begin()

@@ -3,6 +3,7 @@ import type { PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RangeReads } from './range-reads.ts'
 import type { View } from './ranges.ts'
 import { toBytes } from './formats.ts'
+import { checkArguments } from './ignored-arguments.ts'
 import { OwnProperties } from './own-properties.ts'
 import { interceptWriteCalls } from './write-calls.ts'
 
@@ -11,7 +12,7 @@ const wrappers = new WeakMap<PrivateLevel, { readonly ranges: RangeReads, readon
 const adoptedBy = new WeakMap<PrivateLevel, WeakSet<object>>()
 
 /**
- * Intercepts the public write methods of `level` and of its sublevels. Where `level` is a sublevel itself, clear() and
+ * Intercepts the public methods of `level` and of its sublevels. Where `level` is a sublevel itself, clear() and
  * the iterators of those below it are intercepted, too: they go to the root database and would bypass it. A sublevel is
  * caught when it is made, or else when it attaches itself to its parent, which is a step of opening it.
  */
@@ -25,10 +26,12 @@ export function interceptSublevels (
   const adopted = adoptedBy.get(level) ?? new WeakSet()
   adoptedBy.set(level, adopted)
   const instance = new OwnProperties(level)
+  const gateOf = (): WriteGate | undefined => wrappers.get(level)?.gate
 
   function watch (parent: PrivateLevel, properties: OwnProperties): void {
     const { attachResource, _sublevel } = parent
-    interceptWriteCalls(parent, level, properties, () => wrappers.get(level)?.gate)
+    interceptWriteCalls(parent, level, properties, gateOf)
+    checkArguments(parent, parent !== level && level.parent == null, properties, gateOf)
     properties.define('attachResource', (resource: object) => {
       if (isSublevelOf(resource, parent)) adopt(resource)
       attachResource.call(parent, resource)

@@ -6,6 +6,7 @@ import { conditionOf, hasCondition } from './conditions.ts'
 import { cheapToSpread, extended } from './copy-options.ts'
 import { assertWithin, isWithin, namedIn } from './decoder.ts'
 import type { WriteGate } from './gate.ts'
+import { warnOfCallback } from './ignored-arguments.ts'
 import type { OwnProperties } from './own-properties.ts'
 import type { PrivateLevel } from './private-api.ts'
 import { tooManyOperations } from './too-large.ts'
@@ -24,6 +25,7 @@ import { assertNone, conditionOptions, isAnySet, writeOptionsWhere } from './wri
 type Given = Record<PropertyKey, any>
 type Method = (this: unknown, ...args: any[]) => any
 type Methods = Record<'put' | 'del' | 'batch', Method>
+type GateOf = () => Pick<WriteGate, 'onUnknownOption' | 'warn'> | undefined
 type Originals = [put: () => Method, del: () => Method, batch: () => Method, clear: () => Method]
 
 /** By the index of the operation. `ifValue` tells whether a hook has changed that option. */
@@ -52,7 +54,7 @@ export function interceptWriteCalls (
   level: PrivateLevel,
   whole: PrivateLevel,
   properties: OwnProperties,
-  gateOf: () => Pick<WriteGate, 'onUnknownOption'> | undefined
+  gateOf: GateOf
 ): void {
   const [put, del, batch, clear] = ['put', 'del', 'batch', 'clear'].map(name => properties.original(name)) as Originals
   const original: Methods = {
@@ -62,7 +64,6 @@ export function interceptWriteCalls (
   }
   if (level === whole) for (const own of [level._put, level._del, level._batch]) standard.add(own)
   const isOn = (): boolean => gateOf() !== undefined
-  const warn = (option: string): void => { gateOf()?.onUnknownOption(option) }
   /** Whether options still need reading: a sublevel passes on options that it has read already. */
   const isNew = (options: Given): boolean => options[CONDITIONS] === undefined && isOn()
   const writeOne = async (operation: Given, options: Given): Promise<void> => {
@@ -83,14 +84,21 @@ export function interceptWriteCalls (
   }
 
   const methods: Methods = {
-    put: (key, value, options) => isObject(options) && isSpecial(options) && isNew(options)
-      ? writeOne({ type: 'put', key, value }, options)
-      : put().call(level, key, value, cheapToCopy(options)),
-    del: (key, options) => isObject(options) && isSpecial(options) && isNew(options)
-      ? writeOne({ type: 'del', key }, options)
-      : del().call(level, key, cheapToCopy(options)),
+    put: (key, value, options, ...rest) => {
+      warnOfCallback(gateOf(), options, rest[0])
+      return isObject(options) && isSpecial(options) && isNew(options)
+        ? writeOne({ type: 'put', key, value }, options)
+        : put().call(level, key, value, cheapToCopy(options))
+    },
+    del: (key, options, ...rest) => {
+      warnOfCallback(gateOf(), options, rest[0])
+      return isObject(options) && isSpecial(options) && isNew(options)
+        ? writeOne({ type: 'del', key }, options)
+        : del().call(level, key, cheapToCopy(options))
+    },
     batch: (...args) => {
-      if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, warn) : batch().call(level)
+      if (args.length === 0) return isOn() ? chained(batch().call(level), level, whole, gateOf) : batch().call(level)
+      warnOfCallback(gateOf(), args[1], args[2])
       const [operations] = args
       // Check the limit before abstract-level copies each operation.
       if (operations?.length > OPERATIONS_MAX && Array.isArray(operations) && isOn()) {
@@ -107,7 +115,8 @@ export function interceptWriteCalls (
     wrapped.set(methods[name], original)
     properties.wrap(name, methods[name])
   }
-  properties.wrap('clear', (options?: Given) => {
+  properties.wrap('clear', (options?: Given, ...rest) => {
+    warnOfCallback(gateOf(), options, rest[0])
     if (!isObject(options)) return clear().call(level, options)
     stepOf(options)?.hideIn(options)
     return isRouted(options) && isOn() ? clearElsewhere(options) : clear().call(level, options)
@@ -175,7 +184,7 @@ type ChainedMethod = 'put' | 'del' | 'clear' | 'write'
 interface Chain {
   readonly level: PrivateLevel
   readonly whole: PrivateLevel
-  readonly warn: (option: string) => void
+  readonly gateOf: GateOf
   readonly original: Record<ChainedMethod, Method>
   conditions: Conditions | null
   /** The number of the caller's operations. `length` also counts those of hooks, which come last. */
@@ -191,9 +200,9 @@ const CHAIN = Symbol('chain')
 type Chained = Given & { [CHAIN]: Chain }
 
 /** Makes a chained batch read the options of its operations, and pass the result on with those of `write()`. */
-function chained (batch: Given, level: PrivateLevel, whole: PrivateLevel, warn: (option: string) => void): Given {
+function chained (batch: Given, level: PrivateLevel, whole: PrivateLevel, gateOf: GateOf): Given {
   const { put, del, clear, write } = batch
-  const chain: Chain = { level, whole, warn, original: { put, del, clear, write }, conditions: null, count: 0 }
+  const chain: Chain = { level, whole, gateOf, original: { put, del, clear, write }, conditions: null, count: 0 }
   batch[CHAIN] = chain
   return Object.assign(batch, chainedMethods)
 }
@@ -223,12 +232,13 @@ const chainedMethods: Record<ChainedMethod, (this: Chained, ...args: any[]) => u
     chain.count = 0
     return this
   },
-  write (given?: Given) {
-    const { level, whole, warn, original, conditions } = this[CHAIN]
+  write (given?: Given, ...rest: unknown[]) {
+    const { level, whole, gateOf, original, conditions } = this[CHAIN]
+    warnOfCallback(gateOf(), given, rest[0])
     if (isObject(given)) {
       if (isAnySet(given, refusedByWrite)) return refuseWrite(this, given)
       // Not refused: abstract-level allows them, and programs pass the same options to put() and write().
-      for (const option of ignoredByWrite) if (given[option] != null) warn(option)
+      for (const option of ignoredByWrite) if (given[option] != null) gateOf()?.onUnknownOption(option)
     }
     const options = conditions === null ? given : carrying(given ?? {}, conditions, null, !isStandard(level, whole))
     return original.write.call(this, options)

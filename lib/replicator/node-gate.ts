@@ -54,6 +54,7 @@ export class NodeGate implements Gate {
   }
 
   onUnknownOption (option: string): void { this.#host.warn(ignoredOptionWarning(option)) }
+  warn (warning: string): void { this.#host.warn(warning) }
 
   // Reads.
 

@@ -41,6 +41,7 @@ import type { Elsewhere, Here, KeyOf, TimeLeftOptions, ValueOf } from './transac
 import { readTimeLeftOptions, Transaction } from './transactions/transaction.ts'
 import type { Transactions } from './transactions/transactions.ts'
 import type { PutOptions } from '../database/write-options.ts'
+import { warnOfCallback } from '../database/ignored-arguments.ts'
 
 const readForce = optionsOf<{ force?: boolean }>()({ force: flag })
 const readScrubOptions = optionsOf<ScrubOptions>()({ signal: signalOption })
@@ -113,7 +114,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * Resolves when the replicator is ready. Rejects when it fails or is closed before, or if the database cannot be
    * opened.
    */
-  ready (): Promise<void> { return this.#runner.ready() }
+  ready (): Promise<void> {
+    warnOfCallback(this.#runner.notices, arguments[0])
+    return this.#runner.ready()
+  }
 
   /**
    * A duplex stream for one incoming connection, over any transport: `server.pipe(con).pipe(server)`. Its `error` event
@@ -431,6 +435,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     value: any,
     { idempotencyKey, timeoutMs, signal, ...options }: Conditional<any, any> & PutOptions = {}
   ): Promise<void> {
+    warnOfCallback(this.#runner.notices, arguments[2], arguments[3])
     await this.batch([{ ...options, type: 'put', key, value }], { idempotencyKey, timeoutMs, signal })
   }
 
@@ -439,6 +444,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     key: K,
     { idempotencyKey, timeoutMs, signal, ...options }: Conditional<K, V> = {}
   ): Promise<void> {
+    warnOfCallback(this.#runner.notices, arguments[1], arguments[2])
     await this.batch([{ ...options, type: 'del', key }], { idempotencyKey, timeoutMs, signal })
   }
 
@@ -451,6 +457,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     options: Conditional<any, any> & PutOptions = {}
   ): Promise<void> {
     const { idempotencyKey, timeoutMs, signal } = options
+    warnOfCallback(this.#runner.notices, options, arguments[2])
     await this.transaction(conditionalBatch(operations, options, this.#level), { idempotencyKey, timeoutMs, signal })
   }
 
@@ -509,7 +516,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * wait reject and all connections close. The database stays open for reads and refuses writes, until `release()`.
    * Idempotent.
    */
-  close (): Promise<void> { return this.#runner.run.stop('replicator') }
+  close (): Promise<void> {
+    warnOfCallback(this.#runner.notices, arguments[0])
+    return this.#runner.run.stop('replicator')
+  }
 
   /**
    * Closes, and gives the plain database back. With `purge`, everything that the replicator has stored in it is

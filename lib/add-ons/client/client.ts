@@ -5,6 +5,8 @@ import { nextTurnOf } from '../../base/wait.ts'
 import { optionLimits } from '../../config/limits.ts'
 import { decoderOf, keyBytesOf, namedIn } from '../../database/decoder.ts'
 import { dataOf, toBytes } from '../../database/formats.ts'
+import type { Gate } from '../../database/gate.ts'
+import { warnOfCallback } from '../../database/ignored-arguments.ts'
 import { intercept } from '../../database/intercept.ts'
 import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
 import { privateApi } from '../../database/private-api.ts'
@@ -76,6 +78,7 @@ export class Client<KDefault = string, VDefault = string>
   readonly #internals: ClientInternals
   readonly #toData: ToData
   readonly #events: ClientEvents
+  readonly #gate: Gate
   readonly #trace: Trace
   readonly #schema: ClientSchema
   #parts: Parts | null = null
@@ -91,7 +94,7 @@ export class Client<KDefault = string, VDefault = string>
     this.#trace = tracer(this, () => this.#parts?.session.connector.address)
     this.#toData = dataOf(privateApi(this.#level))
     const [age, draining] = [() => this.#parts?.session.connector.connection?.progress.age ?? 0, () => this.#draining]
-    intercept(this.#level, clientGate({
+    this.#gate = clientGate({
       write: (body, key) => this.#trace('write', () =>
         this.#parts?.pipeline.write(body, key) ?? Promise.reject(clientClosedError('aborted'))),
       transact: (fn, idempotencyKey) => this.transaction(tx => fn(Transaction.viewOf(tx)), { idempotencyKey }),
@@ -100,7 +103,8 @@ export class Client<KDefault = string, VDefault = string>
       get drained () { return draining() },
       onCloseSettled: () => { this.#draining = null },
       onClosing: () => { this.#parts?.session.beginClosing() }
-    }, warnTo(settings.logger)), { ...limits, nextTurn: () => nextTurnOf(internals.env) })
+    }, warnTo(settings.logger))
+    intercept(this.#level, this.#gate, { ...limits, nextTurn: () => nextTurnOf(internals.env) })
     const connect = (): Promise<void> => this.ready()
     this.#schema = new ClientSchema(this.#level, () => this.#parts?.session.connector.connection?.schema, connect)
     const handle = new ClientHandle({
@@ -121,6 +125,7 @@ export class Client<KDefault = string, VDefault = string>
 
   /** Resolves when a node that is ready has admitted this client. No other call needs it: each connects by itself. */
   async ready (): Promise<void> {
+    warnOfCallback(this.#gate, arguments[0])
     const { connector } = (await this.#opened()).session
     await this.#trace('ready', () => connector.connected(connector.deadline()))
   }

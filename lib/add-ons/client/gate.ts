@@ -21,12 +21,11 @@ const noStore: StoreGate = {
 }
 
 /** Completes `writes`, in place so that its getters stay, to the `Gate` of a client. */
-export function clientGate (writes: Omit<WriteGate, 'onUnknownOption'>, warn: (warning: string) => void): Gate {
+export function clientGate (writes: Omit<WriteGate, 'onUnknownOption' | 'warn'>, log: (warning: string) => void): Gate {
   const warned = new Set<string>()
-  return Object.assign(writes, noStore, {
-    onUnknownOption (option: string) {
-      if (!warned.has(option)) warn(ignoredOptionWarning(option))
-      warned.add(option)
-    }
-  })
+  const warn = (warning: string): void => {
+    if (!warned.has(warning)) log(warning)
+    warned.add(warning)
+  }
+  return Object.assign(writes, noStore, { warn, onUnknownOption: (name: string) => warn(ignoredOptionWarning(name)) })
 }

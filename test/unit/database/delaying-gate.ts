@@ -47,6 +47,8 @@ export class DelayingGate implements Gate {
   unapplied (): [] { return [] }
   onSnapshot (): void {}
   waitForStore (): null { return null }
+  warn (): void {}
+
   lookUp (): null { return null }
 
   lookUpRange (): null { return null }
