@@ -51,7 +51,7 @@ try {
     run('.', 'npm', 'pack', '--ignore-scripts', '--json', '--loglevel=error', '--pack-destination', folder)
   )
   const published = use('published', join(folder, packed.filename), ...tools)
-  checkTools(join(folder, 'published'))
+  await checkTools(join(folder, 'published'))
   await checkCommands(join(folder, 'published'))
   await checkTutorial(join(folder, 'tutorial'), join(folder, packed.filename))
   console.log(

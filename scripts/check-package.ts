@@ -20,6 +20,10 @@ try {
   check('use.cjs', `
     const { Replicator } = require('${name}')
     if (typeof Replicator !== 'function') throw new Error('require() gives no Replicator')
+    const required = require('${name}')
+    import('${name}').then(imported => {
+      require('node:assert').deepStrictEqual([required, { ...required }], [imported.Replicator, { ...imported }])
+    })
     const { SimCluster } = require('${name}/sim')
     if (typeof SimCluster !== 'function') throw new Error('require() gives no SimCluster')
     const stores = { keyv: 'KeyvStore', 'rate-limit': 'RateLimitStore', session: 'SessionStore', compat: 'compatLevel' }
@@ -197,8 +201,9 @@ function checkTypes (): void {
     all.push(Replicator(new ClassicLevel('db2').sublevel('sub')))
     export const databases = all.map(({ db }) => db)
   `)
+  writeFileSync(join(folder, 'required.cts'), readFileSync(join(folder, 'list.ts')))
   for (const compiler of ['@typescript/native/bin/tsc', 'typescript/bin/tsc6']) {
-    for (const file of ['named.ts', 'list.ts', 'use.ts']) {
+    for (const file of ['named.ts', 'list.ts', 'required.cts', 'use.ts']) {
       run(folder, process.execPath, join(root, 'node_modules', compiler), '-p', configure(file))
     }
     const declarations = readFileSync(join(folder, 'out/use.d.ts'), 'utf8')

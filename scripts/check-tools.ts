@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { freePorts } from '../examples/cluster/free-ports.ts'
 import { run } from './run.ts'
 
 /** To be installed beside it. */
@@ -18,10 +19,23 @@ const use = `
   await db.close()
 `
 
-export function checkTools (project: string): void {
+export async function checkTools (project: string): Promise<void> {
+  await checkCommonJs(project)
   checkServer(project)
   checkPage(project)
   checkJest(project)
+}
+
+/** Runs the program for users of level-2pc, as it is and with this package bundled into it. */
+async function checkCommonJs (project: string): Promise<void> {
+  const program = manual(project, 'UPGRADING.md', /<!-- runs: three nodes -->\n```js\n(.*?)```/s)
+  write(project, 'nodes.cjs', program.replace('3000, 3001, 3002', String(await freePorts(3))))
+  run(project, 'npx', 'esbuild', 'nodes.cjs', '--bundle', '--platform=node', '--outfile=bundled.cjs',
+    '--external:classic-level', '--external:abstract-level')
+  for (const file of ['nodes.cjs', 'bundled.cjs']) {
+    const output = run(project, process.execPath, file)
+    if (output !== '100\n100\n100\n') throw new Error(`${file} prints ${output}`)
+  }
 }
 
 function checkServer (project: string): void {
@@ -83,6 +97,7 @@ function checkJest (project: string): void {
     const { ClassicLevel } = require('classic-level')
     const { Replicator } = require('quorum-level')
     test('a node reads what it wrote', async () => {
+      expect(require('quorum-level')).toBe(Replicator)
       const db = new ClassicLevel('tested')
       ${use}
     }, 60_000)
