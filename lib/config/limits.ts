@@ -221,7 +221,7 @@ export const fixedLimits = {
   /** bytes reserved for the running reads of all clients; one client gets half | the reads wait, and take turns */
   clientsReadBytes: { value: 96 * MIB },
   /** open iterators, snapshots and transactions of a client | LEVEL_QUEUE_FULL; LEVEL_SNAPSHOT_LOST if finished */
-  clientHandles: { value: 1024 },
+  clientHandles: { value: 1280 },
   /** estimated bytes of those of all clients | for the client that holds most: LEVEL_QUEUE_FULL, LEVEL_SNAPSHOT_LOST */
   clientsHandleBytes: { value: 256 * MIB },
   /** open feeds of a client | LEVEL_QUEUE_FULL */

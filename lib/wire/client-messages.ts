@@ -6,7 +6,7 @@ import { KEY_BYTES_MAX } from './group.ts'
 
 export const CLIENT_VERSION = 1
 /** Counts the additions to that version. A connection uses the lower revision of its two sides; 0.5.0 has 0. */
-export const CLIENT_REVISION = 3
+export const CLIENT_REVISION = 4
 export const CLIENT_ID_BYTES = 16
 /** The most keys of one read or renewal, and the most entries of one piece of an iterator. */
 export const CALL_KEYS_MAX = 4096
@@ -178,7 +178,8 @@ export const calls = {
     timeoutMs: uint, expected: list(struct({ key: bytes, value: optional(bytes) }), STEP_KEYS), write: runWrite
   }), verdict),
   followKeys: call(struct({ handle: uint, range, since: optional(text(4 << 20)), live: flag }), nothing),
-  requeue: call(struct({ handle: uint, runMs: uint, keys }), verdict)
+  requeue: call(struct({ handle: uint, runMs: uint, keys }), verdict),
+  isConfined: call(nothing, flag)
 }
 
 export type CallName = keyof typeof calls

@@ -78,6 +78,7 @@ export class ClientMessages {
         write: random.chance(0.2) ? undefined : { ticket: ticket(), body: body(), deadlines: random.chance(0.2) ? [{ index: 0, age: generator.integer() }] : [] }
       }),
       requeue: () => ({ handle: use('conversation'), runMs: this.#usually(100), keys: keys() }),
+      isConfined: () => null,
       settle: () => ({ ticket: ticket(), timeoutMs }),
       lookup: () => ({ gte: random.pick(['', text()]), lt: random.pick(['\u{10ffff}', text()]), reverse: generator.flag(), size: this.#usually(random.pick([0, 1, 100])), first: text(), prefix: random.pick(['', text()]) }),
       writeIf: () => ({ timeoutMs, expected: keys().map(key => ({ key, value: random.chance(0.2) ? utf8('1') : undefined })), write: { ticket: ticket(), body: body(), deadlines: [] } })
@@ -122,6 +123,7 @@ export class ClientMessages {
       beginOnce: verdict,
       end: verdict,
       requeue: verdict,
+      isConfined: () => generator.flag(),
       writeIf: verdict,
       settle: () => ({ is: random.pick(['committed', 'void', 'forgotten'] as const), yielded }),
       lookup: () => Array.from({ length: 1 + 3 * random.below(4) }, () => maybe(generator.text(20)))

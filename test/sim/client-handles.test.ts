@@ -114,3 +114,24 @@ tape('concurrent delMany() calls wait for their turns, and a waiting one can be 
   t.equal(codes.pop(), 'LEVEL_ABORTED')
   t.deepEqual([...new Set(codes)], ['resolved'])
 })
+
+for (const [scans, transactions] of [[769, 0], [1024, 0], [1000, 200]] as const) {
+  tape(`a write does not wait for ${scans} scans, which leave room for ${transactions} transactions`, { timeout }, async t => {
+    const { cluster, db } = await start()
+    let ended = 0
+    const reads = times(scans, async () => {
+      const iterator = db.values(short)
+      let value
+      for (let step = 0; step < 5; step++) {
+        iterator.seek('001')
+        value = await iterator.next()
+      }
+      ended++
+      await iterator.close()
+      return value
+    })
+    t.equal(await cluster.until(db.put('001', 'new').then(() => ended)), 0, 'no scan has ended before the write')
+    const others = times(transactions, () => db.transaction(tx => tx.get('000')))
+    t.deepEqual([...new Set(await cluster.until(Promise.all([...reads, ...others])))], ['old'])
+  })
+}

@@ -3,6 +3,8 @@ import { bounds, flag, number, optional, optionsOf, unchecked, withMethod } from
 import { isHidden } from '../../store/keys.ts'
 import { isArchiveKey } from '../../store/own-keys.ts'
 import type { Operation } from '../../wire/operations.ts'
+import type { Handle } from '../handle/handle.ts'
+import { HANDLE } from '../handle/handle.ts'
 import { queueRegisteredBy } from '../queue/queue-keys.ts'
 import type { Operations } from './batches.ts'
 import { BatchWriter } from './batches.ts'
@@ -80,7 +82,10 @@ const COMPARED = 128
 export async function restoreRange (options: RestoreRangeOptions): Promise<RestoredRange> {
   const { into, overwrite, dryRun, memoryBytes } = readOptions(options)
   const span = spanOf(dbOf(into), options)
-  return await restoreSpan(new RestoreSource(options), span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
+  const source = new RestoreSource(options)
+  // The archive has the keys of the whole database, and a limited client would write them all into its sublevel.
+  await (dbOf(into) as { [HANDLE]?: Handle })[HANDLE]?.assertReachesAllKeys?.('restoreRange()')
+  return await restoreSpan(source, span, rangeTargetOf(into), { overwrite, dryRun, memoryBytes })
 }
 
 /** `restoreRange()`, once its options are checked. */

@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../../base/any-level.ts'
+import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { decoderOf } from '../../database/decoder.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -8,6 +9,7 @@ import { encodeOperations } from '../../wire/operations.ts'
 import type { Handle, Lookup, LookupResult, Outage } from '../handle/handle.ts'
 import type { ClientEnvironment } from './environment.ts'
 import { clientClosedError, isOfNode } from './errors.ts'
+import { warnTo } from './events.ts'
 import { follow } from './feed.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { RemoteReads } from './reads.ts'
@@ -15,6 +17,9 @@ import type { RunState } from './run-state.ts'
 import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import type { Trace } from './tracing.ts'
+
+/** The revision of the protocol that has `isConfined`. */
+const CONFINED_REVISION = 4
 
 interface ClientHandleParts {
   readonly db: AnyLevel
@@ -113,6 +118,20 @@ export class ClientHandle implements Handle {
 
   async lookup (query: Lookup): Promise<LookupResult | undefined> {
     return await this.#parts.current()?.reads.lookup(query)
+  }
+
+  async assertReachesAllKeys (caller: string): Promise<void> {
+    const { session, session: { connector } } = await this.#parts.opened()
+    const deadline = connector.deadline()
+    const isConfined = await session.track(connector.retry(async connection =>
+      connection.admission.revision < CONFINED_REVISION ? null : await connection.call('isConfined', null, deadline),
+    deadline))
+    const need = `${caller} needs a client whose secret is not limited to a sublevel`
+    if (isConfined === null) {
+      warnTo(connector.settings.logger)(`${need}. This node is too old to tell: check the secret, or upgrade the node`)
+    } else if (isConfined) {
+      throw new ReplicatorError(codes.unauthorized, `${need}: use one that reaches all keys`, { outcome: 'aborted' })
+    }
   }
 
   /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */

@@ -3,9 +3,8 @@ import { nextTurnOf, PositionWaits } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { SLOTS_MAX } from '../../wire/client-messages.ts'
 
-const HANDLES_MAX = fixedLimits.clientHandles.value
-/** No iterator opens while so many are being read. The rest of the node's limit is left to transactions. */
-const RUNNING_MAX = HANDLES_MAX - SLOTS_MAX
+/** A node before this revision of the protocol holds only so many handles of a client. */
+const [HANDLES_REVISION, OLD_HANDLES_MAX] = [4, 1024]
 const WAIT_MS_MIN = 50
 
 /**
@@ -14,14 +13,16 @@ const WAIT_MS_MIN = 50
  */
 export class IteratorCalls {
   readonly #env: Environment
+  readonly #revision: () => number
   /** The openings that wait, by their numbers. */
   readonly #waiting: PositionWaits
   #lastQueued = 0
   #lastAdmitted = 0
   #running = 0
 
-  constructor (env: Environment) {
+  constructor (env: Environment, revision: () => number) {
     this.#env = env
+    this.#revision = revision
     this.#waiting = new PositionWaits(env)
   }
 
@@ -30,12 +31,12 @@ export class IteratorCalls {
    * other gets a turn for half of that time, and the node may still have room.
    */
   async open<Result> (call: (deadline: number) => Promise<Result>, deadline: number): Promise<Result> {
-    if (this.#running < RUNNING_MAX && this.#waiting.size === 0) return await this.read(() => call(deadline))
+    if (this.#running < this.#runningMax && this.#waiting.size === 0) return await this.read(() => call(deadline))
     const number = ++this.#lastQueued
     const leftMs = Math.max(0, deadline - this.#env.now())
     const options = { timeoutMs: Number.isFinite(leftMs) ? Math.max(WAIT_MS_MIN, leftMs / 2) : undefined }
     const callNow = (): Promise<Result> => call(this.#env.now() + leftMs)
-    for (let seen = -1; seen !== this.#lastAdmitted || this.#running >= HANDLES_MAX;) {
+    for (let seen = -1; seen !== this.#lastAdmitted || this.#running >= this.#handlesMax;) {
       seen = this.#lastAdmitted
       if (await this.#waiting.reach(number, undefined, options)) return await this.#finish(callNow)
     }
@@ -48,6 +49,13 @@ export class IteratorCalls {
     return this.#finish(call)
   }
 
+  get #handlesMax (): number {
+    return this.#revision() < HANDLES_REVISION ? OLD_HANDLES_MAX : fixedLimits.clientHandles.value
+  }
+
+  /** No iterator opens while so many are being read. The rest of the node's limit is left to transactions. */
+  get #runningMax (): number { return this.#handlesMax - SLOTS_MAX }
+
   async #finish<Result> (call: () => Promise<Result>): Promise<Result> {
     try {
       return await call()
@@ -59,7 +67,7 @@ export class IteratorCalls {
   }
 
   #admit (): void {
-    while (this.#running < RUNNING_MAX && this.#waiting.size > 0) {
+    while (this.#running < this.#runningMax && this.#waiting.size > 0) {
       const { size } = this.#waiting
       this.#waiting.advance(++this.#lastAdmitted)
       // An opening that has stopped waiting has counted itself.

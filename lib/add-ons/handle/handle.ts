@@ -65,6 +65,8 @@ export interface Handle {
   ): AsyncIterable<Changed<string, unknown> | Piece<string, unknown>>
   /** Only on a client, where it saves a round trip. Undefined if the node is older, or the data are too large. */
   lookup? (query: Lookup): Promise<LookupResult | undefined>
+  /** Only on a client: rejects if its secret is limited to a sublevel, and warns if the node is too old to tell. */
+  assertReachesAllKeys? (caller: string): Promise<void>
   /** Only on a client: publishes a call on its tracing channel. The transactions within it take `UNTRACED`. */
   trace?<Result> (operation: 'transaction', call: () => Promise<Result>): Promise<Result>
   /** The present outage, if it has lasted at least `minMs`. */

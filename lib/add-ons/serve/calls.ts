@@ -122,6 +122,8 @@ export class Calls implements Methods {
     return null
   }
 
+  async isConfined (): Promise<boolean> { return this.#rights.root !== '' }
+
   async snapshot ({ handle }: ArgsOf<'snapshot'>): Promise<null> {
     const open = async (): Promise<AbstractSnapshot> => {
       await this.sync()

@@ -2,7 +2,7 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Handle } from '../handle/handle.ts'
 
-/** Of a client's 1,024 handles, its transactions and their iterators may take half, and the program needs some. */
+/** Of 1,024 handles of a client, its transactions and their iterators may take half, and the program needs some. */
 const LISTINGS_MAX = 128
 
 const semaphores = new WeakMap<object, Semaphore>()

@@ -27,7 +27,7 @@ export interface Step extends Call {
 export type Turn = readonly Step[]
 
 const TURNS = 120
-const TIMES = { once: 1, repeated: 1100, 'at once': 2000 }
+const TIMES = { once: 1, repeated: 1300, 'at once': 2000 }
 /** More keys than one batch of `clear()`, or one read of an iterator, takes. */
 const MANY_KEYS = 1200
 

@@ -97,7 +97,7 @@ test('the programs call every method of a plain database', { timeout }, async (t
   t.deepEqual([...offered].filter(method => !called.has(method)), [], 'every method has a step')
   t.deepEqual([...modes].sort(), ['at once', 'once', 'repeated'], 'every mode occurs')
   const outcomes = programs.flatMap(({ expected }) => expected.flat())
-  t.ok(outcomes.some(({ unclosed, unfinished }) => unclosed - unfinished > 1024), 'many iterators stay open at their end')
+  t.ok(outcomes.some(({ unclosed, unfinished }) => unclosed - unfinished > 1280), 'many iterators stay open at their end')
 })
 
 for (const [path, open] of Object.entries(paths)) {

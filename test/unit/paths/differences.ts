@@ -34,11 +34,11 @@ export const differences: Difference[] = [
   {
     paths: ['client'],
     method: 'iterator',
-    why: 'A node keeps 1,024 iterators and snapshots for a client. It frees those at their end, which then cannot seek.',
+    why: 'A node keeps 1,280 iterators and snapshots for a client. It frees those at their end, which then cannot seek.',
     page: 'docs/reference/limits.md#each-client',
     applies: (step, reference, seen) =>
-      (reference.unfinished > 1024 && failsWith(/LEVEL_QUEUE_FULL|LEVEL_SNAPSHOT_LOST/, reference, seen)) ||
-      (reference.unclosed > 1024 && reference.hasSought && failsWith(/LEVEL_SNAPSHOT_LOST/, reference, seen))
+      (reference.unfinished > 1280 && failsWith(/LEVEL_QUEUE_FULL|LEVEL_SNAPSHOT_LOST/, reference, seen)) ||
+      (reference.unclosed > 1280 && reference.hasSought && failsWith(/LEVEL_SNAPSHOT_LOST/, reference, seen))
   },
   {
     paths: ['page'],
@@ -68,9 +68,9 @@ export const differences: Difference[] = [
   {
     paths: ['transaction on a client', 'chain on a client', 'lone results on a client', 'shared results on a client'],
     method: 'tx.iterator',
-    why: 'A node keeps 1,024 unfinished iterators for a client, also those of its transactions.',
+    why: 'A node keeps 1,280 unfinished iterators for a client, also those of its transactions.',
     page: 'docs/reference/limits.md#each-client',
-    applies: ({ method, index, steps: [step] }, reference, seen) => step.calls > 1024 && /^tx\..*\.nextv?\(1?\)$/.test(step.code) &&
+    applies: ({ method, index, steps: [step] }, reference, seen) => step.calls > 1280 && /^tx\..*\.nextv?\(1?\)$/.test(step.code) &&
       (method === 'outcome'
         ? seen.outcome === 'LEVEL_QUEUE_FULL'
         : seen.steps[index]?.every((result: any, i: number) =>

@@ -4,7 +4,9 @@ import { Replicator } from '../../../../index.ts'
 import { archive, restoreRange } from '../../../../lib/add-ons/archive/index.ts'
 import type { RestoredRange } from '../../../../lib/add-ons/archive/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { secrets, servedCluster } from '../../../support/served.ts'
 import { scaled } from '../../../support/tier.ts'
+import { errorCode } from '../../../support/toolkit.ts'
 import { rejection, verdict } from '../../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import { alone, contents, round } from './one-node.ts'
@@ -84,4 +86,24 @@ test('what the application writes meanwhile stays, and a damaged archive writes 
   folder.files.set(folder.names('log').at(-1) as string, new Uint8Array(3))
   t.equal(await verdict(restoreRange({ folder, into: replicator })), 'LEVEL_ARCHIVE_DAMAGED -')
   t.equal(await contents(db), '')
+})
+
+test('a client that is limited to a sublevel is refused before it writes', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  const folder = new MemoryFolder()
+  await a.db.batch(['!app!key', '!other!key'].map(key => ({ type: 'put', key, value: 'old' })))
+  const backup = archive(a.replicator, folder)
+  await backup.checkpoint('before')
+  await backup.close()
+  await a.db.clear()
+  const into = client({ secret: secrets.sublevel })
+  for (const options of [{}, { overwrite: true }, { dryRun: true }, { db: into.sublevel('other') }]) {
+    t.equal(await errorCode(restoreRange({ folder, to: 'before', into, ...options })), 'LEVEL_UNAUTHORIZED')
+  }
+  const reading = client({ secret: secrets.reading })
+  t.equal((await restoreRange({ folder, to: 'before', into: reading, dryRun: true })).missing, 2)
+  t.deepEqual(await a.db.keys().all(), [])
+  const whole = client()
+  await restoreRange({ folder, to: 'before', into: whole, db: whole.sublevel('app') })
+  t.deepEqual(await a.db.keys().all(), ['!app!key'])
 })

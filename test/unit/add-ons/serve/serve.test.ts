@@ -113,7 +113,7 @@ test('limits refuse quickly, and a client that does not read holds up its own re
   t.deepEqual(results, ['resolved', 'LEVEL_TOO_LARGE', 'resolved'])
   t.equal((await db.getMany(Array.from({ length: 5000 }, () => 'a'))).join(''), '1'.repeat(5000))
 
-  const snapshots = Array.from({ length: 1025 }, () => db.snapshot())
+  const snapshots = Array.from({ length: 1281 }, () => db.snapshot())
   t.equal(await errorCode(db.get('a', { snapshot: snapshots.at(-1) })), 'LEVEL_QUEUE_FULL')
   await Promise.all(snapshots.map(snapshot => snapshot.close()))
   await eventually(() => server.stats().handles === 0)
