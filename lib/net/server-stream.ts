@@ -15,13 +15,14 @@ export function serverStream (): { outer: Duplex, inner: Duplex } {
 
   outer.on('error', () => {})
   outer.on('pipe', (source: Source) => {
+    const onGone = () => { if (!outer.writableEnded) outer.destroy() }
+    // This comes first, because some streams emit an error when they are destroyed.
+    source.on('error', onGone)
     // One of the two may have been closed before the user has piped them.
     if (outer.destroyed) return source.destroy?.()
     // As with a socket of ours.
     setNoDelay(source as Duplex)
     Object.assign(inner, { remoteAddress: source.remoteAddress })
-    const onGone = () => { if (!outer.writableEnded) outer.destroy() }
-    source.on('error', onGone)
     source.on('close', onGone)
     outer.once('unpipe', onGone)
     outer.once('close', () => source.destroy?.())

@@ -31,6 +31,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/global-websocket',
   'interop/message-port',
   'interop/readme',
+  'interop/readme-embedded',
   'interop/slow-line',
   'interop/transports',
   'sim/autopilot',

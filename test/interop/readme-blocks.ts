@@ -8,16 +8,16 @@ export const blocks = new Map(page.split('\n## ').slice(1).flatMap((text) => {
   return [...text.matchAll(/(?:<!-- part: ([^\n]*) -->\n)?```js\n(.*?)```/gs)].map(([, part = heading, code = '']) => [part, code] as const)
 }))
 
-const ours = new Map([
-  ['quorum-level/transport/websocket', '../../lib/net/transports/websocket.ts'],
-  ['quorum-level/transport/message-port', '../../lib/net/transports/message-port.ts'],
-  ['quorum-level/transport/test', '../../lib/tools/transport-suite/index.ts'],
-  ['./ipc-ports.js', '../../examples/transports/ipc-ports.ts']
+const ours = new Map<string, () => Promise<object>>([
+  ['quorum-level/transport/websocket', () => import('../../lib/net/transports/websocket.ts')],
+  ['quorum-level/transport/message-port', () => import('../../lib/net/transports/message-port.ts')],
+  ['quorum-level/transport/test', () => import('../../lib/tools/transport-suite/index.ts')],
+  ['./ipc-ports.js', () => import('../../examples/transports/ipc-ports.ts')]
 ])
 
 /** Loads what a block imports. */
 export async function load (name: string): Promise<object> {
-  return await import(ours.get(name) ?? name)
+  return await (ours.get(name)?.() ?? import(name))
 }
 
 /** Runs a block with these variables. Gives those that it has made. */

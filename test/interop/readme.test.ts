@@ -30,7 +30,7 @@ test.onFinish(() => { rmSync(folder, { recursive: true }) })
 type Remote = (order: Order) => Promise<unknown>
 
 test('examples/transports/README.md: all code is run', { timeout }, async (t) => {
-  const elsewhere = ['TLS']
+  const elsewhere = ['TLS', 'own WebSocket']
   t.deepEqual([...blocks.keys()].sort(), [...oneProcess, 'worker', 'main thread', 'child', 'parent', 'suite', ...elsewhere].sort())
 })
 
