@@ -10,7 +10,8 @@ const ITERATOR_METHODS = ['iterator', 'keys', 'values']
 
 export function assertNoColumn (store: OldStore, options: unknown): void {
   const column = (options as { column?: unknown } | null | undefined)?.column
-  if (column == null || column === (store as { columns?: { default?: unknown } }).columns?.default) return
+  if (column == null || !('columns' in store)) return
+  if (column === (store.columns as { default?: unknown } | undefined)?.default) return
   throw new ReplicatorError(
     codes.notSupported,
     "The option 'column' is not supported, because compatLevel() reaches only the default column: use a sublevel",

@@ -54,3 +54,13 @@ for (const wrapped of ['nothing', 'the root', 'a sublevel']) {
     for (const column of [undefined, store.columns.default]) t.equal(await db.get('a', { column }), '1', 'the default column may be named')
   })
 }
+
+test("on a store without columns, 'column' may be the application's own option", { timeout: 300_000 }, async (t) => {
+  const db: any = compatLevel(new (await oldStores()).MemoryLevel2())
+  defer(t, () => db.close())
+  const seen: unknown[] = []
+  db.hooks.prewrite.add((operation: { column?: string }) => seen.push(operation.column))
+  await db.put('card', 'text', { column: 'done' })
+  t.deepEqual(seen, ['done'])
+  t.equal(await db.get('card', { column: 'done' }), 'text')
+})
