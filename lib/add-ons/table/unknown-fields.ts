@@ -8,6 +8,7 @@ import type { ValuePath } from './json.ts'
 import { asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt } from './json.ts'
 import type { Row } from './keys.ts'
 import { isObject } from './keys.ts'
+import { remember } from './strict/differences.ts'
 import type { Issue } from './types.ts'
 
 export interface UnknownFields {
@@ -28,6 +29,8 @@ export async function keepUnknownFields (
   const fields: UnknownFields = { kept: [], unpaired: [] }
   if (!hasLostFields(stored, row)) return fields
   const unknown = await unknownPaths(validate, stored, given, row, pairs.stamps)
+  const storedTexts = new Map<string, Set<string>>()
+  const storedAt = (path: ValuePath): Set<string> => remember(storedTexts, path, () => new Set(textsAt(stored, path)))
 
   /** Elements of an array may have moved, so their unknown fields come from `given`, and not from `old`. */
   async function restore (target: unknown, given: unknown, old: unknown, path: string, place: Place): Promise<void> {
@@ -71,7 +74,7 @@ export async function keepUnknownFields (
     }
     if (typeof value !== 'string' || value === '') return
     const isSet = (field: string): boolean => given[field] !== undefined &&
-      !textsAt(stored, [...path, field]).includes(JSON.stringify(given[field]))
+      !storedAt([...path, field]).has(JSON.stringify(given[field]))
     const field = Object.keys(target).find(field => target[field] === value && !isRespelled(given[field], value) &&
       !pairs.stamps.includes(fieldNameOf([...path, field])) && isSet(field) && !isSet(name))
     if (field !== undefined) throw invalidRow([replacedIssue([...path, field], name)])
@@ -91,7 +94,7 @@ export function unpairedIssue (path: ValuePath): Issue {
 /** `cause` names the field of the stored row that makes the schema do so, or may. */
 export function replacedIssue (path: ValuePath, cause: string): Issue {
   const message = 'The schema has replaced the value that the function has set by an old one, perhaps because of the ' +
-    `stored field ${quoted(cause)}. Rewrite the row with put() first`
+    `stored field ${quoted(cause)}. Rewrite the row with put() first, or add that field to 'stamps' if it is one`
   return { message, path }
 }
 

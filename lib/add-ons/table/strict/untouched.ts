@@ -134,6 +134,7 @@ export class UntouchedValues {
   /** Another spelling of the old value rightly comes out as that value, unless the schema can have copied it. */
   #isReplaced (given: unknown, output: unknown, place: Place, pass: Pass): boolean {
     if (output === undefined || !this.#isSet(given, place, pass)) return false
+    if (!isInArray(place) && !equalsJson(output, valueAt(this.#normalized, place.input))) return false
     if (![...this.#countsOf(output, place).keys()].every(value => this.#normalizedCounts.has(value))) return false
     const outer = valueAt(pass.given, place.input.slice(0, -1))
     return !isRespelled(given, output) ||

@@ -62,3 +62,28 @@ onBoth('a read gives no element the defaults of another', async (t, { users }) =
   await users().put(stored)
   for (const strict of [true, false]) t.deepEqual(await users({ strict, schema, defaults: true }).get(1), stored)
 })
+
+onBoth('elements without an id get their own defaults, also in inner arrays', async (t, { users }) => {
+  const cells = z.array(z.object({ width: z.int().default(0) }))
+  const schema = z.object({ id, grid: z.array(cells), lines: z.array(z.object({ cells })) })
+  const grid = [[{ width: 1 }, {}], [{ width: 2 }, {}]]
+  const stored = { id: 1, grid, lines: grid.map(cells => ({ cells })) }
+  await users().put(stored)
+  for (const strict of [true, false]) t.deepEqual(await users({ strict, schema, defaults: true }).get(1), schema.parse(stored))
+})
+
+onBoth('elements that cannot be told apart do not share the object of a default', async (t, { users }) => {
+  const line = z.object({ tags: z.array(z.string()).default(() => []) })
+  const schema = z.object({ id, lines: z.array(line).transform(all => all.map((each, at) => ({ ...each, at }))) })
+  await users().put({ id: 1, lines: [{ unknown: 1 }, { unknown: 2 }] })
+  const { lines } = (await users({ schema, defaults: true }).get(1))!
+  lines[0].tags.push('new')
+  t.deepEqual(lines[1].tags, [])
+})
+
+onBoth('a list that the schema empties beside a kept value is not taken for the old one', async (t, { users }) => {
+  t.capture(console as any, 'warn')
+  const schema = z.object({ id, price: z.number().transform(Math.round), tags: z.preprocess(tags => tags ?? [], z.array(z.string())) })
+  await users().put({ id: 1, price: 1.5, tags: ['a'] })
+  t.deepEqual(await users({ strict: true, schema }).update(1, row => { row.tags = null }), { id: 1, price: 1.5, tags: [] })
+})
