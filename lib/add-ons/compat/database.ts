@@ -16,6 +16,7 @@ const HIGH_WATER_MARK_BYTES = 16 * 1024
 /** A database of abstract-level 3 that keeps its entries, byte for byte, in a store of abstract-level 1 or 2. */
 export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   readonly #store: OldStore
+  readonly #location: string | undefined
   readonly #formats: { readonly keyEncoding: string, readonly valueEncoding: string }
   /** RocksDB stays open, and keeps its lock, if it is closed during a read. */
   readonly #calls = new Set<Promise<unknown>>()
@@ -26,6 +27,7 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
     const features = { permanence, seek, createIfMissing, errorIfExists, implicitSnapshots: snapshots === true }
     super({ encodings: { [format]: true }, has: true, ...features } as object, options)
     this.#store = store
+    this.#location = location
     this.#formats = { keyEncoding: format, valueEncoding: format }
     const adapter: StoreAdapter = { location, checkOptions: options => { assertNoColumn(store, options) } }
     Object.defineProperty(this, ADAPTER, { value: adapter })
@@ -37,6 +39,12 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
     if (createIfMissing === false) options['createIfMissing'] = false
     if (errorIfExists === true) options['errorIfExists'] = true
     await this.#store.open(options).catch(rethrowCause)
+    try {
+      if (this.#location !== undefined) assertOwnDirectory(this.#store, this.#location)
+    } catch (error) {
+      await this.#store.close()
+      throw error
+    }
   }
 
   async _close (): Promise<void> {
@@ -124,6 +132,15 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
       this.#calls.delete(call)
     }
   }
+}
+
+/** A copy of a store has its original's identity, so with that one's `location` it would take over its log. */
+function assertOwnDirectory (store: OldStore, location: string): void {
+  const own = (store as { location?: unknown }).location
+  const fs = globalThis.process?.getBuiltinModule?.('node:fs')
+  if (typeof own !== 'string' || fs?.statSync(own, { throwIfNoEntry: false })?.isDirectory() !== true) return
+  if (fs.existsSync(location) && fs.realpathSync.native(location) === fs.realpathSync.native(own)) return
+  throw new ReplicatorError(codes.notSupported, `The option 'location' must name the store's directory, ${own}`)
 }
 
 /** The store has wrapped its error, as this database will, and programs look for `LEVEL_LOCKED` in the first cause. */

@@ -1,5 +1,5 @@
 /** RocksDB with the log in files. Installs packages at its first run. */
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
@@ -11,9 +11,14 @@ import { defer, tempDirectory } from '../../../support/toolkit.ts'
 const { RocksLevel } = await oldStores()
 const timeout = 300_000
 
+/** A store that does not tell its directory, so that only the node can notice a wrong one. */
+class Unlocated extends RocksLevel {
+  get location () { return Buffer.from(super.location) }
+}
+
 /** Starts a node, adds `count` keys, and closes it. Gives the number of its keys, or its error. */
 async function run (directory: string, location: string | undefined, count = 0, options: object = {}): Promise<string> {
-  const db = compatLevel(new RocksLevel(directory), { location })
+  const db = compatLevel(new Unlocated(directory), { location })
   try {
     await Replicator(db, options).on('error', () => {}).ready()
     const { length } = await db.keys().all()
@@ -36,6 +41,21 @@ test('the log moves into files and back, and a missing or wrong location changes
   for (const location of [undefined, other, fresh]) t.match(await run(own, location), refusal)
   t.equal(await run(own, own, 2, { log: 'store' }), '6 keys')
   t.deepEqual([await run(other, other), await run(own, undefined, 1), await run(own, own)], ['1 keys', '7 keys', '7 keys'])
+})
+
+test('a copy does not open with the location of its original', { timeout }, async (t) => {
+  const parent = await tempDirectory(t)
+  const [original, copy, link] = [join(parent, 'original'), join(parent, 'copy'), join(parent, 'link')]
+  await run(original, original, 1)
+  cpSync(original, copy, { recursive: true })
+  symlinkSync(copy, link)
+  for (const [location, expected] of [[original, 'LEVEL_NOT_SUPPORTED'], [`${link}/`, 'open']]) {
+    const db = compatLevel(new RocksLevel(copy), { location })
+    Replicator(db).on('error', () => {})
+    t.equal(await db.open().then(() => db.status, error => error.cause.code), expected)
+    await db.close()
+  }
+  t.equal(await run(original, original), '1 keys')
 })
 
 for (const before of [0, 3]) {
