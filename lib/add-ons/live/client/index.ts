@@ -236,7 +236,10 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         })
         onAbort(term, () => {
           this.#leader = null
-          if (!signal.aborted) this.#show('syncing', this.complete, null)
+          if (signal.aborted) return
+          this.#show('syncing', this.complete, null)
+          // The next leader may have reported already. A suspended page catches up when it resumes.
+          if (!pageRunning().aborted) void this.#onResume()
         })
         leader.ask([...this.#syncs.keys()])
         await leader.run(urls)
