@@ -127,7 +127,9 @@ function * fieldsWithin (value: unknown, path: string): Generator<[path: string,
 
 /** Compares arrays by position, so a moved element can count as a loss. */
 function hasLostFields (before: unknown, after: unknown): boolean {
-  if (Array.isArray(before) && Array.isArray(after)) return before.some((each, i) => hasLostFields(each, after[i] ?? {}))
+  if (Array.isArray(before) && Array.isArray(after)) {
+    return before.some((each, i) => hasLostFields(each, after[i] ?? {}))
+  }
   return isObject(before) && isObject(after) &&
     Object.entries(before).some(([name, value]) => !Object.hasOwn(after, name) || hasLostFields(value, after[name]))
 }
