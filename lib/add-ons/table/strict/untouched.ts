@@ -89,7 +89,7 @@ export class UntouchedValues {
         if (this.#isReplaced(given, output, place, pass)) pass.replaced.push(place.input)
         return output
       }
-      if (output !== undefined && !isRespelled(given, output)) {
+      if (output !== undefined && !isRespelled(given, output) && mayBeVersion(output)) {
         pass.outdated.set(JSON.stringify(place.input.slice(0, -1)), field)
       }
       pass.kept.add(field)
@@ -159,6 +159,11 @@ export class UntouchedValues {
     }
     return counts
   }
+}
+
+/** A time or an ETag is longer than this, and a forgotten stamp must not block an update. */
+function mayBeVersion (value: unknown): boolean {
+  return typeof value === 'number' ? value < 1e9 : JSON.stringify(value).length < 20
 }
 
 function isInArray ({ input }: Place): boolean {

@@ -51,7 +51,7 @@ onBoth('a kept value warns once for each field, and does not block a form that s
   })
   await users().put(stored)
   const rows = users({ strict: true, schema })
-  for (let i = 0; i < 2; i++) t.deepEqual(await rows.update(1, row => ({ ...row, age: '7', born: '2020-01-02' })), stored)
+  for (let i = 0; i < 2; i++) t.deepEqual(await rows.update(1, row => ({ ...row, age: ['7', '7.0'][i], born: '2020-01-02' })), stored)
   t.deepEqual(warnings().map(({ args }) => /of '(\w+)'.*'stamps'.*put\(\)/.exec(String(args[0]))?.[1]), ['changedAt', 'tags'])
 })
 
