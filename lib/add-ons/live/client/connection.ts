@@ -17,6 +17,8 @@ export interface Settings {
 const STREAM = 'text/event-stream'
 /** How many bytes of a stream are read while earlier changes are stored. */
 const READ_AHEAD = { highWaterMark: 8 * 2 ** 20 }
+/** Chunks that have already arrived are joined up to this size, so that a burst of changes is stored in one batch. */
+const JOINED_BYTES = 2 ** 18
 /** What a route answers to an `Accept` that it does not know: another representation, or a refusal. */
 const UNMATCHED = [200, 400, 404, 406, 415]
 const AWAY = ': the server is away, or a proxy buffers the stream'
@@ -24,7 +26,7 @@ const AWAY = ': the server is away, or a proxy buffers the stream'
 const BUFFERED = ' after the headers: a proxy buffers the stream'
 
 /**
- * The whole events of each chunk of one request, from `open` on; none for a heartbeat. It never ends but by throwing,
+ * The whole events of one request as they arrive, from `open` on; none for a heartbeat. It never ends but by throwing,
  * and aborts `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, not just that a token has expired.
  * `watched`: a device whose progress the stream is to tell.
  */
@@ -66,8 +68,14 @@ export async function * connect (
       // This request follows no renewal, so its refusal is no logout.
       if (isStream(plain)) response = plain
     }
+    let unread = 0
     // WebKit withholds a chunk that arrives while nobody reads, until the next one does (its bug 322545).
-    const buffer = new TransformStream<Uint8Array, Uint8Array>({}, {}, new ByteLengthQueuingStrategy(READ_AHEAD))
+    const buffer = new TransformStream<Uint8Array, Uint8Array>({
+      transform (chunk, controller) {
+        unread++
+        controller.enqueue(chunk)
+      }
+    }, {}, new ByteLengthQueuingStrategy(READ_AHEAD))
     const reader = bodyOf(response, push).pipeThrough(buffer).getReader()
     // For a `fetch` that ignores its signal. This rejects if the stream has failed, which a read has told.
     onAbort(signal, () => { reader.cancel().catch(() => {}) })
@@ -75,9 +83,14 @@ export async function * connect (
     let isOpen = false
     let rest = ''
     for (;;) {
-      const { done, value } = await wait(() => reader.read(), isOpen ? AWAY : BUFFERED)
-      if (done) throw errorOf('LEVEL_CONNECTION_LOST', 'The server ended the stream')
-      const lines = decoder.decode(value, { stream: true }).split('\n')
+      let [text, bytes] = ['', 0]
+      do {
+        const { done, value } = await wait(() => reader.read(), isOpen ? AWAY : BUFFERED)
+        if (done) throw errorOf('LEVEL_CONNECTION_LOST', 'The server ended the stream')
+        text += decoder.decode(value, { stream: true })
+        bytes += value.length
+      } while (--unread > 0 && bytes < JOINED_BYTES)
+      const lines = text.split('\n')
       lines[0] = rest + (lines[0] as string)
       rest = lines.pop() as string
       const events = lines.filter(line => line.startsWith('data:')).map(parse)

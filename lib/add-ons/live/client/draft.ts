@@ -5,12 +5,12 @@ import { CONDITION_FAILED, transactionOf } from '../transaction.ts'
 import type { Settings } from './connection.ts'
 import { errorOf } from '../../../base/page/error.ts'
 import type { Row, State, Store } from './store.ts'
-import { fromBytes } from './store.ts'
+import { fromBytes, toBinary } from './store.ts'
 
 /** Writes by their key in base64. */
 type Writes = Map<string, Change>
 
-interface Codec { encode (data: any): Uint8Array, decode (bytes: Uint8Array): unknown }
+export interface Codec { encode (data: any): Uint8Array, decode (bytes: Uint8Array): unknown }
 
 /** The next batch of a copy with mutators. It is used under the writers' lock. */
 export class Draft {
@@ -131,12 +131,6 @@ export class Draft {
 function encode (codec: Codec, data: unknown): string {
   if (data == null) throw new TypeError('A key or value cannot be null or undefined')
   return toBase64(codec.encode(data))
-}
-
-function toBinary (bytes: Uint8Array): string {
-  let binary = ''
-  for (const byte of bytes) binary += String.fromCharCode(byte)
-  return binary
 }
 
 function toBase64 (bytes: Uint8Array): string { return btoa(toBinary(bytes)) }

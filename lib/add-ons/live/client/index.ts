@@ -8,10 +8,13 @@ import type { Fetch, Settings } from './connection.ts'
 import type { CopyError } from '../../../base/page/error.ts'
 import { errorOf, withStoreCode } from '../../../base/page/error.ts'
 import { onPageResume, PAGE_WAIT_MS, pageRunning, unlessBlocked } from '../../../base/page/suspension.ts'
+import type { Watcher } from './internals.ts'
+import { copyInternals } from './internals.ts'
 import type { Report } from './leader.ts'
 import { Leader } from './leader.ts'
 import type { OutboxContents } from './outbox.ts'
 import { Outbox } from './outbox.ts'
+import type { Delta } from './revision.ts'
 import { mirrorsOf, Store, WRITABLE } from './store.ts'
 import type { Tabs } from './tabs.ts'
 import { sharedStoreOf } from './tabs.ts'
@@ -19,6 +22,12 @@ import { sharedStoreOf } from './tabs.ts'
 export type {
   MutatorDelOptions, MutatorIterator, MutatorPutOptions, MutatorRangeOptions, MutatorReadOptions, MutatorTransaction
 } from '../transaction.ts'
+export type { Collection, CollectionSnapshot } from './collection.ts'
+export { collection } from './collection.ts'
+export type { CopyState, CopyStateSnapshot } from './copy-state.ts'
+export { copyState } from './copy-state.ts'
+export type { CollectionRange } from './range.ts'
+export type { CollectionChanges } from './rows.ts'
 export type { Mutation } from './outbox.ts'
 export type { CopyError, Mutators, OutboxContents }
 
@@ -50,8 +59,11 @@ type ArgsOf<Mutator extends Mutators[string]> = Parameters<Mutator> extends [unk
   ? []
   : undefined extends Parameters<Mutator>[1] ? [args?: Parameters<Mutator>[1]] : [args: Parameters<Mutator>[1]]
 
-/** Between the mirrors of one database. The owner '' is nobody: the copy is being purged. */
-type Message = { readonly owner: string } & (
+/**
+ * Between the mirrors of one database. The owner '' is nobody: the copy is being purged. A delta has no `owner`, so
+ * tabs of 0.9.0 and earlier ignore it.
+ */
+type Message = Delta | { readonly owner: string } & (
   | { readonly asks: readonly string[] }
   /** A message between tabs keeps only the text of an error, so its fields travel beside it. */
   | { readonly report: Report, readonly code: string | undefined, readonly status?: number | undefined }
@@ -109,6 +121,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   readonly #tabs: Tabs<Message>
   readonly #stop = new AbortController()
   readonly #syncs = new Map<string, [resolve: () => void, reject: (error: unknown) => void]>()
+  readonly #watchers = new Set<Watcher>()
   readonly #ended: Promise<void>
   #onOpen = (): void => {}
   #leader: Leader | null = null
@@ -131,6 +144,13 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#store = new Store(db, waitMs, hasGrown => { this.#onOutbox(hasGrown) })
     this.#outbox = settings.mutators ? new Outbox(db, this.#store, this.#owner, settings) : null
     this.db = this.#store.view
+    this.#store.onDelta = delta => {
+      if (this.#stop.signal.aborted) return
+      this.#tabs.post(delta)
+      this.#notify(delta)
+    }
+    copyInternals.set(this, { db, store: this.#store, owner: this.#owner, watchers: this.#watchers })
+    this.addEventListener('change', () => { this.#notify() })
     const resource = this as never
     db.attachResource(resource)
     const opened = new Promise<void>(resolve => {
@@ -288,13 +308,18 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.dispatchEvent(new Event('change'))
   }
 
+  #notify (delta?: Delta): void {
+    for (const watcher of this.#watchers) watcher(delta)
+  }
+
   #ask (asks: string[]): void {
     if (this.#leader === null) this.#tabs.post({ owner: this.#owner, asks })
     else this.#leader.ask(asks)
   }
 
   #onMessage (message: Message): void {
-    if ('asks' in message) {
+    if ('changes' in message) this.#notify(message)
+    else if ('asks' in message) {
       if (message.owner === this.#owner) this.#leader?.ask(message.asks)
       else this.#end('failed', replacedError())
     } else if (message.owner === this.#owner) {
@@ -348,7 +373,8 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   }
 
   #show (status: Copy['status'], complete: boolean, error: Error | null, changed = false): void {
-    if (!changed && status === this.status && complete === this.complete && error === this.error) return
+    // Watchers also hear of a report without news: a tab may have died before it could announce its batch.
+    if (!changed && status === this.status && complete === this.complete && error === this.error) return this.#notify()
     Object.assign(this, { status, complete, error })
     this.dispatchEvent(new Event('change'))
   }

@@ -88,7 +88,7 @@ export class Outbox {
       if (this.#fitting([call]).length === 0) throw errorOf('LEVEL_TOO_LARGE', 'The mutation is too large')
       const draft = new Draft(this.#store, this.#settings)
       await draft.run(call)
-      await draft.commit(held, [[HEAD, head], [keyOf(call.n), { ...call, at: Date.now() }]])
+      await draft.commit(held, [[HEAD, head], [keyOf(call.n), { ...call, at: Date.now() }]], state)
     })
     return id
   }

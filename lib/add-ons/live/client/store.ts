@@ -2,6 +2,8 @@ import type { AbstractSublevel } from 'abstract-level'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { withStoreCode } from '../../../base/page/error.ts'
 import type { Bytes, Change } from '../format.ts'
+import type { Delta, Records } from './revision.ts'
+import { revisionOf, seal } from './revision.ts'
 import type { Tabs } from './tabs.ts'
 import { tabsOf } from './tabs.ts'
 
@@ -45,6 +47,7 @@ type Sublevel<K, V> = AbstractSublevel<AnyLevel, any, K, V>
 
 const raw = { keyEncoding: 'view', valueEncoding: 'view' }
 const json = { valueEncoding: 'json' }
+const utf8 = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
 const STATE = 'state'
 /** The keys of the fencing tokens, beside the state. */
 const LEADER = 'leader'
@@ -82,6 +85,8 @@ export class Store {
   readonly undo: Sublevel<string, Change>
   /** A short lock for all that mutations touch. Its message says that the outbox has changed; true: it has grown. */
   readonly writers: Tabs<boolean>
+  /** Called after each batch of this tab that leaves the copy complete. */
+  onDelta: ((delta: Delta) => void) | undefined
   readonly #db: AnyLevel
   readonly #meta: Sublevel<string, State>
 
@@ -97,6 +102,12 @@ export class Store {
   }
 
   read (): Promise<State | undefined> { return this.#meta.get(STATE) }
+
+  async records (): Promise<Records> {
+    const keys = [this.#meta.prefixKey(STATE, 'utf8', true), this.outbox.prefixKey(HEAD, 'utf8', true)]
+    const [state, head] = await this.#db.getMany<string, string>(keys, utf8)
+    return [state, head && JSON.parse(head)]
+  }
 
   /** Undefined if the outbox has had no mutation. */
   async lastMutation (): Promise<LastMutation | undefined> {
@@ -132,19 +143,25 @@ export class Store {
     }, signal)
   }
 
-  /** `held`: of the lock that allows the write. */
+  /** `held`: of the lock that allows the write. A change of a complete copy needs its `state`, for the revision. */
   async write (
     held: AbortSignal, changes: readonly Change[], state?: State, outbox: Row[] = [], undo: Row[] = []
   ): Promise<void> {
     const operation = (sublevel: Sublevel<any, any>, key: unknown, value: unknown): any =>
       ({ type: value === undefined ? 'del' : 'put', sublevel, key, value })
+    const fail = (error: unknown): never => { throw withStoreCode(error) }
+    const before = state?.complete && await this.records().catch(fail)
+    const text = state && seal(state)
     await this.writers.write(held, () => this.#db.batch([
       ...changes.map(([key, value]) =>
         operation(this.data, fromBytes(key), value === undefined ? value : fromBytes(value))),
       ...outbox.map(row => operation(this.outbox, ...row)),
       ...undo.map(row => operation(this.undo, ...row)),
-      ...state === undefined ? [] : [operation(this.#meta, STATE, state)]
-    ])).catch((error: unknown) => { throw withStoreCode(error) })
+      ...state === undefined ? [] : [{ ...operation(this.#meta, STATE, text), ...utf8 }]
+    ])).catch(fail)
+    if (!before) return
+    const head = new Map(outbox).get(HEAD) as Head | undefined
+    this.onDelta?.({ from: revisionOf(before), to: revisionOf([text, head ?? before[1]]), changes })
   }
 
   async close (): Promise<void> {
@@ -154,6 +171,16 @@ export class Store {
 }
 
 const encoder = new TextEncoder()
+
+/** How many bytes are passed as the arguments of one call. */
+const ARGUMENTS_MAX = 8192
+
+/** One character for each byte. Such strings sort as their bytes do. */
+export function toBinary (bytes: Uint8Array): string {
+  if (bytes.length <= ARGUMENTS_MAX) return Reflect.apply(String.fromCharCode, null, bytes)
+  const half = bytes.length >>> 1
+  return toBinary(bytes.subarray(0, half)) + toBinary(bytes.subarray(half))
+}
 
 export function fromBytes (bytes: Bytes): Uint8Array {
   if (typeof bytes === 'string') return encoder.encode(bytes)

@@ -1,0 +1,23 @@
+/** What `collection()` and `copyState()` need of a copy. They are no methods, so that a bundler can leave them out. */
+import type { AnyLevel } from '../../../base/any-level.ts'
+import type { Delta } from './revision.ts'
+import type { Store } from './store.ts'
+
+/** Gets each batch that a tab announces. It is called without one whenever anything else may have changed. */
+export type Watcher = (delta?: Delta) => void
+
+export interface CopyInternals {
+  /** The database that was given to `mirror()`. */
+  readonly db: AnyLevel
+  readonly store: Store
+  readonly owner: string
+  readonly watchers: Set<Watcher>
+}
+
+export const copyInternals = new WeakMap<object, CopyInternals>()
+
+export function internalsOf (copy: object): CopyInternals {
+  const internals = copyInternals.get(copy)
+  if (internals === undefined) throw new TypeError("The argument 'copy' must be what mirror() has resolved with")
+  return internals
+}

@@ -1,0 +1,32 @@
+/** Names the states of a stored copy, so that a reader can tell whether it has missed a batch. See `spec/live.md`. */
+import type { Change } from '../format.ts'
+import type { Head, State } from './store.ts'
+
+/** One committed batch, with the revisions before and after it. */
+export interface Delta {
+  readonly from: string
+  readonly to: string
+  readonly changes: readonly Change[]
+}
+
+/** The state as it is stored, and the head of the outbox, at one moment. */
+export type Records = [state: string | undefined, head: Head | undefined]
+
+/** A tab of 0.9.0 or earlier keeps unknown fields when it stores the state again, but drops this white space. */
+const SEAL = '\n'
+
+/** The text to store for a state. It differs at each call. */
+export function seal (state: State): string {
+  return JSON.stringify({ ...state, nonce: crypto.getRandomValues(new Uint32Array(2)).join('-') }) + SEAL
+}
+
+export function isSealed ([state]: Records): boolean { return state?.endsWith(SEAL) === true }
+
+/** The head counts because `mutate()` of 0.9.0 or earlier leaves the state alone. */
+export function revisionOf ([state, head]: Records): string { return [state, head?.done, head?.last].join() }
+
+/** Whether a tab of 0.9.0 or earlier could change the data, and leave this revision. */
+export function isAmbiguous (records: Records, { position }: State): boolean {
+  const [, head] = records
+  return !isSealed(records) && (position === '' || head?.done !== head?.last)
+}
