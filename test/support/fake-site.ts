@@ -66,6 +66,8 @@ export class FakePage {
   suspension: Suspension | undefined
   /** Is told of each phase of each call of the store. */
   onCall: (phase: Phase, isWrite: boolean) => void = () => {}
+  /** The page learns that a lock was stolen only after this. No standard orders that news and the messages of channels. */
+  stealDelay: Promise<void> | undefined
   readonly #site: FakeSite
   readonly #id = String(Math.random())
   readonly #tasks: Array<() => void> = []
@@ -102,6 +104,11 @@ export class FakePage {
   suspend (suspension: Suspension): void {
     this.suspension = suspension
     if (suspension === 'cached') this.document.dispatchEvent(Object.assign(new Event('pagehide'), { persisted: true }))
+  }
+
+  setVisibility (state: 'visible' | 'hidden'): void {
+    this.document.visibilityState = state
+    this.document.dispatchEvent(new Event('visibilitychange'))
   }
 
   resume (): void {
@@ -157,7 +164,12 @@ export class FakePage {
           mode,
           clientId: this.#id,
           grant: () => { later(() => { Promise.resolve(fn()).finally(release).then(resolve, reject) }) },
-          steal: () => { later(() => { reject(new DOMException('Stolen', 'AbortError')) }) }
+          steal: () => {
+            later(async () => {
+              if (this.stealDelay) await this.stealDelay
+              reject(new DOMException('Stolen', 'AbortError'))
+            })
+          }
         }
         signal?.addEventListener('abort', () => {
           // A browser grants no lock to a request that is aborted before its callback has run.

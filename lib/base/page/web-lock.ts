@@ -12,6 +12,9 @@ const CHECK_MS = 1000
 /** A holder counts as stopped after so many pings in a row without an answer. */
 const PINGS_MAX = 5
 
+/** A holder that also has this lock keeps the lock `name` though it answers no pings. */
+export const visibleLockOf = (name: string): string => `quorum-level/visible ${name}`
+
 export const requestWebLock: LockRequest = async (name, { held: signal, released, unfenced, onLost }) => {
   const { locks } = navigator
   const declare = (fact: string): Promise<unknown> =>
@@ -48,7 +51,7 @@ export const requestWebLock: LockRequest = async (name, { held: signal, released
     // Two busy pages would otherwise take the lock from each other for ever, and neither would finish its write.
     const isStopped = pings >= PINGS_MAX * (1 + lostWrites) && pinged === holder.clientId
     pinged = holder.clientId
-    pings = isShown && isFenced ? pings + 1 : 0
+    pings = isShown && isFenced && !has(holder, visibleLockOf(name)) ? pings + 1 : 0
     if (has(holder, FROZEN_LOCK) || (isStopped && pings > 0)) {
       // The stolen lock is released at once, so that the requests keep their order.
       await Promise.allSettled([locks.request(name, { steal: true }, () => {})])

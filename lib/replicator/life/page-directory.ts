@@ -2,10 +2,10 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { requestIndexedDbLock } from '../../base/page/indexeddb-lock.ts'
 import type { PageLock } from '../../base/page/lock.ts'
 import { acquirePageLock, writeUnder } from '../../base/page/lock.ts'
+import { requestNodeLock } from '../../base/page/node-lock.ts'
 import type { BrowserStore, KeyGuard } from '../../base/page/shared-store.ts'
 import { guardKeys } from '../../base/page/shared-store.ts'
 import { PAGE_WAIT_MS } from '../../base/page/suspension.ts'
-import { requestWebLock } from '../../base/page/web-lock.ts'
 import { onAbort } from '../../base/wait.ts'
 import type { Directory, WriteFence } from '../../store/files.ts'
 import { fenceKey } from '../../store/layout.ts'
@@ -77,7 +77,7 @@ export class PageDirectory implements Directory {
   async #acquire (signal: AbortSignal | undefined, waitMs?: number): Promise<PageLock> {
     if (this.#lock?.held.aborted === false) return this.#lock
     // Only secure contexts have Web Locks, and all tabs of a site are of the same kind.
-    const request = globalThis.navigator?.locks == null ? requestIndexedDbLock : requestWebLock
+    const request = globalThis.navigator?.locks == null ? requestIndexedDbLock : requestNodeLock
     this.#acquiring ??= acquirePageLock(request, `quorum-level ${this.#name}`, signal, waitMs)
       .then(lock => (this.#lock = lock))
       .finally(() => { this.#acquiring = undefined })

@@ -238,6 +238,7 @@ test('the node of a page goes on behind a stopped one, which then writes nothing
   const stopped = new Promise<void>(resolve => {
     second.onCall = phase => {
       if (phase !== 'before') return
+      second.setVisibility('hidden')
       second.suspend('stopped')
       second.onCall = () => {}
       resolve()
@@ -250,4 +251,76 @@ test('the node of a page goes on behind a stopped one, which then writes nothing
   second.resume()
   t.equal(await late, 'LEVEL_STORE_FAILED')
   t.deepEqual(await first.db.keys().all(), ['a', 'c'])
+})
+
+test('a blocked page keeps its node if, and only if, it is visible', { timeout }, async (t) => {
+  for (const initial of [0, 1]) {
+    for (const changes of [0, 1, 2]) {
+      const states = (['visible', 'hidden', 'visible', 'hidden'] as const).slice(initial, initial + changes + 1)
+      const site = new FakeSite()
+      const [idle, used] = [0, 1].map(() => new FakePage(site, 'lib/add-ons/eventual/index.ts')) as [FakePage, FakePage]
+      await idle.exports.Replicator(idle.db).on('error', t.error).ready()
+      idle.suspend('cached')
+      used.setVisibility(states[0]!)
+      await used.exports.Replicator(used.db).on('error', t.error).ready()
+      for (const state of states.slice(1)) used.setVisibility(state)
+      idle.resume()
+      await site.pass(1)
+      used.suspend('stopped')
+      await site.pass(20)
+      used.resume()
+      const outcome = await site.until(used.db.put('a', 1).then(() => 'stored', error => error.code))
+      t.equal(outcome, states.at(-1) === 'visible' ? 'stored' : 'LEVEL_STORE_FAILED', states.join(', then '))
+      await site.until(Promise.all([idle.db.close(), used.db.close()]))
+      used.setVisibility('visible')
+      await site.pass(1)
+      t.deepEqual([...site.held], [], 'no lock is left')
+    }
+  }
+})
+
+const pendingCalls: Record<string, (copy: any, id: string) => unknown> = {
+  'no call': () => {},
+  'sync()': copy => copy.sync(),
+  'mutate()': copy => copy.mutate('add', 'pending'),
+  'cancel()': (copy, id) => copy.cancel(id),
+  'dismiss()': (copy, id) => copy.dismiss(id),
+  'outbox()': copy => copy.outbox()
+}
+
+test('each call that is pending when its page loses the lead resolves, and the copy is live again', { timeout }, async (t) => {
+  for (const [name, call] of Object.entries(pendingCalls)) {
+    for (const when of ['before the dialog', 'after the dialog', 'after the first report']) {
+      for (const isLate of [false, true]) {
+        const { site, server, open, db } = await setUp(t)
+        const [first, second] = [new FakePage(site), new FakePage(site)]
+        const copy = await open(first, 'ann')
+        await copy.sync()
+        const [other, id] = [await open(second, 'ann'), await copy.mutate('add', 'earlier')]
+        let tell = () => {}
+        if (isLate) first.stealDelay = new Promise(resolve => { tell = resolve })
+        let outcome = 'pending'
+        const reach = (moment: string) => {
+          if (moment === when) Promise.resolve(call(copy, id)).then(() => { outcome = 'resolved' }, error => { outcome = error.stack })
+        }
+        await site.pass(3)
+        reach('before the dialog')
+        first.suspend('stopped')
+        server.takesPushes = true
+        await site.until(other.sync())
+        first.resume()
+        reach('after the dialog')
+        await site.pass(1)
+        reach('after the first report')
+        tell()
+        const state = () => `${outcome}, ${copy.status}`
+        let seconds = 0
+        do await site.pass(1)
+        while (state() !== 'resolved, live' && ++seconds < 500)
+        t.equal(state(), 'resolved, live', `${name} ${when}, with ${isLate ? 'late' : 'prompt'} news of the loss`)
+        await site.until(Promise.all([first.db.close(), second.db.close()]))
+        await db.close()
+      }
+    }
+  }
 })
