@@ -9,10 +9,13 @@ import { build } from 'esbuild'
 const nodeFrom = (entry: string): string =>
   `export { Replicator } from '${entry}'; export { webSocketTransport } from './dist/lib/net/transports/websocket.js'`
 
+const liveClient = './dist/lib/add-ons/live/client/index.js'
+
 const pages = [
   { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 176_000 },
   { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 212_600 },
-  { name: 'live client', contents: "export * from './dist/lib/add-ons/live/client/index.js'", budgetBytes: 13_300 }
+  { name: 'live client', contents: `export { mirror, purge } from '${liveClient}'`, budgetBytes: 14_000 },
+  { name: 'live client with collections', contents: `export * from '${liveClient}'`, budgetBytes: 16_500 }
 ]
 
 const kilobytes = (bytes: number): string => `${(bytes / 1000).toFixed(1)} kB`

@@ -21,6 +21,31 @@ interface Row<K, V> {
   readonly value: V
 }
 
+/** Inserts a row before an index, or without a row, deletes the one there. */
+type Edit<K, V> = readonly [index: number, row: Row<K, V> | undefined]
+
+/** Each splice moves the rest of its array, so more edits than this are merged in one pass. */
+const SPLICES_MAX = 8
+
+/** May modify `items`. The edits are in order, and have the indexes from before the first. */
+function edited<K, V, Item> (items: Item[], edits: Array<Edit<K, V>>, itemOf: (row: Row<K, V>) => Item): Item[] {
+  if (edits.length <= SPLICES_MAX) {
+    for (const [index, row] of [...edits].reverse()) {
+      if (row) items.splice(index, 0, itemOf(row))
+      else items.splice(index, 1)
+    }
+    return items
+  }
+  const merged: Item[] = []
+  let next = 0
+  for (const [index, row] of edits) {
+    while (next < index) merged.push(items[next++] as Item)
+    if (row) merged.push(itemOf(row))
+    else next++
+  }
+  return merged.concat(items.slice(next))
+}
+
 /** The decoded rows of a range, in key order. A row is decoded again only when its bytes change. */
 export class Rows<K, V> {
   /** These two are replaced when they change, and never modified. */
@@ -28,6 +53,9 @@ export class Rows<K, V> {
   values: readonly V[] = []
   readonly #range: Range<K, V>
   #rows: Array<Row<K, V>> = []
+  /** Copying these is several times as fast as mapping the rows. No reader gets them, since it might sort them. */
+  #keys: K[] = []
+  #values: V[] = []
   /** The rows that cannot be decoded, by id. */
   readonly #broken = new Map<string, { stored: string, error: Error }>()
 
@@ -53,34 +81,29 @@ export class Rows<K, V> {
       if (this.#range.has(id)) byId.set(id, write)
     }
     const changes: CollectionChanges<K, V> = { inserted: [], updated: [], deleted: [] }
-    const [before, merged]: [Array<Row<K, V>>, Array<Row<K, V>>] = [this.#rows, []]
-    /** The rows before this index have been merged. Updates are made in place, and need no merge. */
-    let next = 0
+    const edits: Array<Edit<K, V>> = []
     for (const id of [...byId.keys()].sort()) {
       const index = this.#indexOf(id)
-      const old = before[index]?.id === id ? before[index] : undefined
+      const old = this.#rows[index]?.id === id ? this.#rows[index] : undefined
       const row = this.#rowOf(id, byId.get(id), old)
       if (row === old) continue
+      const { key, value } = (row ?? old) as Row<K, V>
       if (row && old) {
-        before[index] = row
-        changes.updated.push([row.key, row.value])
-        continue
-      }
-      while (next < index) merged.push(before[next++] as Row<K, V>)
-      if (row) {
-        merged.push(row)
-        changes.inserted.push([row.key, row.value])
-      } else if (old) {
-        next++
-        changes.deleted.push([old.key, old.value])
+        this.#rows[index] = row
+        this.#values[index] = value
+        changes.updated.push([key, value])
+      } else {
+        edits.push([index, row])
+        changes[row ? 'inserted' : 'deleted'].push([key, value])
       }
     }
-    const haveKeysChanged = changes.inserted.length + changes.deleted.length > 0
-    if (haveKeysChanged) {
-      this.#rows = merged.concat(before.slice(next))
-      this.keys = this.#rows.map(row => row.key)
+    if (edits.length > 0) {
+      this.#rows = edited(this.#rows, edits, row => row)
+      this.#keys = edited(this.#keys, edits, row => row.key)
+      this.#values = edited(this.#values, edits, row => row.value)
+      this.keys = this.#keys.slice()
     }
-    if (haveKeysChanged || changes.updated.length > 0) this.values = this.#rows.map(row => row.value)
+    if (edits.length + changes.updated.length > 0) this.values = this.#values.slice()
     return changes
   }
 

@@ -6,6 +6,7 @@ import type { Copy } from '../../../../lib/add-ons/live/client/index.ts'
 import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { searchSeeds } from '../../../support/tier.ts'
+import { CollectionJudge } from './collection-judge.ts'
 import type { Fetch, Site } from './support.ts'
 import { bytesOf, createSite, fetchOf, url } from './support.ts'
 
@@ -71,6 +72,7 @@ async function run (t: Test, seed: number, counts: Record<string, number>, bug: 
   // After each write of the page, what a reload would find must be right. In any write, the page may die.
   const local = new MemoryLevel()
   const [data, meta] = [local.sublevel('live'), local.sublevel<string, any>('live-state', { valueEncoding: 'json' })]
+  const judge = new CollectionJudge(local, new Random(seed + 3e6))
   const insides = local as any
   let isCalm = false
   for (const method of ['_batch', '_del', '_clear']) {
@@ -96,6 +98,7 @@ async function run (t: Test, seed: number, counts: Record<string, number>, bug: 
     let copy: Copy | undefined
     while (copy === undefined) copy = await mirror(local, url, { user: owner, fetch }).catch(died)
     const loaded = copy
+    judge.watch(loaded, owner)
     let { error } = loaded
     const look = (): void => {
       const { status, complete } = loaded
@@ -142,6 +145,7 @@ async function run (t: Test, seed: number, counts: Record<string, number>, bug: 
       if (random.chance(0.5)) await new Promise(resolve => setImmediate(resolve))
     }
   }
+  wrong.push(...await judge.verdict())
   await copy.close()
   await Promise.all(sites.map(({ db }) => db.close()))
   return wrong

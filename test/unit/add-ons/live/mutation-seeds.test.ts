@@ -16,6 +16,7 @@ import { Random } from '../../../../lib/tools/sim/random.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { eventually } from '../../../support/toolkit.ts'
+import { CollectionJudge } from './collection-judge.ts'
 import type { Fetch } from './support.ts'
 import { secret, url } from './support.ts'
 
@@ -117,6 +118,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
 
   const devices = ['phone', 'laptop', 'restored'].map(name => {
     const local = new MemoryLevel<string, any>(json)
+    const judge = new CollectionJudge(local, new Random(seed + 3e6))
     const [data, meta, outbox] = ['live', 'live-state', 'live-outbox'].map(name => local.sublevel<string, any>(name, json)) as [any, any, any]
     /** The oracle: every mutation that the page has stored, by id and in order, and what it has last been told of it. */
     const made = new Map<string, Add & { told: string }>()
@@ -159,6 +161,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
         const open = tabs[i]
         if (open?.status === 'live' || open?.status === 'syncing') return open
         const copy = tabs[i] = await mirror(local, url, { user: 'ann', mutators, fetch }).catch(expected)
+        if (copy !== undefined) judge.watch(copy, 'ann')
         let error: unknown = null
         // Ends the pause before the next request.
         copy?.addEventListener('change', () => {
@@ -184,7 +187,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
       pending.clear()
       await check()
     }
-    return { name, made, pending, histories, tab, tabs, backUpOrRestore }
+    return { name, made, pending, histories, tab, tabs, judge, backUpOrRestore }
   })
 
   const failsAt = random.below(80)
@@ -245,6 +248,7 @@ async function run (t: Test, seed: number, seen: Set<string>, bug: Bug = {}): Pr
     }
     if (JSON.stringify(await (await tab(0)).db.iterator().all()) !== JSON.stringify(stored)) wrong.push(`${name} differs at the end`)
   }
+  for (const { judge } of wrong.length === 0 ? devices : []) wrong.push(...await judge.verdict())
   await Promise.all(devices.flatMap(({ tabs }) => tabs.map(copy => copy?.close())))
   await Promise.all([...clients ?? [], ...members.map(({ db }) => db)].map(db => db.close()))
   return wrong
