@@ -24,6 +24,9 @@ try {
     import('${name}').then(imported => {
       require('node:assert').deepStrictEqual([required, { ...required }], [imported.Replicator, { ...imported }])
     })
+    import(require('node:url').pathToFileURL(require.resolve('${name}'))).then(byPath => {
+      for (const key in required) if (byPath[key] !== required[key]) throw new Error('The resolved path has no ' + key)
+    })
     const { SimCluster } = require('${name}/sim')
     if (typeof SimCluster !== 'function') throw new Error('require() gives no SimCluster')
     const stores = { keyv: 'KeyvStore', 'rate-limit': 'RateLimitStore', session: 'SessionStore', compat: 'compatLevel' }
