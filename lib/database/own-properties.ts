@@ -23,10 +23,14 @@ export class OwnProperties {
 
   /** What a call of this name would reach without the wrapper. The prototype may be patched at any time. */
   original (name: PropertyKey): () => Method {
-    const target = this.#target as Record<PropertyKey, Method>
-    const own = Object.hasOwn(target, name) ? target[name] : undefined
-    const prototype = Object.getPrototypeOf(target) as Record<PropertyKey, Method>
-    return () => own ?? prototype[name] as Method
+    const holder = this.holder(name)
+    return () => holder[name]
+  }
+
+  /** An object that has that method under the same name. */
+  holder (name: PropertyKey): any {
+    const own = Object.hasOwn(this.#target, name) ? Reflect.get(this.#target, name) : undefined
+    return own == null ? Object.getPrototypeOf(this.#target) : { [name]: own }
   }
 
   restore (): void {

@@ -47,3 +47,16 @@ for (const place of ['node', 'wrapped sublevel', 'client']) {
     }
   })
 }
+
+test('the wrapped methods keep their lengths, and getSync() warns of tx', { timeout: 60_000 }, async t => {
+  const names = [...Object.keys(argumentsOf), 'getSync', 'iterator', 'keys', 'values', 'open', 'close'].filter(name => name !== 'batch')
+  const lengthsOf = (db: any) => names.map(name => `${name} ${db[name].length}`)
+  const warnings: unknown[] = []
+  const logger = { debug () {}, info () {}, error () {}, warn: (...args: unknown[]) => warnings.push(args) }
+  const node = Replicator<any>(new MemoryLevel(), { logger })
+  await node.ready()
+  for (const db of [node.db, node.db.sublevel('a')]) t.deepEqual(lengthsOf(db), lengthsOf(new MemoryLevel()))
+  await node.transaction(async tx => node.db.getSync('a', { tx }))
+  t.match(JSON.stringify(warnings), /'tx' of a read/)
+  await node.db.close()
+})
