@@ -1,0 +1,15 @@
+/** `SEEDS=7`, `SEEDS=1-500` or `SEEDS=3,9` replaces the seeds of every search. Importing this does not change a file's tier. */
+
+export const chosenSeeds: number[] | undefined = process.env.SEEDS === undefined ? undefined : parseSeeds(process.env.SEEDS)
+
+export function parseSeeds (text: string): number[] {
+  return text.split(',').flatMap(part => {
+    const [first = 0, last = first] = part.split('-').map(Number)
+    if (!/^\d+(-\d+)?$/.test(part) || last < first) throw new Error(`SEEDS must be like 7, 1-500 or 3,9, but is "${text}"`)
+    return seedRange(first, last)
+  })
+}
+
+export function seedRange (first: number, last: number): number[] {
+  return Array.from({ length: last - first + 1 }, (_, i) => first + i)
+}
