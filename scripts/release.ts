@@ -1,13 +1,14 @@
 /**
- * `npm run release -- NEXT` makes the last commit the release of the version in package.json, and begins the version
- * NEXT. It only changes files: it commits, pushes and publishes nothing.
+ * `npm run release` finishes the version in package.json: it dates it, and prints the commands to tag and publish.
+ * `npm run release -- NEXT` then pins the last commit as that release, and begins the version NEXT. Both only change
+ * files: they commit, push and publish nothing.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { NEWEST_LEVEL } from '../lib/core/model/level.ts'
 import { run } from './run.ts'
+import { compareVersions, VERSION } from './versions.ts'
 
-const VERSION = /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-[a-z]+\.(0|[1-9]\d*))?$/
 const MAKE_FIXTURES = ['--import', 'tsx', 'test/support/make-released.ts']
 
 /** A replacement of the first match in a file. */
@@ -20,44 +21,18 @@ function fail (message: string): never {
 
 const git = (...args: string[]): string => run('.', 'git', ...args).trimEnd()
 
-function nextVersion (args: readonly string[], version: string): string {
-  const [next] = args
-  if (next === undefined || args.length > 1) {
-    fail(`Usage: npm run release -- NEXT\nThis releases ${version}, and begins the version NEXT.`)
-  }
-  const invalid = [version, next].find(text => !VERSION.test(text))
-  if (invalid !== undefined) fail(`'${invalid}' is not a version such as 1.2.0 or 1.2.0-rc.1.`)
-  if (next.localeCompare(version, 'en', { numeric: true }) <= 0) {
-    fail(`This releases ${version}, the version in package.json. Name the version to begin after it, not ${next}.`)
-  }
-  return next
-}
-
-function editsOf (version: string, next: string): Record<string, readonly Edit[]> {
-  const [commit = '', date] = git('log', '-1', '--no-show-signature', '--format=%H %cs').split(' ')
-  const row = `{ name: '${version}', commit: '${commit}', version: '${version}', level: ${NEWEST_LEVEL} }`
-  const upgrade = `An upgrade alone stores nothing that ${version} cannot open. The cluster stays at its level, both ` +
-    'versions work in it, and a node can go back. Clients of either version work with nodes of the other.'
-  return {
-    'test/support/releases.ts': [[' }\n]\n', ` },\n  ${row}\n]\n`]],
-    'CHANGELOG.md': [
-      [`## ${version} - unreleased\n`, `## ${next} - unreleased\n\n### Added\n\n### Changed\n\n### Fixed\n\n## ${version}\n`]
-    ],
-    'UPGRADING.md': [
-      [
-        `| ${version} | not released yet | | ${NEWEST_LEVEL} |`,
-        `| ${version} | ${date} | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet | | ${NEWEST_LEVEL} |`
-      ],
-      ['\n## From ', `\n## From ${version}\n\n${upgrade}\n\n## From `]
-    ]
-  }
-}
-
-function edited (file: string, edits: readonly Edit[]): string {
-  return edits.reduce((text, [find, replacement]) => {
+/** Changes all these files, or none. */
+function edit (files: Record<string, readonly Edit[]>): void {
+  const texts = Object.entries(files).map(([file, edits]) => [file, edits.reduce((text, [find, replacement]) => {
     if (!text.includes(find)) fail(`${file} lacks the text ${JSON.stringify(find)}. Nothing was changed.`)
     return text.replace(find, replacement)
-  }, readFileSync(file, 'utf8'))
+  }, readFileSync(file, 'utf8'))] as const)
+  for (const [file, text] of texts) writeFileSync(file, text)
+}
+
+/** Undefined while the changelog calls the version unreleased. */
+function dateOf (version: string): string | undefined {
+  return readFileSync('CHANGELOG.md', 'utf8').split(`\n## ${version} - `)[1]?.match(/^\d{4}-\d\d-\d\d/)?.[0]
 }
 
 /** An abandoned release of this version may have left the code of another commit in the cache of the tests. */
@@ -68,19 +43,65 @@ function removeCached (version: string): void {
   }
 }
 
+function finish (version: string): void {
+  const commands = [
+    '.ci/run --all',
+    `git tag --annotate v${version} --message ${version}`,
+    `git push origin HEAD v${version}`,
+    `npm publish --tag ${version.includes('-') ? 'next' : 'latest'}`,
+    'npm run release -- NEXT'
+  ]
+  if (dateOf(version) === undefined) {
+    const today = new Date().toISOString().slice(0, 10)
+    edit({
+      'CHANGELOG.md': [[`## ${version} - unreleased\n`, `## ${version} - ${today}\n`]],
+      'UPGRADING.md': [[`| ${version} | not released yet |`, `| ${version} | ${today} |`]]
+    })
+    commands.unshift(`git commit --all --message "Release ${version}"`)
+  }
+  console.log(`${version} is dated ${dateOf(version)}. To release it, run:\n\n  ${commands.join('\n  ')}`)
+}
+
+function begin (version: string, next: string): void {
+  const date = dateOf(version) ?? fail(`${version} is not finished. Run this first: npm run release`)
+  const commit = git('rev-parse', 'HEAD')
+  const row = `{ name: '${version}', commit: '${commit}', version: '${version}', level: ${NEWEST_LEVEL} }`
+  const upgrade = `An upgrade alone stores nothing that ${version} cannot open. The cluster stays at its level, both ` +
+    'versions work in it, and a node can go back. Clients of either version work with nodes of the other.'
+  edit({
+    'test/support/releases.ts': [[' }\n]\n', ` },\n  ${row}\n]\n`]],
+    'CHANGELOG.md': [[`## ${version} - `, `## ${next} - unreleased\n\n### Added\n\n### Changed\n\n### Fixed\n\n## ${version} - `]],
+    'UPGRADING.md': [
+      [
+        `| ${version} | ${date} | | ${NEWEST_LEVEL} |`,
+        `| ${version} | ${date} | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet | | ${NEWEST_LEVEL} |`
+      ],
+      ['\n## From ', `\n## From ${version}\n\n${upgrade}\n\n## From `]
+    ]
+  })
+  run('.', 'npm', 'version', next, '--no-git-tag-version', '--ignore-scripts=false')
+  removeCached(version)
+
+  const commitHint = `review the changes, and commit them as "Begin ${next}".`
+  console.log(`Commit ${commit.slice(0, 7)} is release ${version}. Making its fixtures takes some minutes.`)
+  if (spawnSync(process.execPath, MAKE_FIXTURES, { stdio: 'inherit' }).status !== 0) {
+    fail(`All is done but some fixtures. Make them with: node ${MAKE_FIXTURES.join(' ')}\nThen ${commitHint}`)
+  }
+  console.log(`Now ${commitHint}`)
+}
+
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
-const next = nextVersion(process.argv.slice(2), version)
+const [next, ...others] = process.argv.slice(2)
+if (others.length > 0 || next?.startsWith('-') === true) {
+  fail(`Usage: npm run release [-- NEXT]\nThis finishes ${version}. With NEXT, it pins that release, and begins NEXT.`)
+}
+const invalid = [version, next ?? version].find(text => !VERSION.test(text))
+if (invalid !== undefined) fail(`'${invalid}' is not a version such as 1.2.0 or 1.2.0-rc.1.`)
+if (next !== undefined && compareVersions(next, version) <= 0) {
+  fail(`This releases ${version}, the version in package.json. Name the version to begin after it, not ${next}.`)
+}
 const changes = git('status', '--porcelain', '--untracked-files=normal')
 if (changes !== '') fail(`A release is a commit. Commit or remove these changes first:\n${changes}`)
 
-const texts = Object.entries(editsOf(version, next)).map(([file, edits]) => [file, edited(file, edits)] as const)
-run('.', 'npm', 'version', next, '--no-git-tag-version', '--ignore-scripts=false')
-for (const [file, text] of texts) writeFileSync(file, text)
-removeCached(version)
-
-const commitHint = `review the changes, and commit them as "Begin ${next}".`
-console.log(`Commit ${git('rev-parse', '--short', 'HEAD')} is release ${version}. Making its fixtures takes some minutes.`)
-if (spawnSync(process.execPath, MAKE_FIXTURES, { stdio: 'inherit' }).status !== 0) {
-  fail(`All is done but some fixtures. Make them with: node ${MAKE_FIXTURES.join(' ')}\nThen ${commitHint}`)
-}
-console.log(`Now ${commitHint}`)
+if (next === undefined) finish(version)
+else begin(version, next)

@@ -4,22 +4,26 @@ import { resolve } from 'node:path'
 import test from 'tape'
 import { version } from '../../lib/base/version.ts'
 import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { compareVersions } from '../../scripts/versions.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { listFiles } from './source.ts'
 
 const timeout = 120_000
 const edited = ['CHANGELOG.md', 'UPGRADING.md', 'lib/base/version.ts', 'package-lock.json', 'package.json', 'test/support/releases.ts']
-const next = '100.0.0'
+const next = '100.0.0-rc.1'
 
 /** A repository with the files that a release changes. `maker` stands in for the slow maker of the fixtures. */
 function repository (maker: string) {
   const cwd = temporaryFolder('release-')
   const env = { PATH: process.env.PATH, HOME: cwd, npm_config_cache: `${cwd}/.tmp/npm`, npm_config_update_notifier: 'false' }
   const git = (...args: string[]) => execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], {
-    cwd, env: { ...env, GIT_COMMITTER_DATE: '2030-01-02T12:00:00Z' }, encoding: 'utf8', stdio: 'pipe'
+    cwd, env, encoding: 'utf8', stdio: 'pipe'
   }).trim()
   for (const file of [...edited, '.gitignore', 'scripts/write-version.js']) cpSync(file, `${cwd}/${file}`)
   writeFileSync(`${cwd}/test/support/make-released.ts`, maker)
+  // The version of this checkout may be finished already.
+  writeFileSync(`${cwd}/CHANGELOG.md`, readFileSync('CHANGELOG.md', 'utf8').replace(/^(## \S+ - ).*/m, '$1unreleased'))
+  writeFileSync(`${cwd}/UPGRADING.md`, readFileSync('UPGRADING.md', 'utf8').replace(/[\d-]{10} \| \|/, 'not released yet | |'))
   git('init')
   git('add', '.')
   git('commit', '--message', 'The release')
@@ -28,8 +32,17 @@ function repository (maker: string) {
   return { cwd, git, release, read: (file: string) => readFileSync(`${cwd}/${file}`, 'utf8') }
 }
 
-test('a release pins the last commit, and begins the next version', { timeout }, async (t) => {
+test('a pre-release comes before its release', { timeout }, async (t) => {
+  const versions = ['0.9.0', '0.10.0', '1.0.0-beta.3', '1.0.0-rc.2', '1.0.0-rc.10', '1.0.0', '1.0.1-rc.1']
+  for (const [i, a] of versions.entries()) t.same(versions.map(b => compareVersions(a, b)), versions.map((_, j) => Math.sign(i - j)), a)
+})
+
+test('a release is dated before it is pinned, and then begins the next version', { timeout }, async (t) => {
   const { cwd, git, release, read } = repository("import { releases } from './releases.ts'\nconsole.log(JSON.stringify(releases.at(-1)))")
+  t.match(release().stdout, new RegExp(`git commit[^]*git tag --annotate v${version}[^]*npm publish --tag ${/-/.test(version) ? 'next' : 'latest'}`))
+  const date = /^## \S+ - (.*)/m.exec(read('CHANGELOG.md'))![1]!
+  t.ok(Math.abs(Date.now() - Date.parse(date)) < 25 * 3_600_000, date)
+  git('commit', '--all', '--message', 'The date')
   const commit = git('rev-parse', 'HEAD')
   mkdirSync(`${cwd}/.tmp/released-${version}`, { recursive: true })
   const { status, stdout, stderr } = release(next)
@@ -41,8 +54,8 @@ test('a release pins the last commit, and begins the next version', { timeout },
   const lock = JSON.parse(read('package-lock.json'))
   t.same([JSON.parse(read('package.json')).version, lock.version, lock.packages[''].version], [next, next, next])
   t.equal(read('lib/base/version.ts'), readFileSync('lib/base/version.ts', 'utf8').replace(version, next))
-  t.same(read('CHANGELOG.md').match(/^## .*/gm)?.slice(0, 2), [`## ${next} - unreleased`, `## ${version}`])
-  t.ok(read('UPGRADING.md').includes(`| ${version} | 2030-01-02 | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet |`))
+  t.same(read('CHANGELOG.md').match(/^## .*/gm)?.slice(0, 2), [`## ${next} - unreleased`, `## ${version} - ${date}`])
+  t.ok(read('UPGRADING.md').includes(`| ${version} | ${date} | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet |`))
   t.equal(/^## From .*/m.exec(read('UPGRADING.md'))?.[0], `## From ${version}`)
 })
 
@@ -54,7 +67,8 @@ test('a release that cannot be made says why', { timeout }, async (t) => {
     t.match(stderr, message)
     t.same([status, git('status', '--porcelain')], [1, before], 'nothing changes')
   }
-  assertRefused([], /^Usage: npm run release -- NEXT/)
+  assertRefused(['--help'], /^Usage: npm run release/)
+  assertRefused([next], /is not finished/)
   assertRefused(['v100.0'], /'v100\.0' is not a version/)
   assertRefused([version], /Name the version to begin after it/)
   writeFileSync(`${cwd}/forgotten.ts`, '')
@@ -62,9 +76,11 @@ test('a release that cannot be made says why', { timeout }, async (t) => {
   writeFileSync(`${cwd}/UPGRADING.md`, '')
   git('add', '.')
   git('commit', '--message', 'Lose a page')
-  assertRefused([next], /UPGRADING\.md lacks the text/)
+  assertRefused([], /UPGRADING\.md lacks the text/)
 
   git('revert', '--no-edit', 'HEAD')
+  release()
+  git('commit', '--all', '--message', 'The date')
   const { status, stderr } = release(next)
   t.equal(status, 1)
   t.match(stderr, /All is done but some fixtures\. Make them with: node /)

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import * as queues from '../../../lib/add-ons/queue/index.ts'
 import { table } from '../../../lib/add-ons/table/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
+import { compareVersions } from '../../../scripts/versions.ts'
 import { ClientSockets } from '../../sim/harness/client-sockets.ts'
 import { importReleased, releasedSource } from '../../support/released.ts'
 import type { Release } from '../../support/releases.ts'
@@ -37,7 +38,7 @@ export async function loadVersion (name: string): Promise<Version> {
 }
 
 export function isAtLeast (number: string, least: string): boolean {
-  return number.localeCompare(least, 'en', { numeric: true }) >= 0
+  return compareVersions(number, least) >= 0
 }
 
 function revision (name: string): Release {
