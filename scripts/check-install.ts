@@ -91,8 +91,8 @@ function use (name: string, ...packages: string[]): string[] {
     '--no-fund',
     '--loglevel=error',
     ...packages,
-    'abstract-level',
-    'classic-level'
+    'abstract-level@3',
+    'classic-level@3'
   )
   writeFileSync(join(project, 'nodes.mjs'), program)
   run(project, process.execPath, 'nodes.mjs')

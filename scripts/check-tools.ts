@@ -7,8 +7,8 @@ import { run } from './run.ts'
 
 /** To be installed beside it. */
 export const tools = [
-  'memory-level', 'esbuild', 'rollup@4', '@rollup/plugin-commonjs', '@rollup/plugin-node-resolve',
-  'jest@30', '@babel/plugin-transform-modules-commonjs'
+  'memory-level@3', 'esbuild@0.28', 'rollup@4', '@rollup/plugin-commonjs@29', '@rollup/plugin-node-resolve@16',
+  'jest@30', '@babel/plugin-transform-modules-commonjs@7'
 ]
 
 const use = `

@@ -2,7 +2,10 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 
-export const canInstall = process.getuid?.() === 0 && existsSync('/usr/bin/apt-get')
+/** A contributor's system is changed only on request. `.ci/run --install` sets the variable. */
+const isAllowed = process.env.CI === 'true' || process.env.INSTALL_PACKAGES === 'true'
+
+export const canInstall = isAllowed && process.getuid?.() === 0 && existsSync('/usr/bin/apt-get')
 
 /** Ends the process if that fails. */
 export function installPackages (names) {

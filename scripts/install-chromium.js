@@ -10,7 +10,7 @@ if (!existsSync(chromium)) {
     installPackages(['chromium'])
   } else {
     console.error(
-      `There is no Chromium at ${chromium}: install it, or say where it is in the environment variable ` + 'CHROMIUM'
+      `There is no Chromium at ${chromium}: install Debian's package chromium, or give its path in CHROMIUM`
     )
     process.exit(1)
   }

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { canInstall } from './debian-packages.js'
 
 const folder = fileURLToPath(new URL('../.tmp/prometheus/', import.meta.url))
 const found = [process.env.PROMTOOL, '/usr/bin/promtool', join(folder, 'promtool')].find(
@@ -16,7 +17,7 @@ if (found !== undefined) {
   const own = join(folder, String(process.pid))
   mkdirSync(own, { recursive: true })
   // The list of packages may be missing, or older than what it leads to.
-  if (run(own, 'apt-get', 'download', 'prometheus') !== '' && process.getuid?.() === 0) run(own, 'apt-get', 'update')
+  if (run(own, 'apt-get', 'download', 'prometheus') !== '' && canInstall) run(own, 'apt-get', 'update')
   const failure = readdirSync(own).length === 0 ? run(own, 'apt-get', 'download', 'prometheus') : ''
   if (failure !== '') throw new Error(`Prometheus could not be downloaded: ${failure}`)
   run(own, 'dpkg-deb', '--extract', readdirSync(own)[0], '.')

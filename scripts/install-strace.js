@@ -6,7 +6,7 @@ if (spawnSync('strace', ['-V']).status !== 0) {
   if (canInstall) {
     installPackages(['strace'])
   } else {
-    console.error('There is no strace on the PATH: install it')
+    console.error("There is no strace on the PATH: install Debian's package strace")
     process.exit(1)
   }
 }

@@ -19,9 +19,11 @@ import { Random } from '../../lib/tools/sim/index.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
 import { credentials, serveBucket } from '../unit/add-ons/archive/s3-server.ts'
+import { rootTest } from '../support/root-test.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 150_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 
 type Texts = ClassicLevel<string, string>
 
@@ -137,7 +139,7 @@ test('whoever archives is killed at any moment, and whoever comes next leaves no
   await judge(t, folder, writer)
 })
 
-test('the disk of the folder is full: writes go on, and the archive does when there is room', { timeout }, async (t) => {
+rootTest('the disk of the folder is full: writes go on, and the archive does when there is room', { timeout }, async (t) => {
   const writer = await Writer.create(t, {}, 1000)
   const disk = await SmallDisk.create(t, 16)
   const { onError, first } = trouble()

@@ -20,9 +20,11 @@ import { RemoteError } from '../support/cluster/cluster-node.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
+import { rootTest } from '../support/root-test.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 300_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 const replicator = { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 20_000, readTimeoutMs: 5000, logBytesMax: 8 * 2 ** 20 }
 const keys = ['k0', 'k1', 'k2', 'k3']
 const MEGABYTE = 2 ** 20
@@ -69,8 +71,8 @@ async function assertTells (t: Test, node: ClusterNode, reason: RegExp, where: s
 }
 
 for (const log of ['files', 'store'] as const) {
-  test(`disks: one is full, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+  rootTest(`disks: one is full, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await createCluster(t, { replicator: { ...replicator, writeTimeoutMs: 3000, log } })
     const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
     const disk = await SmallDisk.create(t, 48)
@@ -120,8 +122,8 @@ for (const log of ['files', 'store'] as const) {
     await audit(t, cluster, load, { bulks })
   })
 
-  test(`disks: all are full at once, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+  rootTest(`disks: all are full at once, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await createCluster(t, { replicator: { ...replicator, writeTimeoutMs: 5000, scrubIntervalMs: 1000, log } })
     const disk = await SmallDisk.create(t, 96)
     const load = await startOn(cluster, disk, cluster.nodes)
@@ -162,8 +164,8 @@ for (const log of ['files', 'store'] as const) {
 }
 
 for (const log of ['files', 'store'] as const) {
-  test(`disks: one becomes read-only, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+  rootTest(`disks: one becomes read-only, with the log in ${log === 'files' ? 'files' : 'the database'}`, { timeout }, async function (t) {
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await createCluster(t, { replicator: { ...replicator, log } })
     const [a, b] = cluster.nodes as [ClusterNode, ClusterNode]
     const disk = await SmallDisk.create(t, 128)
@@ -196,8 +198,8 @@ for (const log of ['files', 'store'] as const) {
   })
 }
 
-test('disks: one that is mounted read-only', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+rootTest('disks: one that is mounted read-only', { timeout }, async function (t) {
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await createCluster(t, { replicator })
   const [a, b] = cluster.nodes as [ClusterNode, ClusterNode]
   const disk = await SmallDisk.create(t, 64)
@@ -229,7 +231,7 @@ const damages: Array<{ what: string, log: 'files' | 'store', damage: (location: 
 
 for (const { what, log, damage, message } of damages) {
   test(`disks: ${what} is damaged`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await createCluster(t, { replicator: { ...replicator, log } })
     const load = await startOn(cluster, null, [])
     const [a] = cluster.nodes as [ClusterNode]
@@ -277,8 +279,8 @@ async function damageRecord (location: string, which: 'log' | 'view'): Promise<v
 
 // Where files can be disks.
 if (existsSync('/dev/loop-control')) {
-  test('disks: one cannot read a table of LevelDB, which fails the node and not its process; the manual has a way out', { timeout: 2 * timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+  rootTest('disks: one cannot read a table of LevelDB, which fails the node and not its process; the manual has a way out', { timeout: 2 * timeout }, async function (t) {
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await createCluster(t, { replicator })
     const load = await startOn(cluster, null, [])
     const [a, b] = cluster.nodes as [ClusterNode, ClusterNode]
@@ -307,7 +309,7 @@ if (existsSync('/dev/loop-control')) {
   })
 }
 
-test('disks: a file for which there is no room is not left there', { timeout }, async function (t) {
+rootTest('disks: a file for which there is no room is not left there', { timeout }, async function (t) {
   const disk = await SmallDisk.create(t, 1)
   const directory = join(disk.path, 'log')
   const files = await nodeFiles(directory)
