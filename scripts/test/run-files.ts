@@ -6,7 +6,9 @@
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import tape from 'tape'
+import { hasDefaultSeeds } from '../../test/support/seeds.ts'
 import { cpuMs } from './cpu-time.ts'
+import { searches } from './searches.ts'
 
 // Tape reports a teardown that throws, but never ends a test whose teardown rejects.
 const { Test } = tape as unknown as { Test: { prototype: tape.Test } }
@@ -33,6 +35,15 @@ const TIMEOUT_FACTOR = 3
 const { timeoutAfter } = Test.prototype
 Test.prototype.timeoutAfter = function (this: tape.Test, ms) { timeoutAfter.call(this, TIMEOUT_FACTOR * ms) }
 
+// With SEEDS, only the seeded tests of a search run. Tape calls this as it declares a test at the top level of a file.
+let seededTitles: readonly string[] | undefined
+const { _results: results } = (tape as unknown as { getHarness (): { _results: { push (test: { name: string, _skip: boolean }): void } } }).getHarness()
+const { push } = results
+results.push = function (test) {
+  if (seededTitles?.every(title => !test.name.includes(title)) === true) test._skip = true
+  push.call(this, test)
+}
+
 function enqueue ([first, ...others]: readonly string[]): void {
   if (first === undefined) return
   const [file = '', module = file] = first.split('=')
@@ -40,8 +51,10 @@ function enqueue ([first, ...others]: readonly string[]): void {
     const started = performance.now()
     const cpuBefore = cpuMs()
     try {
+      if (!hasDefaultSeeds) seededTitles = searches[file.slice('test/'.length, -'.test.ts'.length)]
       await import(pathToFileURL(module).href)
     } finally {
+      seededTitles = undefined
       // Tape runs tests in the order in which they were declared, so these follow the tests of the file.
       tape('end of file', async (t) => {
         t.comment(`file took ${Math.round(performance.now() - started)} ms, ${Math.round(cpuMs() - cpuBefore)} ms of CPU`)

@@ -26,7 +26,7 @@ export interface JobResult {
 }
 
 /** A last resort against a hanging process, also on a busy machine: tests have time-outs of their own. */
-const timeoutMinutes = 30
+const TIMEOUT_MINUTES = 30
 
 /** Windows has no process groups: `taskkill` finds what a process has started, as long as that process lives. */
 const hasGroups = process.platform !== 'win32'
@@ -40,10 +40,16 @@ const thisRun = beginRun()
 // esbuild, the compiler of TypeScript and Kubernetes are written in Go, and by default collect garbage far too often.
 process.env.GOGC ??= '300'
 
-export async function runJob (job: Job): Promise<JobResult> {
+export interface JobOptions {
+  /** The value of `SEEDS`. */
+  seeds?: string
+  timeoutMinutes?: number
+}
+
+export async function runJob (job: Job, options: JobOptions = {}): Promise<JobResult> {
   const endTurn = await takeTurn(job.name)
   const started = performance.now()
-  const run = await runTape(job).finally(endTurn)
+  const run = await runTape(job, options).finally(endTurn)
   const tap = readTap(run.stdout)
 
   // A process that ends badly may have reported nothing wrong: it counts as one failure more.
@@ -69,11 +75,12 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, tier }: Job): Promise<Run> {
+async function runTape ({ files, tier }: Job, { seeds, timeoutMinutes = TIMEOUT_MINUTES }: JobOptions): Promise<Run> {
   const [engine] = files.map(engineOf)
   const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)
   const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun, TEST_ENGINE: engine }
+  if (seeds !== undefined) env.SEEDS = seeds
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
   if (!files.some(downloads)) delete env.NODE_EXTRA_CA_CERTS
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.

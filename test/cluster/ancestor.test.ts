@@ -7,9 +7,10 @@ import type { EventualReplicator } from '../../index.ts'
 import { Random } from '../support/check/random.ts'
 import { createMesh, createNode, emitted, freeAddresses } from '../support/cluster/in-process.ts'
 import type { Address, LocalNode } from '../support/cluster/in-process.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 60_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 
 interface Entry<K, V> {
   key: K
@@ -107,7 +108,7 @@ test('ancestor: three that close in the turn in which the last one is ready each
 
 for (const minConsensus of [1, 2]) {
   test(`ancestor, minConsensus ${minConsensus}: puts, batches and deletions on one node are on all others when they resolve`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+    t.comment(`SEEDS=${random.seed}`)
     const nodes = await createMesh(t, 3, { replicator: { minConsensus } })
     const [first, second, third] = nodes as [LocalNode<string, string>, LocalNode<string, string>, LocalNode<string, string>]
 

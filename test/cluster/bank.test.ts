@@ -4,12 +4,13 @@ import { Random } from '../support/check/random.ts'
 import { accounts, openingBalance } from '../support/cluster/bank.ts'
 import type { Transfer } from '../support/cluster/bank.ts'
 import { startCluster } from '../support/cluster/cluster.ts'
+import { oneSeed } from '../support/seeds.ts'
 
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const seconds = Number(process.env.TEST_SECONDS ?? 8)
 
 test('a bank with three tellers, which are killed: nothing is lost, and nothing made', { timeout: (120 + 3 * seconds) * 1000 }, async (t) => {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { replicator: { minConsensus: 1, failureTimeoutMs: 500, writeTimeoutMs: 3000, readTimeoutMs: 3000 } })
   await cluster.ready()

@@ -8,11 +8,12 @@ import { startCluster } from '../support/cluster/cluster.ts'
 import type { Cluster } from '../support/cluster/cluster.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 /** Puts that a node misses while it is away. */
 const MISSED = Number(process.env.TEST_MISSED ?? 20_000)
 const timeout = 60_000 + MISSED * 5
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const replicator = { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeoutMs: 30_000 }
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 
@@ -41,7 +42,7 @@ class Filler {
 }
 
 test('catch-up: a node that was away for many writes gets them from the log', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const cluster = await startCluster(t, { replicator })
   await cluster.ready()
   const [a, b, c] = cluster.nodes as Trio
@@ -74,7 +75,7 @@ async function foundAndFill (cluster: Cluster, filler: Filler): Promise<Trio> {
 }
 
 test('catch-up: a node behind the beginning of the log gets a copy by entries', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const cluster = await startCluster(t, { replicator: { ...replicator, logBytesMax: 256 * 1024, snapshotTransfer: 'entries' } })
   const filler = new Filler()
   const [a, b, c] = await foundAndFill(cluster, filler)
@@ -107,7 +108,7 @@ test('catch-up: a node behind the beginning of the log gets a copy by entries', 
 })
 
 test('catch-up: the source of a copy is killed in the middle', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const cluster = await startCluster(t, { replicator: { ...replicator, logBytesMax: 256 * 1024 } })
   const filler = new Filler()
   const [, , c] = await foundAndFill(cluster, filler)

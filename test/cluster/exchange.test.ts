@@ -14,9 +14,10 @@ import { programs } from '../support/cluster/programs.ts'
 import type { Answer, Calls, Operation, SiteConfig } from '../support/cluster/site-process.ts'
 import { credentials, serveBucket } from '../unit/add-ons/archive/s3-server.ts'
 import { collectorFlags } from '../support/node-flags.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const seconds = Number(process.env.EXCHANGE_SECONDS ?? 10)
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const host = '127.0.0.1'
 const PAUSE_MS = 80
 
@@ -115,7 +116,7 @@ class Client {
   }
 }
 
-test(`three sites converge through a directory, a bucket and streams (TEST_SEED=${seed})`, { timeout: 1000 * (seconds + 150) }, async (t) => {
+test(`three sites converge through a directory, a bucket and streams (SEEDS=${seed})`, { timeout: 1000 * (seconds + 150) }, async (t) => {
   const random = new Random(seed)
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
   const nodes: SiteNode[] = []

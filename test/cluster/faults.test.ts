@@ -6,14 +6,15 @@ import { startCluster } from '../support/cluster/cluster.ts'
 import type { Fault } from '../support/cluster/faults.ts'
 import { Load } from '../support/cluster/load.ts'
 import { outlive } from '../support/cluster/outlive.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 150_000
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 /** Each round waits until its victims are live again, which a repeated demotion delays. */
 const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 5000, demotion: 'off' } as const
 
 test('faults: three nodes, each is killed, stopped and cut off', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { proxies: true, replicator: { ...replicator, minConsensus: 1 } })
   await cluster.ready()
@@ -35,7 +36,7 @@ test('faults: three nodes, each is killed, stopped and cut off', { timeout }, as
 })
 
 test('faults: five nodes, two at a time', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const names = ['a', 'b', 'c', 'd', 'e']
   const cluster = await startCluster(t, { names, proxies: true, replicator: { ...replicator, minConsensus: 2 } })

@@ -12,10 +12,11 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import type { Reply } from '../bench/processes/serve.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import type { Fault, ImageNodeConfig, ImageNodeMethods } from '../support/image-process.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { sampler } from '../support/tier.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 
-const SEED = Number(process.env.TEST_SEED ?? 1)
+const SEED = oneSeed(1)
 const KEYS = 7000
 const host = '127.0.0.1'
 

@@ -10,14 +10,15 @@ import { startCluster } from '../support/cluster/cluster.ts'
 import type { Fault } from '../support/cluster/faults.ts'
 import { inflict } from '../support/cluster/faults.ts'
 import { ticksFile } from '../support/cluster/jobs.ts'
+import { oneSeed } from '../support/seeds.ts'
 
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const rounds = Number(process.env.TEST_ROUNDS ?? 4)
 /** A node that restarts takes its turn again soon; one that is gone is replaced when its session has run out. */
 const faults = (process.env.TEST_FAULTS ?? 'restart,kill,stop,cut').split(',') as Array<Fault | 'restart'>
 
 test('jobs: no second is served twice, and no write is counted twice or forgotten', { timeout: 60_000 + rounds * 40_000 }, async (t) => {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { proxies: true, replicator: { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 5000, readTimeoutMs: 5000 } })
   await cluster.ready()

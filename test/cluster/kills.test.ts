@@ -3,15 +3,16 @@ import { Random } from '../support/check/random.ts'
 import { audit } from '../support/cluster/audit.ts'
 import { startCluster } from '../support/cluster/cluster.ts'
 import { Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { isQuick, scaled } from '../support/tier.ts'
 
 const KEYS = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'k7']
 
 /** The same seed gives the same plan; the timing of real processes is never the same. */
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 
 test('nodes are killed and restarted under load from all nodes', { timeout: 240_000 }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { replicator: { writeTimeoutMs: 800, readTimeoutMs: 800 } })
   await cluster.ready()

@@ -11,9 +11,10 @@ import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { assertNoneFailed, codeOf, join, leave, restart, whenMembers, writePlain } from '../support/cluster/changes.ts'
 import { Load } from '../support/cluster/load.ts'
 import { outlive } from '../support/cluster/outlive.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 150_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 /** These tests count the live members, also on a busy machine. */
 const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeoutMs: 60_000, demotion: 'off' } as const
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
@@ -30,7 +31,7 @@ async function participantOf (cluster: Cluster, but: readonly ClusterNode[] = []
 }
 
 test('membership: three grow to five, and shrink to two and a witness, with kills in between', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await startCluster(t, { replicator: { ...replicator, minConsensus: 1 } })
   await cluster.ready()
   const load = loadOn(cluster, 2)
@@ -92,7 +93,7 @@ test('membership: three grow to five, and shrink to two and a witness, with kill
 
 for (const minConsensus of [1, 2]) {
   test(`membership: a rolling restart, minConsensus ${minConsensus}`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await startCluster(t, { replicator: { ...replicator, minConsensus } })
     await cluster.ready()
     const load = loadOn(cluster, 2)
@@ -110,7 +111,7 @@ for (const minConsensus of [1, 2]) {
 
 for (const [how, options] of [['with leases', { minConsensus: 1 }], ['where nobody goes on without anybody', {}]] as const) {
   test(`membership: a new machine takes the place of a dead one, ${how}`, { timeout }, async function (t) {
-    t.comment(`TEST_SEED=${random.seed}`)
+    t.comment(`SEEDS=${random.seed}`)
     const cluster = await startCluster(t, { replicator: { ...replicator, ...options } })
     await cluster.ready()
     const load = loadOn(cluster)
@@ -144,7 +145,7 @@ for (const [how, options] of [['with leases', { minConsensus: 1 }], ['where nobo
 }
 
 test('membership: where nobody goes on without anybody, a person removes the dead, and anybody the living', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await startCluster(t, { names: ['a', 'b', 'c', 'd'], replicator })
   await cluster.ready()
   const load = loadOn(cluster)
@@ -180,7 +181,7 @@ test('membership: where nobody goes on without anybody, a person removes the dea
 })
 
 test('membership: who joins dies in the middle of the copy, and then who it is copied from', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const options = { ...replicator, minConsensus: 1 }
   const cluster = await startCluster(t, { replicator: options })
   await cluster.ready()

@@ -4,12 +4,13 @@ import { audit } from '../support/cluster/audit.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { startCluster } from '../support/cluster/cluster.ts'
 import { Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const KEYS = ['k0', 'k1', 'k2', 'k3']
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 
 test('an observer writes, reads its own writes, and stays in sync, while nodes and it are killed', { timeout: 240_000 }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { replicator: { minConsensus: 1, writeTimeoutMs: 2000, readTimeoutMs: 5000 } })
   await cluster.ready()

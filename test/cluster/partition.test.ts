@@ -3,13 +3,14 @@ import { startCluster } from '../support/cluster/cluster.ts'
 import { Random } from '../support/check/random.ts'
 import { audit } from '../support/cluster/audit.ts'
 import { Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 120_000
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const replicator = { writeTimeoutMs: 1000, readTimeoutMs: 1000, failureTimeoutMs: 500 }
 
 test('nodes are cut off and frozen under load', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { proxies: true, replicator })
   await cluster.ready()

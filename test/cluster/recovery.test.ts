@@ -6,14 +6,15 @@ import { codeOf, join, restart } from '../support/cluster/changes.ts'
 import { startCluster } from '../support/cluster/cluster.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 120_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 const replicator = { failureTimeoutMs: 1000, writeTimeoutMs: 60_000, readTimeoutMs: 60_000 }
 const keys = ['k0', 'k1', 'k2', 'k3']
 
 test('recovery: two of three are gone, and the third goes on', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await startCluster(t, { replicator })
   await cluster.ready()
   const load = new Load(cluster.nodes, { random, clientsPerNode: 2, keys })
@@ -50,7 +51,7 @@ test('recovery: two of three are gone, and the third goes on', { timeout }, asyn
 })
 
 test('recovery: three of five are gone, and two go on', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await startCluster(t, { names: ['a', 'b', 'c', 'd', 'e'], replicator: { ...replicator, minConsensus: 2 } })
   await cluster.ready()
   const load = new Load(cluster.nodes, { random, clientsPerNode: 1, keys })

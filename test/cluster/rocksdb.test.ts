@@ -16,10 +16,11 @@ import { createCluster, startCluster } from '../support/cluster/cluster.ts'
 import { Load } from '../support/cluster/load.ts'
 import { oldStores } from '../support/old-stores.ts'
 import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const { RocksLevel, url: rocksdb } = await oldStores()
 const timeout = 240_000
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
 const patient = { minConsensus: 1, writeTimeoutMs: 120_000, readTimeoutMs: 120_000 }
 
@@ -28,7 +29,7 @@ function testBothLogs (title: string, run: (t: test.Test, hasLocation: boolean) 
 }
 
 testBothLogs('nodes are killed and restarted under load', async (t, hasLocation) => {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const cluster = await startCluster(t, { rocksdb, hasLocation, replicator: { writeTimeoutMs: 800, readTimeoutMs: 800 } })
   await cluster.ready()

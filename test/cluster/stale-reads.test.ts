@@ -10,16 +10,17 @@ import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { inflict } from '../support/cluster/faults.ts'
 import type { Fault } from '../support/cluster/faults.ts'
 import { EVERYTHING, Load } from '../support/cluster/load.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 90_000
-const random = new Random(Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6)))
+const random = new Random(oneSeed())
 /** Each round waits until its victim is live again, which a repeated demotion delays. */
 const replicator =
   { minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 30_000, readTimeoutMs: 300, demotion: 'off' } as const
 let last = 0
 
 test('stale reads: a node that is left behind rejects them, or waits', { timeout }, async function (t) {
-  t.comment(`TEST_SEED=${random.seed}`)
+  t.comment(`SEEDS=${random.seed}`)
   const cluster = await startCluster(t, { proxies: true, replicator })
   await cluster.ready()
   const load = new Load(cluster.nodes, { random, clientsPerNode: 0, keys: ['x'] })

@@ -13,17 +13,18 @@ import { Load } from '../support/cluster/load.ts'
 import { releasedEntry } from '../support/released.ts'
 import { mixedReleases } from '../support/left-out.ts'
 import { releases } from '../support/releases.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { partOf, sampler } from '../support/tier.ts'
 
 const timeout = 240_000
-const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
+const seed = oneSeed()
 const patience = { writeTimeoutMs: 30_000, readTimeoutMs: 30_000 }
 const replicator = { minConsensus: 1, failureTimeoutMs: 1000, ...patience }
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4']
 
 /** Three nodes of the release, with clients on each. */
 async function released (t: Test, old: { entry: string }, options: Record<string, unknown> = {}): Promise<{ cluster: Cluster, load: Load }> {
-  t.comment(`TEST_SEED=${seed}`)
+  t.comment(`SEEDS=${seed}`)
   const cluster = await createCluster(t, { replicator: { ...replicator, ...options } })
   await Promise.all(cluster.nodes.map((node) => node.start(old)))
   await cluster.ready()

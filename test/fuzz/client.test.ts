@@ -11,6 +11,7 @@ import { callNames } from '../../lib/wire/client-messages.ts'
 import { encodeHello, encodeVerdict, ownVersions } from '../../lib/wire/handshake.ts'
 import type { Method } from '../../lib/wire/rpc-frame.ts'
 import { methods } from '../../lib/wire/rpc-frame.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { isWhole, searchSeeds } from '../support/tier.ts'
 import type { ClientCounts } from './client.ts'
 import { fuzzClient } from './client.ts'
@@ -22,10 +23,10 @@ tape('clients: whatever a client sends, it stays within its rights, and the node
   const counts: ClientCounts = { answered: new Set(), denied: 0, closed: 0, written: 0 }
   for (const seed of searchSeeds(40, 2)) {
     const finding = await fuzzClient(seed, counts)
-    if (finding !== null) t.fail(`${finding.target}: ${finding.problem}\n${finding.how}`)
+    t.ok(finding === null, finding === null ? `seed ${seed}` : `${finding.target}: ${finding.problem}\n${finding.how}`)
   }
   const { answered, denied, closed, written } = counts
-  t.ok(denied > 50 && closed > 10 && written > 20, `${denied} calls denied, ${closed} connections closed, ${written} changes`)
+  if (hasDefaultSeeds) t.ok(denied > 50 && closed > 10 && written > 20, `${denied} calls denied, ${closed} connections closed, ${written} changes`)
   if (isWhole) t.deepEqual(callNames.filter(name => !answered.has(name)), [], 'each kind of call has succeeded')
 })
 

@@ -1,9 +1,10 @@
 import tape from 'tape'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { fuzzConnections } from './connection.ts'
+import { oneSeed } from '../support/seeds.ts'
 
 const timeout = { timeout: 120_000 }
-const seed = 20_260
+const seed = oneSeed(20_260)
 
 for (const [role, connections] of [['outsider', 20], ['stranger', 40], ['insider', 40], ['member', 60]] as const) {
   tape(`connections: a ${role} that fuzzes breaks nothing`, timeout, async (t) => {

@@ -2,6 +2,7 @@ import tape from 'tape'
 import { readFrame } from '../../lib/net/links/inbox.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { ByteReader, ByteWriter, ITEMS_MAX, WireError } from '../../lib/wire/bytes.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { readCorpus } from './corpus.ts'
 import { fuzzDecoder, probe } from './decoders.ts'
@@ -9,7 +10,7 @@ import type { Target } from './targets.ts'
 import { crowdedFrames, targets } from './targets.ts'
 
 const timeout = { timeout: 60_000 }
-const seed = 20_260
+const seed = oneSeed(20_260)
 
 tape('decoders: what is in the corpus is decoded, or refused, as it should be', timeout, async (t) => {
   const corpus = readCorpus()

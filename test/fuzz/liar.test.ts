@@ -1,18 +1,19 @@
 import tape from 'tape'
 import { LogTail } from '../../lib/core/log/log-tail.ts'
 import { AssertionError } from '../../lib/base/errors.ts'
+import { seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { coreLiar } from './liar.ts'
 
 const timeout = { timeout: 60_000 }
 
 tape('liar: whatever a member says, the cores of the others do not fail', timeout, async (t) => {
-  const runs = scaled(15)
-  for (let seed = 1; seed <= runs; seed++) {
+  const seeds = seedsOr(1, scaled(15))
+  for (const seed of seeds) {
     const finding = coreLiar(seed)
     if (finding !== null) t.fail(`${finding.how}: ${finding.problem}`)
   }
-  t.pass(`${runs} runs`)
+  t.pass(`${seeds.length} runs`)
 })
 
 tape('liar: a core that fails is found', timeout, async (t) => {

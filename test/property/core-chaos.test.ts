@@ -7,6 +7,7 @@ import { OwnViews } from '../../lib/core/members/own-views.ts'
 import { Role } from '../../lib/core/views/role.ts'
 import { coreChaos } from '../support/core-chaos.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
+import { chosenSeeds, hasDefaultSeeds } from '../support/seeds.ts'
 import { isQuick, isWhole, scaled, searchSeeds } from '../support/tier.ts'
 
 // The last ones cut logs, which is rare.
@@ -17,7 +18,7 @@ const planted = Array.from({ length: 800 }, (_, i) => i)
 tape('random schedules, crashes, partitions and clocks leave equal replicas and true outcomes', { timeout: 240_000 }, async (t) => {
   const fresh = Array.from({ length: scaled(50) }, () => Math.floor(Math.random() * 2 ** 32))
   const total = { views: 0, admissions: 0, exclusions: 0, copies: 0, truncations: 0, cuts: 0, losses: 0, leases: 0, remnants: 0, joins: 0, leaves: 0, moves: 0, syncs: 0, relays: 0, committed: 0 }
-  for (const seed of [...fixed, ...fresh]) {
+  for (const seed of chosenSeeds ?? [...fixed, ...fresh]) {
     const { differences, cluster } = attempt(seed)
     if (differences.length > 0) {
       // What is wrong comes last: the transcript is long, and its seed gives it again.
@@ -27,9 +28,10 @@ tape('random schedules, crashes, partitions and clocks leave equal replicas and 
     const committed = cluster?.writes.filter(write => write.settlement?.outcome === 'committed').length ?? 0
     for (const [what, count] of Object.entries({ ...cluster?.counts, committed })) total[what as keyof typeof total] += count
   }
+  t.pass('no seed shows a difference')
   // What is not exercised is not tested.
   if (isWhole) for (const [what, count] of Object.entries(total)) t.ok(count > 0, `${count} ${what} over ${fixed.length + fresh.length} seeds`)
-  t.ok(total.committed > scaled(5_000, 3), 'most writes get through')
+  if (hasDefaultSeeds) t.ok(total.committed > scaled(5_000, 3), 'most writes get through')
 })
 
 /** Where the core or the harness finds fault on the way, that is what is wrong. */

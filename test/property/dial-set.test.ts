@@ -4,6 +4,7 @@ import { ADDRESSES_MAX, keyOf, toDial, toRemember } from '../../lib/net/links/di
 import type { Address } from '../../lib/net/network.ts'
 import { Random } from '../../lib/tools/sim/index.ts'
 import { peer } from '../unit/net/links/rig.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 
 const CASES = 600
 
@@ -62,11 +63,11 @@ function violations (sources: Sources, situation: Situation): string[] {
 test('the dial set has its properties, whatever the sources say', { timeout: 60_000 }, async (t) => {
   const found: string[] = []
   const sizes = new Set<number>()
-  for (let seed = 1; seed <= CASES; seed++) {
+  for (const seed of seedsOr(1, CASES)) {
     const { sources, situation } = draw(new Random(seed))
     found.push(...violations(sources, situation).map(name => `seed ${seed}: ${name}`))
     sizes.add(toDial(sources, situation).length)
   }
   t.same(found.slice(0, 5), [])
-  t.ok(sizes.has(1) && sizes.has(ADDRESSES_MAX), 'small sets and full ones were drawn')
+  if (hasDefaultSeeds) t.ok(sizes.has(1) && sizes.has(ADDRESSES_MAX), 'small sets and full ones were drawn')
 })

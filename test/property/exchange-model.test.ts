@@ -6,6 +6,7 @@ import { afterCollection, afterRemoteRow, afterRenewal, afterShow, afterWrite, i
 import type { Dot, Vector } from '../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../lib/add-ons/exchange/model/vector.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 
 const KEYS = ['a', 'b', 'c']
@@ -152,10 +153,10 @@ function run (seed: number): string | null {
 }
 
 test('a site holds exactly the puts that it has seen and that nothing it has seen replaced', { timeout: 300_000 }, async t => {
-  const seeds = Number(process.env.EXCHANGE_SEEDS ?? scaled(600))
-  for (let seed = 1; seed <= seeds; seed++) {
+  const seeds = seedsOr(1, scaled(600))
+  for (const seed of seeds) {
     const violation = run(seed)
     if (violation !== null) return t.fail(`seed ${seed}, ${violation}`)
   }
-  t.pass(`${seeds} seeds`)
+  t.pass(`${seeds.length} seeds`)
 })

@@ -3,6 +3,7 @@ import type { Beginning } from '../../lib/core/views/founders.ts'
 import { Founders } from '../../lib/core/views/founders.ts'
 import type { FoundingRun } from '../support/founding-chaos.ts'
 import { foundingChaos, splitFounding } from '../support/founding-chaos.ts'
+import { chosenSeeds, hasDefaultSeeds } from '../support/seeds.ts'
 import { isQuick, scaled } from '../support/tier.ts'
 
 const timeout = 120_000
@@ -18,7 +19,7 @@ function attempt (run: typeof foundingChaos, seed: number, old = false): Pick<Fo
 
 for (const [what, run] of [['that crash and lose one another', foundingChaos], ['of which some may begin without the others', splitFounding]] as const) {
   tape(`founders ${what} found one cluster`, { timeout }, async (t) => {
-    const seeds = [...fixed, ...Array.from({ length: scaled(20) }, () => Math.floor(Math.random() * 2 ** 32))]
+    const seeds = chosenSeeds ?? [...fixed, ...Array.from({ length: scaled(20) }, () => Math.floor(Math.random() * 2 ** 32))]
     let partial = 0
     for (const old of [false, true]) {
       for (const seed of seeds) {
@@ -28,7 +29,7 @@ for (const [what, run] of [['that crash and lose one another', foundingChaos], [
       }
       t.pass(`${seeds.length} foundings${old ? ', with nodes of the first release' : ''}`)
     }
-    if (run === splitFounding) t.ok(partial > scaled(10), `${partial} without some`)
+    if (hasDefaultSeeds && run === splitFounding) t.ok(partial > scaled(10), `${partial} without some`)
   })
 }
 

@@ -3,6 +3,7 @@ import { Peers } from '../../lib/core/members/peers.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
 import { founded } from '../transcript/members.ts'
+import { chosenSeeds, hasDefaultSeeds, seedRange } from '../support/seeds.ts'
 import { isQuick, scaled, searchSeeds } from '../support/tier.ts'
 
 // Networks in which links are broken for good, and one member, the hub, still reaches all: it can write before long.
@@ -14,7 +15,7 @@ const LATE_MS = 8000
 tape('where one member reaches all, it writes, whichever of the other links are broken', { timeout: 240_000 }, async (t) => {
   const fresh = Array.from({ length: scaled(30) }, () => Math.floor(Math.random() * 2 ** 32))
   let broken = 0
-  for (const seed of [...fixed, ...fresh]) {
+  for (const seed of chosenSeeds ?? [...fixed, ...fresh]) {
     const { problem, cluster } = attempt(seed)
     broken += cluster.apart.size
     if (problem !== '') {
@@ -22,7 +23,8 @@ tape('where one member reaches all, it writes, whichever of the other links are 
       return
     }
   }
-  t.ok(broken > fixed.length / 2, `${broken} links were broken in the end`)
+  t.pass('the hub writes')
+  if (hasDefaultSeeds) t.ok(broken > fixed.length / 2, `${broken} links were broken in the end`)
 })
 
 if (!isQuick) {
@@ -30,7 +32,7 @@ if (!isQuick) {
     const { areConnected } = Peers.prototype
     Peers.prototype.areConnected = () => true
     try {
-      t.ok(searchSeeds(300, 1).slice(11).some(seed => attempt(seed).problem !== ''))
+      t.ok(seedRange(1, 300).slice(11).some(seed => attempt(seed).problem !== ''))
     } finally {
       Peers.prototype.areConnected = areConnected
     }

@@ -1,6 +1,6 @@
 /**
  * Random sequences of open, failed open, hooks, close, refused close, leave() and release(), with every public call in
- * flight, and with add-ons on top. `LIFE_SEED=N` replays one, `LIFE_SEEDS=N` runs that many.
+ * flight, and with add-ons on top.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
@@ -10,6 +10,7 @@ import { Random } from '../support/check/random.ts'
 import type { AddOn } from '../support/life-add-ons.ts'
 import { addOns } from '../support/life-add-ons.ts'
 import { injected, LifeScene } from '../support/life-scene.ts'
+import { seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 
 const patienceMs = 20_000
@@ -230,8 +231,7 @@ async function play (seed: number): Promise<string[]> {
 }
 
 test('through any life cycle, every call settles and no handle stays open', { timeout: 900_000 }, async (t) => {
-  const { LIFE_SEED: only, LIFE_SEEDS: count = scaled(400) } = process.env
-  const seeds = only === undefined ? Array.from({ length: Number(count) }, (_, i) => i + 1) : only.split(',').map(Number)
+  const seeds = [...seedsOr(1, scaled(400))]
   // Several at a time: most of each is waiting.
   await Promise.all(Array.from({ length: 6 }, async () => {
     for (let seed = seeds.shift(); seed !== undefined; seed = seeds.shift()) {

@@ -2,6 +2,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
 import { Random } from '../support/check/random.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 
 const timeout = 60_000
@@ -12,8 +13,8 @@ test('calls of a transaction take effect in their order', { timeout }, async (t)
   const db = new MemoryLevel()
   const replicator = Replicator(db)
   t.teardown(() => replicator.close())
-  const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 1e6))
-  t.comment(`TEST_SEED=${seed}`)
+  const seed = oneSeed()
+  t.comment(`SEEDS=${seed}`)
   const random = new Random(seed)
   const rounds = scaled(200)
   for (let round = 0; round < rounds; round++) {

@@ -16,8 +16,7 @@ import { searchSeeds } from '../support/tier.ts'
 import { folderOf } from './harness/share.ts'
 import { seededStore } from './harness/seeded-store.ts'
 
-const FROM = Number(process.env['ARCHIVE_FROM'] ?? 1)
-const seeds = searchSeeds(Number(process.env['ARCHIVE_SEEDS'] ?? 40), 2).map(seed => FROM - 1 + seed)
+const seeds = searchSeeds(40, 2)
 const timeout = 600_000
 
 const ignore = (): void => {}

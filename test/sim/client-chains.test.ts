@@ -1,4 +1,4 @@
-/** Chains, prefetches and shared table writes under faults. `CLIENT_SEEDS=1-500` runs other seeds. */
+/** Chains, prefetches and shared table writes under faults. `SEEDS=1-500` runs other seeds. */
 import tape from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
@@ -6,6 +6,7 @@ import { ChainWorkload } from './harness/chain-workload.ts'
 import type { Transacting } from './harness/distant-client.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
 import { runClients } from './harness/run-clients.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 
 const SEEDS_MAX = 40
 const themes = ['nodes', 'connections', 'nodes', 'connections', 'replacement'] as const
@@ -68,7 +69,7 @@ tape('chains: shared table writes whose answer is lost have an unknown outcome',
 })
 
 tape("chains: a call that times out in the node's queue is aborted", { timeout: 600_000 }, async (t) => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (const seed of seedsOr(1, 10)) {
     const random = new Random(seed)
     const { cluster, db, sleep } = await distantClient(1)
     const { world } = cluster
@@ -93,7 +94,7 @@ tape("chains: a call that times out in the node's queue is aborted", { timeout: 
 })
 
 tape('chains: on a healthy cluster, no contending call has an unknown outcome', { timeout: 600_000 }, async (t) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of seedsOr(1, 4)) {
     const random = new Random(seed)
     const { cluster, db, sleep } = await distantClient(20)
     const endings = new Set<string>()
@@ -131,14 +132,14 @@ tape('a write without tx that waits behind its own caller is named', { timeout: 
 })
 
 tape('chains: under faults, transactions are strictly serializable, and take effect once', { timeout: 3_600_000 }, async (t) => {
-  const [first = 1, last = first] = process.env.CLIENT_SEEDS?.split('-').map(Number) ?? [1, 6]
   const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }
-  const missing = new Set(process.env.CLIENT_SEEDS === undefined ? paths : [])
+  const missing = new Set(hasDefaultSeeds ? paths : [])
   // A change of timing moves the rare paths to other seeds, so the run goes on until it has reached them all.
-  for (let seed = first; seed <= last || (missing.size > 0 && seed <= SEEDS_MAX); seed++) {
+  for (const seed of seedsOr(1, SEEDS_MAX)) {
+    if (hasDefaultSeeds && seed > 6 && missing.size === 0) break
     const { theme, problems, reached } = await runClients(seed, onLine, themes[seed % themes.length], ChainWorkload)
     t.deepEqual(problems.slice(0, 3), [], `seed ${seed}, ${theme}: ${problems[0]?.split('\n')[0] ?? `${reached.size} paths`}`)
     for (const path of reached) missing.delete(path)
   }
-  if (process.env.CLIENT_SEEDS === undefined) t.deepEqual([...missing], [], 'all paths are reached')
+  if (hasDefaultSeeds) t.deepEqual([...missing], [], 'all paths are reached')
 })

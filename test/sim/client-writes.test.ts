@@ -1,10 +1,11 @@
-/** The writes of a client share batches and nodes, but no fate. `CLIENT_SEEDS=1-500` runs other seeds. */
+/** The writes of a client share batches and nodes, but no fate. `SEEDS=1-500` runs other seeds. */
 import tape from 'tape'
 import type { ReplicatorError } from '../../index.ts'
 import type { Client } from '../../lib/add-ons/client/index.ts'
 import type { SimClusterOptions } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import type { SimClient, SimConnection } from './harness/client-sockets.ts'
 import { ClientSockets, tenants } from './harness/client-sockets.ts'
@@ -135,14 +136,14 @@ function judge ({ kind, deadline, endedAt = Infinity, error }: Call, applied: nu
 }
 
 tape('client writes: in any mix of deadlines, bad writes and outages, each call has its own fate', timeout, async (t) => {
-  const seeds = searchSeeds(24, 2, process.env.CLIENT_SEEDS)
+  const seeds = searchSeeds(24, 2)
   const seen = new Set<string>()
   for (const seed of seeds) {
     const { calls, problems } = await runMix(seed)
     t.deepEqual(problems.slice(0, 3), [], `seed ${seed}: ${calls.length} calls. ${problems[0] ?? ''}`)
     for (const { kind, error } of calls) seen.add(`${kind} ${error === undefined ? 'ok' : `${error.code} ${error.outcome}`}`)
   }
-  if (seeds.length < 24) return
+  if (!hasDefaultSeeds || seeds.length < 24) return
   const wanted = ['put ok', 'put LEVEL_TIMEOUT aborted', 'put LEVEL_TIMEOUT unknown', 'large LEVEL_TOO_LARGE aborted', 'overflow LEVEL_NOT_A_NUMBER aborted']
   t.deepEqual(wanted.filter(ending => !seen.has(ending)), [], 'the seeds reach each ending')
 })

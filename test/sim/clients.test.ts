@@ -1,4 +1,4 @@
-/** Clients without a copy. `CLIENT_SEEDS=1-500` runs other seeds; with one seed, `TRANSCRIPT=1` shows what happens. */
+/** Clients without a copy. `SEEDS=1-500` runs other seeds; with one seed, `TRANSCRIPT=1` shows what happens. */
 import tape from 'tape'
 import type { Lock } from '../../lib/add-ons/lock/index.ts'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
@@ -72,7 +72,7 @@ tape('clients: a client leaves a node whose disk fails its reads', timeout, asyn
 })
 
 tape('clients: under faults, reads are linearizable, and writes take effect once and in order', timeout, async (t) => {
-  const seeds = searchSeeds(30, 2, process.env.CLIENT_SEEDS)
+  const seeds = searchSeeds(30, 2)
   const onLine = process.env.TRANSCRIPT === undefined ? null : (line: string) => { console.log(line) }
   for (const seed of seeds) {
     const { theme, problems, claims, connections, held } = await runClients(seed, onLine)

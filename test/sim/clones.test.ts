@@ -4,6 +4,7 @@ import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { cloneOf, testCopyOf } from './harness/clones.ts'
 import { DEAD_AFTER_MS, Fleet } from './harness/fleet.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 const timeout = 120_000
 
@@ -38,7 +39,7 @@ test('a clone stops, and its original goes on, also after a restart', { timeout 
 })
 
 test('a member that has met the clone first takes the original back', { timeout }, async t => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of seedsOr(1, 4)) {
     const [cluster, a, b, c, clone] = await withImage(seed)
     for (const [x, y] of [[a, c], [b, clone]] as const) cluster.cut(x, y)
     a.kill()

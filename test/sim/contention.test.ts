@@ -1,10 +1,11 @@
-/** What contention on one key costs a call, and how it is reported. `CONTENTION_SEEDS=200` runs more seeds. */
+/** What contention on one key costs a call, and how it is reported. `SEEDS=1-200` runs more seeds. */
 import tape from 'tape'
 import { behindSlowCall, outage, overload, slowAmongQuick } from './harness/contention.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
-const seeds = times(Number(process.env.CONTENTION_SEEDS ?? 8), i => i + 1)
+const seeds = seedsOr(1, 8)
 
 for (const place of ['node', 'client'] as const) {
   tape(`contention on a ${place}: calls that run out of time on a healthy cluster have LEVEL_CONFLICT`, timeout, async (t) => {
@@ -15,7 +16,7 @@ for (const place of ['node', 'client'] as const) {
   })
 
   tape(`contention on a ${place}: so have increments and updates of rows`, timeout, async (t) => {
-    for (const seed of seeds.slice(0, seeds.length / 2)) {
+    for (const seed of seedsOr(1, 4)) {
       const { endings, story } = await behindSlowCall(seed, place)
       t.deepEqual(Object.keys(endings), ['LEVEL_CONFLICT aborted'], story)
     }

@@ -7,6 +7,7 @@ import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { nodeOf } from '../support/hidden.ts'
 import { carry, runSite } from '../support/sites.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 
 // A node acknowledges writes before it applies them. No read may notice that.
@@ -154,7 +155,7 @@ tape('whatever reads first after deferred writes sees them, and no later write',
       })()).catch((error: Error) => { t.fail(`seed ${seed}, ${name}: ${error.message}`) })
     }
   }
-  t.deepEqual([...ahead].sort(), Object.keys(probes).sort(), 'each probe has met writes that were not applied')
+  if (hasDefaultSeeds) t.deepEqual([...ahead].sort(), Object.keys(probes).sort(), 'each probe has met writes that were not applied')
 })
 
 /** Runs `fn` on a node that has just applied everything, and defers its next applies. */

@@ -1,10 +1,11 @@
 /**
- * Random deployments under autopilot, with and without faults. `DEPLOYMENT_SEEDS=first-last` runs other seeds.
+ * Random deployments under autopilot, with and without faults. `SEEDS=first-last` runs other seeds.
  * A new kind of trouble is an entry in `steps` or `faults`, and a new invariant one in `checks`.
  */
 import test from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { copyFromDamagedSource } from './harness/damaged-source.ts'
 import { cloneSteps } from './harness/clones.ts'
@@ -260,10 +261,10 @@ async function runSeed (seed: number, reached: Set<string>): Promise<string[]> {
 }
 
 test('autopilot takes a cluster through random deployments', { timeout: 3_600_000 }, async t => {
-  const seeds = searchSeeds(20, 2, process.env.DEPLOYMENT_SEEDS)
+  const seeds = searchSeeds(20, 2)
   const reached = new Set<string>()
   for (const seed of seeds) t.deepEqual(await runSeed(seed, reached), [], `seed ${seed}`)
   t.comment(`reached: ${[...reached].sort().join(', ')}`)
-  if (seeds.length < 20) return
+  if (!hasDefaultSeeds || seeds.length < 20) return
   for (const action of ['join', 'replace', 'remove', 'leave', 'set-aside']) t.ok(reached.has(action), action)
 })

@@ -9,6 +9,7 @@ import { leaveWriter, takeWriter } from '../../lib/add-ons/exchange/writer.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { MemoryFolder } from '../unit/add-ons/archive/memory-folder.ts'
 import { seededStore } from './harness/seeded-store.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 
 const ROLLED_BACK = 'LEVEL_EXCHANGE_ROLLED_BACK'
 const PORT = 2
@@ -102,14 +103,14 @@ async function run (seed: number, courier: 'streams' | 'folder', burst = 0): Pro
 
 for (const courier of ['streams', 'folder'] as const) {
   test(`${courier}: a rolled-back site converges, or warns where it cannot know`, { timeout: 3_600_000 }, async t => {
-    const [from, seeds] = [Number(process.env.EXCHANGE_FROM ?? 1), Number(process.env.EXCHANGE_SEEDS ?? 16)]
     const outcomes = new Set<string>()
-    for (let seed = from; seed < from + seeds; seed++) {
+    for (const seed of seedsOr(1, 16)) {
       const outcome = await run(seed, courier).catch((error: Error) => error)
       if (outcome instanceof Error) return t.fail(`seed ${seed}: ${outcome.stack}`)
+      t.pass(`seed ${seed}: ${outcome}`)
       outcomes.add(outcome)
     }
-    t.same([...outcomes].sort(), ['has not written', 'has written past', 'is behind', 'warned'])
+    if (hasDefaultSeeds) t.same([...outcomes].sort(), ['has not written', 'has written past', 'is behind', 'warned'])
   })
 }
 

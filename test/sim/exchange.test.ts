@@ -15,6 +15,7 @@ import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import type { Delta, Running } from '../support/sites.ts'
 import { carry, carrySome, deliver, exported, outrunLog, runSite } from '../support/sites.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 import { isQuick, scaled } from '../support/tier.ts'
 import { seededStore } from './harness/seeded-store.ts'
 
@@ -214,11 +215,11 @@ async function run (seed: number): Promise<string[]> {
 }
 
 test('sites hold what they have seen, and converge, under faults', { timeout: 3_600_000 }, async t => {
-  const [from, seeds] = [Number(process.env.EXCHANGE_FROM ?? 1), Number(process.env.EXCHANGE_SEEDS ?? scaled(6))]
-  for (let seed = from; seed < from + seeds; seed++) {
+  const seeds = seedsOr(1, scaled(6))
+  for (const seed of seeds) {
     const [violation] = await run(seed)
     if (violation !== undefined) return t.fail(`seed ${seed}: ${violation}`)
   }
-  t.pass(`${seeds} seeds`)
-  if (!isQuick) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
+  t.pass(`${seeds.length} seeds`)
+  if (hasDefaultSeeds && !isQuick) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
 })

@@ -1,15 +1,14 @@
 import tape from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { pauseAfter, readyCluster, underFailingMinority, victimFirst } from './harness/failover.ts'
 import { keepWriting } from './checkers/pauses.ts'
 
-// How long writes pause, in virtual time. `FAILOVER_SEEDS` and `FAILOVER_FROM` make a soak of the last test.
+// How long writes pause, in virtual time.
 
 const timeout = 3_600_000
-const SEEDS = Number(process.env.FAILOVER_SEEDS ?? scaled(4))
-const FROM = Number(process.env.FAILOVER_FROM ?? 1)
 
 const kill = (machine: SimMachine): void => { machine.kill() }
 const toLevel = (level: 1 | 2) => (machine: SimMachine): void => { machine.options = { ...machine.options, level } }
@@ -17,7 +16,7 @@ const toLevel = (level: 1 | 2) => (machine: SimMachine): void => { machine.optio
 tape('a killed process pauses writes for at most 0.8 s', { timeout }, async (t) => {
   for (const nodes of [3, 5]) {
     for (const leads of [true, false]) {
-      for (let seed = 1; seed <= scaled(2); seed++) {
+      for (const seed of seedsOr(1, scaled(2))) {
         const ms = await pauseAfter({ seed, nodes, downgrade: seed % 2 === 0 ? toLevel(1) : undefined }, leads, kill)
         t.ok(ms <= 800, `${leads ? 'the coordinator' : 'a participant'} of ${nodes}: ${Math.round(ms)} ms`)
         // Its last heartbeat is at most 150 ms old.
@@ -57,7 +56,7 @@ tape('connections that are reset and redialled at once exclude no one', { timeou
 })
 
 tape('under a minority that flaps, stutters or crashes again and again, write pauses are bounded', { timeout }, async (t) => {
-  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+  for (const seed of seedsOr(1, scaled(4))) {
     const downgrade = [undefined, toLevel(1), toLevel(2)][seed % 3]
     const setup = { seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs: seed % 16 > 13 ? 5000 : 1000, downgrade }
     t.equal(await underFailingMinority(setup), null, `seed ${seed}`)

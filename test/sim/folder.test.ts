@@ -1,6 +1,6 @@
 /**
  * The real folder courier of 2 to 30 sites on a model of a synchroniser. Each run checks the four guarantees of
- * `spec/exchange-folder.md`. `FOLDER_SEEDS` sets the number of runs, and `FOLDER_FROM` the first.
+ * `spec/exchange-folder.md`.
  */
 import { brotliDecompressSync } from 'node:zlib'
 import test from 'tape'
@@ -13,6 +13,7 @@ import { covers, EMPTY, union } from '../../lib/add-ons/exchange/model/vector.ts
 import type { Random } from '../../lib/tools/sim/index.ts'
 import { SimProcess } from '../../lib/tools/sim/process.ts'
 import { World } from '../../lib/tools/sim/world.ts'
+import { chosenSeeds, hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { ModelReplica, ModelStore, VERSION_BYTES } from './harness/model-replica.ts'
 import type { Copy, Outage } from './harness/synchroniser.ts'
@@ -343,12 +344,11 @@ function filesOf ({ header: { id }, body }: Head): string[] {
 test('sites on a synchronised folder go quiet, delete nothing unread, heal, and tell the truth', {
   timeout: 3_600_000
 }, async t => {
-  const from = Number(process.env.FOLDER_FROM ?? 1)
-  const chosen = searchSeeds(Number(process.env.FOLDER_SEEDS ?? 16), 3).map(seed => from - 1 + seed)
-  for (const seed of process.env.FOLDER_SEEDS === undefined ? [...chosen, ...FAILED_SEEDS] : chosen) {
+  const seeds = searchSeeds(16, 3)
+  for (const seed of chosenSeeds ?? [...seeds, ...FAILED_SEEDS]) {
     const run = new Run(seed)
     const summary = await run.run()
     t.equal(run.violations[0], undefined, `seed ${seed}: ${summary}`)
   }
-  if (chosen.length >= 16) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
+  if (hasDefaultSeeds && seeds.length >= 16) for (const [what, count] of Object.entries(seen)) t.ok(count > 0, `${what}: ${count}`)
 })

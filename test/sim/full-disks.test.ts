@@ -4,6 +4,7 @@ import { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
 import { systemInternals } from '../../lib/replicator/system-internals.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 
 const timeout = 240_000
@@ -65,5 +66,5 @@ test('full disks: all nodes come back by themselves, with each acknowledged writ
   const results = []
   for (const seed of searchSeeds(20, 2)) results.push(await run(seed))
   t.deepEqual(results.flatMap(({ problems }) => problems), [])
-  t.ok(results.some(({ hasFailed }) => hasFailed), 'also after they have reported a failure')
+  if (hasDefaultSeeds) t.ok(results.some(({ hasFailed }) => hasFailed), 'also after they have reported a failure')
 })

@@ -1,9 +1,9 @@
 import test from 'tape'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { runViewStorm, STORMS } from './harness/view-storm.ts'
 
-const first = Number(process.env.STORM_FROM ?? 1)
-const seeds = searchSeeds(Number(process.env.STORM_SEEDS ?? STORMS), 3).map(seed => first - 1 + seed)
+const seeds = searchSeeds(STORMS, 3)
 const kinds = 'accept announce append commit cut discard endWait fetch grant install open prepare promise propose read release restart vote'
 
 test('in storms of view changes, each step of the real nodes is one that the model allows', { timeout: 3_600_000 }, async (t) => {
@@ -13,5 +13,5 @@ test('in storms of view changes, each step of the real nodes is one that the mod
     t.ok(problems.length === 0 && endedBy === null, `seed ${seed}: ${problems[0] ?? endedBy ?? `${steps.counts.propose} views`}`)
     for (const kind of Object.keys(steps.counts)) taken.add(kind)
   }
-  if (seeds.length >= STORMS) t.equal([...taken].sort().join(' '), kinds, 'each kind of step was taken')
+  if (hasDefaultSeeds && seeds.length >= STORMS) t.equal([...taken].sort().join(' '), kinds, 'each kind of step was taken')
 })

@@ -1,6 +1,6 @@
 /**
  * What queues promise their users, in seeded programs. Unlike the model, these checks know none of the queue's rules:
- * they see only what was added, what handlers saw, and what the calls report. `QUEUE_SEEDS=1-50` runs other seeds.
+ * they see only what was added, what handlers saw, and what the calls report. `SEEDS=1-50` runs other seeds.
  */
 import test from 'tape'
 import type { AddOptions, Job } from '../../lib/add-ons/queue/index.ts'
@@ -33,7 +33,7 @@ async function simulate (seed: number) {
 /** The program resolves with the ways in which the promise was broken. */
 function promise (name: string, count: number, program: (world: Awaited<ReturnType<typeof simulate>>) => Promise<string[]>): void {
   test(name, { timeout: 600_000 }, async (t) => {
-    const seeds = searchSeeds(count, 2, process.env.QUEUE_SEEDS)
+    const seeds = searchSeeds(count, 2)
     for (const seed of seeds) {
       const world = await simulate(seed)
       t.deepEqual(await world.cluster.until(program(world), 600_000), [], `seed ${seed}`)

@@ -1,6 +1,6 @@
 /**
  * The results of jobs that share their worker's batch: each rule on a client and on a replicator, and all of them under
- * random faults. `RESULT_SEEDS=1-200` runs other seeds.
+ * random faults. `SEEDS=1-200` runs other seeds.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import test from 'tape'
@@ -11,6 +11,7 @@ import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { ClientSockets } from './harness/client-sockets.ts'
 import { seededStore } from './harness/seeded-store.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 const timeout = 600_000
 const never = new Promise<never>(() => {})
@@ -228,10 +229,10 @@ for (const kind of ['client', 'replicator']) {
 
   test(`on a ${kind}, a job that wants a contended key holds up no other`, { timeout }, async (t) => {
     const uses: Results[] = [append('total'), tx => tx.put('total', ''), async tx => tx.put('copy', await tx.get('total') ?? '')]
-    for (let seed = 0; seed < 6; seed++) {
+    for (const seed of seedsOr(0, 5)) {
       const random = new Random(seed)
       const { cluster, owner, run, stored, sleep } = await setUp(kind, { concurrency: 40 })
-      const rival = seed < 3 ? owner : cluster.machine('b').replicator
+      const rival = seed % 6 < 3 ? owner : cluster.machine('b').replicator
       const ending = new AbortController()
       const rivals = times(2, async () => {
         while (!ending.signal.aborted) await rival.transaction((tx: any) => Promise.all([append('total')(tx), sleep(400)]), { timeoutMs: 60_000 })
@@ -340,8 +341,7 @@ async function runSeed (seed: number) {
 }
 
 test('under faults, results commit exactly once, and in one order', { timeout }, async (t) => {
-  const [first = 1, last = first] = process.env.RESULT_SEEDS?.split('-').map(Number) ?? [1, 2]
-  for (let seed = first; seed <= last; seed++) {
+  for (const seed of seedsOr(1, 2)) {
     const { problems, count, taken, given } = await runSeed(seed)
     t.deepEqual([problems, taken.length, taken], [[], count, given], `seed ${seed}`)
   }

@@ -1,7 +1,7 @@
 /**
  * Workers on nodes and clients die, freeze, hang and have wrong clocks, while machines and connections fail. No job may
  * be lost, no result may commit twice, and no tick may be missed or doubled. `QueuePromises` adds groups, replaced
- * jobs, priorities, a rate and crashes. `QUEUE_SEEDS=1-200` runs other seeds.
+ * jobs, priorities, a rate and crashes. `SEEDS=1-200` runs other seeds.
  */
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
@@ -13,6 +13,7 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import { ClientSockets } from './harness/client-sockets.ts'
 import { QueuePromises } from './harness/queue-promises.ts'
 import { seededStore } from './harness/seeded-store.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 
 const timeout = 3_600_000
 const TROUBLE_MS = 12_000
@@ -209,12 +210,12 @@ async function runSeed (seed: number, isHealthy: boolean, seen: Set<string>): Pr
 }
 
 test('queues: no job is lost, no result commits twice, and no tick is missed or doubled', { timeout }, async (t) => {
-  const [first = 1, last = first] = process.env.QUEUE_SEEDS?.split('-').map(Number) ?? [2, 3]
   const seen = new Set<string>()
-  const missing = () => last === first ? [] : ['retry', 'backlog', 'job LEVEL_ABORTED', 'job LEVEL_TIMEOUT'].filter(event => !seen.has(event))
+  const missing = () => ['retry', 'backlog', 'job LEVEL_ABORTED', 'job LEVEL_TIMEOUT'].filter(event => !seen.has(event))
   // Any change in the protocol's timing changes what a seed reaches, so a few more may follow.
-  for (let seed = first; seed <= last || (seed <= last + 6 && missing().length > 0); seed++) {
+  for (const seed of seedsOr(2, 9)) {
+    if (hasDefaultSeeds && seed > 3 && missing().length === 0) break
     t.deepEqual(await runSeed(seed, seed % 3 === 0, seen), [], `seed ${seed}`)
   }
-  t.deepEqual(missing(), [], `the seeds have reached: ${[...seen].sort().join(', ')}`)
+  if (hasDefaultSeeds) t.deepEqual(missing(), [], `the seeds have reached: ${[...seen].sort().join(', ')}`)
 })

@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 const timeout = 60_000
 
@@ -20,7 +21,7 @@ async function readyCluster (seed: number): Promise<SimCluster> {
 }
 
 tape('members stay ready while others join, leave and lead', { timeout }, async (t) => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (const seed of seedsOr(1, 2)) {
     const cluster = await readyCluster(seed)
     const [a, b, c] = cluster.machines as [SimMachine, SimMachine, SimMachine]
     const said = listen([a, b, c])

@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { Random } from '../../lib/tools/sim/index.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { clusterOf } from './harness/cluster-of.ts'
 import { damage, damageKinds, replicaOf } from './harness/damage.ts'
@@ -8,8 +9,7 @@ import { Nemesis } from './harness/nemesis.ts'
 import { drawSettings, faultKinds, SMALL_LOG } from './harness/settings.ts'
 import { noTrials, storeTrials } from './harness/trials.ts'
 
-const SEEDS = Number(process.env['SCRUB_SEEDS'] ?? scaled(10))
-const FROM = Number(process.env['SCRUB_FROM'] ?? 1)
+const seeds = seedsOr(1, scaled(10))
 const timeout = 600_000
 const FAULTS_MS = 8000
 const KEYS = 12
@@ -104,10 +104,10 @@ async function run (seed: number): Promise<{ problems: string[], repairs: number
 
 tape('planted divergence is repaired under all other faults, and no healthy node is blamed', { timeout }, async t => {
   let total = 0
-  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+  for (const seed of seeds) {
     const { problems, repairs } = await run(seed)
     t.same(problems, [], `seed ${seed}`)
     total += repairs
   }
-  t.ok(total >= SEEDS / 2, `${total} repairs`)
+  if (hasDefaultSeeds) t.ok(total >= seeds.length / 2, `${total} repairs`)
 })

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import tape from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { isQuick, isWhole, searchSeeds } from '../support/tier.ts'
 import { runSeed } from './harness/run-seed.ts'
 import type { SimSettings } from './harness/settings.ts'
@@ -16,6 +17,7 @@ tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   // A few seeds are not worth a second worker. The default is one per CPU.
   const workers = isQuick ? ['--workers', '1'] : []
   const seeds = searchSeeds(12, 3)
+  if (seeds.some((seed, i) => seed !== seeds[0]! + i)) throw new Error('The simulator takes one range of seeds, such as SEEDS=1-500')
   const program = join(bundle({ main: 'test/sim/main.ts' }), 'main.js')
   const args = [...shortRunFlags, program, '--seeds', String(seeds.length), '--from', String(seeds[0]), ...workers]
   const output = await new Promise<string>((resolve) => {
@@ -23,7 +25,7 @@ tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
   })
   t.ok(output.endsWith('\n0 violations\n'), output)
   const committed = Number(/(\d+) writes committed/.exec(output)?.[1])
-  t.ok(committed > (isWhole ? 400 : 0), `${committed} writes committed`)
+  if (hasDefaultSeeds) t.ok(committed > (isWhole ? 400 : 0), `${committed} writes committed`)
 })
 
 if (!isQuick) {

@@ -6,6 +6,7 @@ import type { SlowSetup } from './harness/slow-load.ts'
 import { Load, startCluster } from './harness/slow-load.ts'
 import type { Slowdown } from './harness/slowdowns.ts'
 import { freezes, hasSlowDisk, hasSlowLinks, stutters } from './harness/slowdowns.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 // What one slow member costs the others, and its own callers. All times are virtual.
 
@@ -337,7 +338,7 @@ tape('a member that was always far away keeps its local reads, and one hiccup de
 
 tape('a slow start does not count as the distance of a member', { timeout }, async (t) => {
   const spared: number[] = []
-  for (let seed = 1; seed <= 8; seed++) {
+  for (const seed of seedsOr(1, 8)) {
     // The first grants are slow, and later ones wait for a heartbeat.
     const ends: Array<() => void> = []
     const prepare = (cluster: SimCluster): void => { ends.push(...cluster.machines.map(machine => hasSlowLinks(180)(machine, cluster))) }

@@ -3,6 +3,7 @@ import tape from 'tape'
 import type { Table } from '../../lib/add-ons/table/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { simulatedClients } from '../unit/add-ons/handle/support.ts'
 import { seededStore } from './harness/seeded-store.ts'
@@ -66,11 +67,11 @@ async function runSeed (seed: number) {
 }
 
 tape('bulk calls do all their work, whatever is written beside them', { timeout: 600_000 }, async (t) => {
-  const seeds = searchSeeds(40, 2, process.env.BULK_SEEDS)
+  const seeds = searchSeeds(40, 2)
   const results = []
   for (const seed of seeds) results.push(await runSeed(seed))
   t.deepEqual(results.flatMap(({ problem }) => problem ?? []), [], 'each matching row is deleted, and no other')
-  t.ok(results.some(({ hasMet }) => hasMet), 'updates commit during the calls')
+  if (hasDefaultSeeds) t.ok(results.some(({ hasMet }) => hasMet), 'updates commit during the calls')
 })
 
 tape('without other writes, the filter of delMany() sees each row once', { timeout: 600_000 }, async (t) => {

@@ -5,6 +5,7 @@ import { TableSteps } from '../../lib/add-ons/table/steps.ts'
 import { storedTable, TemporaryStorage } from '../../lib/add-ons/table/stored-table.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { simulatedTrio } from '../support/simulated-trio.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { seededStore } from './harness/seeded-store.ts'
 
@@ -12,7 +13,7 @@ const ROWS = 60
 
 test('a restore beside a writer, on a node that dies, gives no unique value twice and loses no write', { timeout: 120_000 }, async (t) => {
   const seen = { cut: 0, refused: 0 }
-  for (let seed = 0; seed < Math.max(3, scaled(8)); seed++) {
+  for (const seed of seedsOr(0, Math.max(3, scaled(8)) - 1)) {
     const { cluster, a, b, c, until, pass } = await simulatedTrio({ seed, disk: seededStore(seed) })
     const random = cluster.world.random.fork()
     const slots = table(a.replicator, 'slots', { key: ['id'], indexes: { byStart: { fields: ['start'], unique: true } } })
@@ -55,5 +56,5 @@ test('a restore beside a writer, on a node that dies, gives no unique value twic
     const all = (await until(slots.find('primary', { limit: 1000 }))).rows
     t.ok(rows.every((_, i) => all.some(({ id, start }) => id === i || start === i)), 'each row is back, unless its key or value is taken')
   }
-  t.ok(seen.cut > 0 && seen.refused > 0, JSON.stringify(seen))
+  if (hasDefaultSeeds) t.ok(seen.cut > 0 && seen.refused > 0, JSON.stringify(seen))
 })

@@ -5,6 +5,7 @@ import { toText } from '../../lib/tools/sim/disk.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import type { MachineOptions, SimMachine } from '../../lib/tools/sim/index.ts'
 import { damage, replicaOf } from './harness/damage.ts'
+import { seedsOr } from '../support/seeds.ts'
 
 const timeout = 120_000
 
@@ -78,7 +79,7 @@ test('copies of a damaged member do not outvote one that was away, also after re
 })
 
 test('an unconfirmed copy does not help a further copy to overrule a member', { timeout }, async t => {
-  for (const seed of [1, 2, 3]) {
+  for (const seed of seedsOr(1, 3)) {
     const { a, b, errors, reach, add, ready, stop } = await scene('abw', {}, seed)
     await stop(b)
     damage(a, 'flip', 'key')

@@ -2,6 +2,7 @@
 import test from 'tape'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 
 const timeout = 300_000
 const REMEDY = /delete nothing.*recover from the latest snapshot alone/
@@ -9,14 +10,13 @@ const AHEAD = /has committed writes that the coordinator lacks/
 /** Whose snapshots are taken, in this order: 0 is the first coordinator. */
 const orders = [[0, 1], [1, 0], [1, 2], [0, 1, 2], [1, 0, 2], [1, 2, 0]]
 /** Each 24 seeds have each order with and without autopilot, and with and without a failover between the snapshots. */
-const seeds = Number(process.env.SNAPSHOT_SEEDS ?? 24)
 
 const waitingOf = (machine: SimMachine): string => machine.up ? machine.replicator.stats().waitingFor : ''
 const isReady = (machine: SimMachine): boolean => machine.replicator.status === 'ready'
 
 test('restored members get ready or name the remedy, and that leads to the latest data', { timeout }, async t => {
   let refusals = 0
-  for (let seed = 0; seed < seeds; seed++) {
+  for (const seed of seedsOr(0, 23)) {
     const [hasAutopilot, hasFailover] = [6, 12].map(period => Math.floor(seed / period) % 2 === 0)
     const cluster = new SimCluster({ seed, replicator: hasAutopilot ? { autopilot: { members: 3 } } : { minConsensus: 1 } })
     const { machines, world: { random } } = cluster
@@ -82,5 +82,5 @@ test('restored members get ready or name the remedy, and that leads to the lates
     t.equal(falseAlarm, '', 'no start, failover or recovery names the remedy')
     for (const machine of machines) machine.kill()
   }
-  t.ok(refusals > 0, 'some member has refused its coordinator')
+  if (hasDefaultSeeds) t.ok(refusals > 0, 'some member has refused its coordinator')
 })

@@ -13,3 +13,18 @@ export function parseSeeds (text: string): number[] {
 export function seedRange (first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, i) => first + i)
 }
+
+/** For assertions that a search has reached some state: other seeds need not reach it. */
+export const hasDefaultSeeds: boolean = chosenSeeds === undefined
+
+/** The chosen seeds, or else those from `first` to `last`. */
+export function seedsOr (first: number, last: number): number[] {
+  return chosenSeeds ?? seedRange(first, last)
+}
+
+/** For a file that takes one seed in a run: the chosen one, or else `fallback`. */
+export function oneSeed (fallback: number = Math.floor(Math.random() * 1e6)): number {
+  const [seed = fallback, ...others] = chosenSeeds ?? []
+  if (others.length > 0) throw new Error('This file takes one seed at a time, such as SEEDS=7')
+  return seed
+}

@@ -2,20 +2,21 @@
  * Scales a search down. The quick tier runs its first tenth. `--ci` divides it into `parts`, and runs the next part on
  * each commit. Any other run has all of it. Import this in the test file itself, not in a helper: the runner looks there.
  */
+import { chosenSeeds, hasDefaultSeeds, seedRange } from './seeds.ts'
 
 const { TEST_TIER, TEST_COMMIT_NUMBER } = process.env
 
 export const isQuick: boolean = TEST_TIER === 'quick'
 
 /** For assertions that hold only of a whole search, such as that it reached every rare state. */
-export const isWhole: boolean = !isQuick && TEST_TIER !== 'ci'
+export const isWhole: boolean = hasDefaultSeeds && !isQuick && TEST_TIER !== 'ci'
 
 const QUICK_PARTS = 10
 
 /** Which part of a search runs, and of how many. */
 function choose (parts: number): [index: number, count: number] {
   if (isQuick) return [0, QUICK_PARTS]
-  return isWhole ? [0, 1] : [Number(TEST_COMMIT_NUMBER ?? 0) % parts, parts]
+  return TEST_TIER !== 'ci' ? [0, 1] : [Number(TEST_COMMIT_NUMBER ?? 0) % parts, parts]
 }
 
 /** The consecutive cases that run. There is at least one, so the parts of a short list overlap. */
@@ -24,11 +25,9 @@ export function partOf<T> (cases: readonly T[], parts: number): T[] {
   return cases.slice(Math.floor(index * cases.length / count), Math.ceil((index + 1) * cases.length / count))
 }
 
-/** Those of the seeds from 1 to `count` that run. `chosen`, such as `7` or `1-500`, replaces them. */
-export function searchSeeds (count: number, parts: number, chosen?: string): number[] {
-  const [first = 1, last = first] = chosen?.split('-').map(Number) ?? [1, count]
-  const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i)
-  return chosen === undefined ? partOf(seeds, parts) : seeds
+/** Those of the seeds from 1 to `count` that run. `SEEDS` replaces them. */
+export function searchSeeds (count: number, parts: number): number[] {
+  return chosenSeeds ?? partOf(seedRange(1, count), parts)
 }
 
 /** A number of runs, or a count that is expected of them. */

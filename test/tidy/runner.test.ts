@@ -29,10 +29,10 @@ test('consecutive commits run every case of a search between them, and --all run
   const cases = Array.from({ length: 60 }, (_, i) => i + 1)
   const program = `
     import { sampler, searchSeeds } from './test/support/tier.ts'
-    console.log(JSON.stringify([${JSON.stringify(cases)}.filter(sampler(3)), searchSeeds(60, 3), searchSeeds(1, 3), searchSeeds(60, 3, '7-8')]))
+    console.log(JSON.stringify([${JSON.stringify(cases)}.filter(sampler(3)), searchSeeds(60, 3), searchSeeds(1, 3)]))
   `
-  const casesOf = (TEST_TIER: string, commit = 0): number[][] => {
-    const env = { ...process.env, TEST_TIER, TEST_COMMIT_NUMBER: String(commit) }
+  const casesOf = (TEST_TIER: string, commit = 0, SEEDS?: string): number[][] => {
+    const env = { ...process.env, TEST_TIER, TEST_COMMIT_NUMBER: String(commit), SEEDS }
     return JSON.parse(execFileSync(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program], { encoding: 'utf8', env }))
   }
   const commits = [1001, 1002, 1003].map(commit => casesOf('ci', commit))
@@ -40,8 +40,9 @@ test('consecutive commits run every case of a search between them, and --all run
     t.same(commits.flatMap(parts => parts[kind]!).sort((a, b) => a - b), cases)
     t.same(commits.map(parts => Math.round(parts[kind]!.length / 10)), [2, 2, 2])
   }
-  for (const parts of commits) t.same(parts.slice(2), [[1], [7, 8]])
-  t.same(casesOf('all', 1001), [cases, cases, [1], [7, 8]])
+  for (const parts of commits) t.same(parts.slice(2), [[1]])
+  t.same(casesOf('all', 1001), [cases, cases, [1]])
+  t.same(casesOf('ci', 1001, '3,7-8').slice(1), [[3, 7, 8], [3, 7, 8]])
   t.same(casesOf('quick', 1001)[1], [1, 2, 3, 4, 5, 6])
 })
 

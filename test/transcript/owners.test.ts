@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { Random } from '../../lib/tools/sim/random.ts'
 import type { CoreCluster, WriteRecord } from '../support/core-cluster.ts'
+import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { ready } from './survive.ts'
 
@@ -107,7 +108,7 @@ tape('whoever leaves, or is removed, gives its keys up at once', { timeout }, as
 
 tape('no log has the end of an owner that counts on its keys, while views and lines come and go', { timeout }, async (t) => {
   let ends = 0
-  for (let seed = 1; seed <= scaled(60); seed++) {
+  for (const seed of seedsOr(1, scaled(60))) {
     const random = new Random(seed)
     const cluster = ready('abcde', { minConsensus: 1, failureTimeoutMs: 200 })
     own(cluster, 'b', 'first')
@@ -133,7 +134,7 @@ tape('no log has the end of an owner that counts on its keys, while views and li
       if (isEnded && core.ownership.left(cluster.now, cluster.now) > 0) return t.fail(`seed ${seed}: b counts on its keys, and a log has its end`)
     }
   }
-  t.ok(ends > 0, `${ends} times, it has ended`)
+  if (hasDefaultSeeds) t.ok(ends > 0, `${ends} times, it has ended`)
 })
 
 tape('an owner whose first key comes late, after it was excluded, keeps it', { timeout }, async (t) => {

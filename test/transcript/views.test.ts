@@ -1,6 +1,7 @@
 import tape from 'tape'
 import { Random } from '../../lib/tools/sim/random.ts'
 import type { CoreCluster, CoreNode, Step } from '../support/core-cluster.ts'
+import { seedsOr } from '../support/seeds.ts'
 import { scaled } from '../support/tier.ts'
 import { ready } from './survive.ts'
 
@@ -41,7 +42,7 @@ function count (cluster: CoreCluster, line: RegExp): number {
 
 tape('two proposers duel, and one view results', { timeout }, async (t) => {
   const views = new Set<string>()
-  for (let seed = 0; seed < scaled(60); seed++) {
+  for (const seed of seedsOr(0, scaled(60) - 1)) {
     const random = new Random(seed)
     const cluster = ready('abcde', { minConsensus: 2, failureTimeoutMs: 1000 })
     cluster.crash('a')

@@ -3,7 +3,7 @@ import test from 'tape'
 import type { Comparison, Difference } from './compare.ts'
 import { compare, describe } from './compare.ts'
 import { generate } from './programs.ts'
-import { SEEDS, seedsOf } from './seeds.ts'
+import { defaultSeeds } from './seeds.ts'
 import { loadVersion } from './versions.ts'
 
 const timeout = 600_000
@@ -50,7 +50,7 @@ const comparisons = new Map<number, Comparison>()
 for (const { name, needs, is } of breaks) {
   test(`0.7.0 beside 0.6.0: ${name}`, { timeout }, async (t) => {
     const pair = { older: await loadVersion('0.6.0'), newer: await loadVersion('0.7.0') }
-    for (const seed of seedsOf(SEEDS)) {
+    for (const seed of defaultSeeds) {
       if (!needs.test(generate(seed, '0.6.0').steps.map(({ code }) => code).join('\n'))) continue
       const comparison = comparisons.get(seed) ?? await compare(pair, seed)
       comparisons.set(seed, comparison)

@@ -3,12 +3,13 @@ import test from 'tape'
 import { releases } from '../../support/releases.ts'
 import { accepted, isAcceptedBy } from './accepted.ts'
 import { compare, describe } from './compare.ts'
-import { SEEDS, seedsOf } from './seeds.ts'
+import { defaultSeeds } from './seeds.ts'
 import { loadVersion, TREE } from './versions.ts'
+import { chosenSeeds, hasDefaultSeeds } from '../../support/seeds.ts'
 
 const lastRelease = releases.at(-1)!.name
-const { COMPARE_OLDER = lastRelease, COMPARE_NEWER = TREE, COMPARE_SEEDS = SEEDS, TRANSCRIPT } = process.env
-const seeds = seedsOf(COMPARE_SEEDS)
+const { COMPARE_OLDER = lastRelease, COMPARE_NEWER = TREE, TRANSCRIPT } = process.env
+const seeds = chosenSeeds ?? defaultSeeds
 
 test(`programs see the same with ${COMPARE_OLDER} and ${COMPARE_NEWER}`, { timeout: 600_000 + 10_000 * seeds.length }, async (t) => {
   const pair = { older: await loadVersion(COMPARE_OLDER), newer: await loadVersion(COMPARE_NEWER) }
@@ -30,7 +31,7 @@ test(`programs see the same with ${COMPARE_OLDER} and ${COMPARE_NEWER}`, { timeo
       if (seen.hangs === true || seen.error?.code === 'ReferenceError') t.fail(`A step of seed ${seed} does not work with ${pair.older.name}: ${code}`)
     }
   }
-  if (COMPARE_SEEDS !== SEEDS) return
+  if (!hasDefaultSeeds) return
   t.deepEqual([...unused].map(({ corrects }) => corrects), [], 'each accepted difference still occurs')
   const usual = ['LEVEL_CONDITION_FAILED', 'LEVEL_INVALID_KEY', 'LEVEL_INVALID_ROW']
   t.deepEqual(usual.filter(code => !codes.has(code)), [], 'the programs meet the usual errors')

@@ -4,6 +4,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { arrayUpdate } from '../../support/array-updates.ts'
 import { currentPackage, releasedPackage } from '../../support/packages.ts'
+import { hasDefaultSeeds } from '../../support/seeds.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { defer } from '../../support/toolkit.ts'
 
@@ -28,5 +29,5 @@ test('an update stores what its function has set, and what 0.9.0 stored rightly'
   }
   for (const [kind, { length }] of Object.entries(found)) t.comment(`${kind}: ${length}`)
   for (const kind of ['wrong', 'refused without a reason', 'changed since 0.9.0']) t.deepEqual(found[kind]?.slice(0, 5), undefined, kind)
-  t.ok(found['wrong in 0.9.0'], 'the search finds the wrong pairs of 0.9.0')
+  if (hasDefaultSeeds) t.ok(found['wrong in 0.9.0'], 'the search finds the wrong pairs of 0.9.0')
 })

@@ -5,9 +5,9 @@ import { Random } from '../../../lib/tools/sim/random.ts'
 import { readyCluster, victimFirst } from '../../sim/harness/failover.ts'
 import { releasedProgram } from '../../support/released.ts'
 import { releases } from '../../support/releases.ts'
+import { chosenSeeds } from '../../support/seeds.ts'
 
 const timeout = 3_600_000
-const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 1)
 const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
@@ -17,7 +17,7 @@ const loaded = await Promise.all(releases.filter(({ level }) => level >= 2).map(
 
 for (const [index, { release, program }] of loaded.entries()) {
   test(`with ${release.name}: the views come to rest while a link is broken, and no other session ends`, { timeout }, async (t) => {
-    for (let seed = index; seed < index + SEEDS; seed++) {
+    for (const seed of chosenSeeds ?? [index]) {
       const cluster = await readyCluster({ seed, nodes: 3, failureTimeoutMs, downgrade: machine => { machine.program = program } })
       const [coordinator, far, hub] = victimFirst(cluster, true, new Random(seed)) as [SimMachine, SimMachine, SimMachine]
       const writeAfter = async (ms: number): Promise<number> => {

@@ -4,9 +4,10 @@ import type { Versions } from '../../sim/harness/contention.ts'
 import { outage, overload, slowAmongQuick } from '../../sim/harness/contention.ts'
 import { importReleased } from '../../support/released.ts'
 import { releasesSince } from '../../support/releases.ts'
+import { seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
-const seeds = Array.from({ length: Number(process.env.CONTENTION_SEEDS ?? 3) }, (_, i) => i + 1)
+const seeds = seedsOr(1, 3)
 const files = [
   'lib/replicator/replicator.ts', 'lib/replicator/kernel/serving.ts', 'lib/net/stream-network.ts', 'lib/add-ons/serve/index.ts',
   'lib/add-ons/client/index.ts'

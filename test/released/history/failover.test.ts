@@ -8,8 +8,6 @@ import { mixedReleases } from '../../support/left-out.ts'
 import { searchSeeds } from '../../support/tier.ts'
 
 const timeout = 3_600_000
-const SEEDS = Number(process.env.FAILOVER_SEEDS ?? 2)
-const FROM = Number(process.env.FAILOVER_FROM ?? 1)
 const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
@@ -30,7 +28,7 @@ for (const { release, program } of loaded) {
   })
 
   test(`with ${release.name}: under a failing minority, write pauses are bounded`, { timeout }, async (t) => {
-    for (const seed of searchSeeds(SEEDS, 2).map(seed => FROM - 1 + seed)) {
+    for (const seed of searchSeeds(2, 2)) {
       t.equal(await underFailingMinority({ seed, nodes: seed % 2 === 0 ? 5 : 3, failureTimeoutMs, downgrade }), null, `seed ${seed}`)
     }
   })

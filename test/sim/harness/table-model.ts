@@ -1,6 +1,6 @@
 /**
  * Old and new programs write to one table, on nodes and clients, while its indexes are built and dropped and machines
- * die. Queries are compared with a model. `TABLE_SEEDS=1-200` runs other seeds.
+ * die. Queries are compared with a model. `SEEDS=1-200` runs other seeds.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Test } from 'tape'
@@ -13,6 +13,7 @@ import { Random } from '../../../lib/tools/sim/random.ts'
 import type { Package } from '../../support/packages.ts'
 import { ClientSockets } from './client-sockets.ts'
 import { seededStore } from './seeded-store.ts'
+import { hasDefaultSeeds, seedsOr } from '../../support/seeds.ts'
 
 const CALLS = 30
 const TERMS: Term[] = [
@@ -299,18 +300,18 @@ async function runSeed (seed: number, seen: Set<string>, released: Package | und
 
 /** Resolves with the endings that no seed has reached. A client and a table of `released` are among the writers. */
 export async function compareWithModel (t: Test, seeds: number, released?: Package): Promise<string[]> {
-  const [first = 1, last = first] = process.env.TABLE_SEEDS?.split('-').map(Number) ?? [1, seeds]
   const seen = new Set<string>()
   const wanted = ['ready ok', 'drop ok', 'query ok', 'query LEVEL_INDEX_NOT_READY', 'putMany LEVEL_CONDITION_FAILED', 'putMany ok', 'delMany ok', 'upsert ok']
   wanted.push(...released === undefined ? ['put LEVEL_CONDITION_FAILED'] : ['released ok', 'released LEVEL_TABLE_MISMATCH'])
   const isKillSeen = (): boolean => [...seen].some(ending => ending.endsWith('ABANDONED'))
-  const needsMore = (): boolean => last > first && !(isKillSeen() && wanted.every(ending => seen.has(ending)))
+  const needsMore = (): boolean => seeds > 1 && !(isKillSeen() && wanted.every(ending => seen.has(ending)))
   // Any change in the protocol's timing changes what a seed reaches, so a few more may follow.
-  for (let seed = first; seed <= last || (seed <= last + 6 && needsMore()); seed++) {
+  for (const seed of seedsOr(1, seeds + 6)) {
+    if (hasDefaultSeeds && seed > seeds && !needsMore()) break
     const problems = await runSeed(seed, seen, released)
     t.equal(problems.length, 0, `seed ${seed} ${problems[0] ?? ''}`)
   }
-  if (last === first) return []
+  if (!hasDefaultSeeds || seeds === 1) return []
   t.ok(isKillSeen(), 'a kill strikes a call')
   return wanted.filter(ending => !seen.has(ending))
 }

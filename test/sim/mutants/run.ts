@@ -52,12 +52,18 @@ export async function runMutant (mutant: Mutant, seeds: number, hint?: Failure['
 
   const search = (place?: Failure['place']): Promise<Failure | null> => test === undefined
     ? firstViolationOf(outfile, focus, Number(place ?? from), place === undefined ? seeds : 1)
-    : firstFailureOf(outfile, failure, { ONLY_TEST: place?.toString(), STORM_FROM: `${from}`, STORM_SEEDS: `${seeds}` })
+    : firstFailureOf(outfile, failure, { ONLY_TEST: place?.toString(), SEEDS: seedsFor(test, from, seeds) })
   try {
     return (hint === undefined ? null : await search(hint)) ?? await search()
   } finally {
     await rm(outfile, { force: true })
   }
+}
+
+/** Most files search their own seeds. These need more to find a planted bug. */
+function seedsFor (test: string, from: number, count: number): string | undefined {
+  if (test === 'test/sim/model.test.ts') return `${from}-${from + count - 1}`
+  return /(sim\/exchange(-rollbacks)?|exchange-model|exchange\/handover)\.test\.ts$/.test(test) ? '1-100' : undefined
 }
 
 function firstViolationOf (file: string, focus: Focus, from: number, seeds: number): Promise<Failure | null> {
@@ -76,7 +82,7 @@ function firstViolationOf (file: string, focus: Focus, from: number, seeds: numb
 /** The first assertion of a test file that fails with this text; null if none does. */
 async function firstFailureOf (file: string, text: string, env: NodeJS.ProcessEnv): Promise<Failure | null> {
   const child = spawn(process.execPath, [...shortRunFlags, '--min-semi-space-size=16', file], {
-    env: { ...process.env, ...env, EXCHANGE_SEEDS: '100' }, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS
+    env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS
   })
   try {
     let [heading, hasEnded] = ['', false]

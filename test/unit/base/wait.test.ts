@@ -4,6 +4,7 @@ import { ErrorReporter } from '../../../lib/base/error-reporter.ts'
 import { abortable, backoff, Conditions, PositionWaits, retry, sleep, withSignal } from '../../../lib/base/wait.ts'
 import type { WaitOptions } from '../../../lib/base/wait.ts'
 import { Random } from '../../support/check/random.ts'
+import { seedsOr } from '../../support/seeds.ts'
 import { scaled } from '../../support/tier.ts'
 
 const timeout = 60_000
@@ -77,7 +78,7 @@ test('a condition that throws rejects its wait only', { timeout }, async (t) => 
 })
 
 test('positions wake exactly the waits that are due, in the order of their calls', { timeout }, async (t) => {
-  for (let seed = 1; seed <= 50; seed++) {
+  for (const seed of seedsOr(1, 50)) {
     const random = new Random(seed)
     const queue = new PositionWaits<number>(new Clock())
     const model = new Map<number, { position: number, controller: AbortController }>()

@@ -8,6 +8,7 @@ import { checkLinearizability } from '../../support/check/linearizability.ts'
 import { Random } from '../../support/check/random.ts'
 import { checkSerializability } from '../../support/check/serializability.ts'
 import { messageOf } from './history-builder.ts'
+import { chosenSeeds } from '../../support/seeds.ts'
 
 const timeout = 120_000
 const seeds = Array.from({ length: 60 }, (_, i) => i + 1)
@@ -19,7 +20,7 @@ function simulate (seed: number, operations = 300): Simulation {
 }
 
 test('random histories: what an atomic store did passes all checks', { timeout }, async function (t) {
-  for (const seed of seeds) {
+  for (const seed of chosenSeeds ?? seeds) {
     const { history, log, state } = simulate(seed)
     const verdicts: Verdict[] = [
       checkLinearizability(history),
@@ -33,7 +34,7 @@ test('random histories: what an atomic store did passes all checks', { timeout }
     const bad = verdicts.find(({ verdict }) => verdict !== 'ok')
     if (bad !== undefined) t.fail(`seed ${seed}: ${messageOf(bad)}`)
   }
-  t.pass(`${seeds.length} histories`)
+  t.pass(`${(chosenSeeds ?? seeds).length} histories`)
 })
 
 test('random histories: thousands of operations on one key by forty clients', { timeout }, async function (t) {

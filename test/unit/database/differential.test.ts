@@ -5,6 +5,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { demote } from '../../support/demote.ts'
 import { nodeOf } from '../../support/hidden.ts'
+import { hasDefaultSeeds } from '../../support/seeds.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import type { TestNode } from '../../support/toolkit.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -74,8 +75,9 @@ for (const role of roles) {
       for (const name of actual.used) used.add(name)
     }
     t.same(events.sort(), plainEvents.sort(), 'hooks and events')
-    t.ok(role === 'learner' ? deferred === 0 : deferred > 0, `${deferred} rounds ended with deferred writes`)
+    if (role === 'learner' || hasDefaultSeeds) t.ok(role === 'learner' ? deferred === 0 : deferred > 0, `${deferred} rounds ended with deferred writes`)
 
+    if (!hasDefaultSeeds) return
     const methods = [AbstractLevel, ClassicLevel].flatMap(({ prototype }) => Object.getOwnPropertyNames(prototype))
     t.same(methods.filter(name => !used.has(name) && !/^_|^constructor$/.test(name)).sort(), [
       // Tested below.

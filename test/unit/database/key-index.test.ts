@@ -12,6 +12,7 @@ import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { KeyIndex } from '../../../lib/database/key-index.ts'
 import { soonRange } from '../../../lib/store/layout.ts'
 import { acquire } from '../../../lib/add-ons/lock/index.ts'
+import { oneSeed } from '../../support/seeds.ts'
 
 const timeout = 120_000
 
@@ -122,7 +123,7 @@ for (const wrapped of ['root', 'sublevel'] as const) {
     const key = fc.nat(19).map(n => n.toString(20))
     const batch = fc.array(fc.record({ type: fc.constantFrom('put' as const, 'del' as const), key }), { minLength: 1, maxLength: 8 })
     const read = fc.record({ gte: key, lte: key, reverse: fc.boolean(), limit: fc.nat(5) })
-    const steps = fc.sample(fc.tuple(batch, read, fc.option(key, { freq: 2 })), { seed: 1, numRuns: 200 })
+    const steps = fc.sample(fc.tuple(batch, read, fc.option(key, { freq: 2 })), { seed: oneSeed(1), numRuns: 200 })
     const wrong: unknown[] = []
     let indexed = 0
     for (const [i, [operations, range, target]] of steps.entries()) {
@@ -176,7 +177,7 @@ test('an index has the keys of the store, however its loading and the batches in
       if (String(after) !== String([...stored].sort((a, b) => a - b))) return false
     }
     return true
-  }), { seed: 1, numRuns: 50 })
+  }), { seed: oneSeed(1), numRuns: 50 })
   t.ok(compared > 500, `${compared} states were compared`)
 })
 

@@ -7,6 +7,7 @@ import { GoingKeys, goingOperations } from '../../../lib/store/going.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes, nothingApplied, recordingStore, unexpected } from '../store/store-setup.ts'
+import { seedsOr } from '../../support/seeds.ts'
 
 tape('a key goes at its time, also if others are looked for while it is being stored', { timeout: 30_000 }, async (t) => {
   const store = await recordingStore()
@@ -67,7 +68,7 @@ tape('a key goes at its time, also if the log was thought to be older for a whil
 
 // The slow apply has a key that lasts 1 ms, and later writes. Meanwhile, an older key with a later end starts a search.
 tape('a key expires also if a slow disk stores it after its end', { timeout: 30_000 }, async (t) => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (const seed of seedsOr(1, 12)) {
     const cluster = new SimCluster({ seed, names: ['a'] }).start()
     await cluster.run(() => cluster.ready)
     const { db, behaviour } = cluster.machine('a')

@@ -11,6 +11,7 @@ import { durationOf } from '../../../lib/tools/command/command.ts'
 import { readAge } from '../../../lib/tools/command/archive.ts'
 import { exchange } from '../../../lib/add-ons/exchange/index.ts'
 import { readOptions } from '../../../lib/replicator/read-options.ts'
+import { oneSeed } from '../../support/seeds.ts'
 
 const timeout = 60_000
 
@@ -26,7 +27,7 @@ const inBrackets = (host: string): string => host.includes(':') ? `[${host}]` : 
 const transport = (): never => { throw new Error('not dialled') }
 
 function holds<T extends unknown[]> (t: Test, what: string, property: fc.IProperty<T>): void {
-  t.doesNotThrow(() => { fc.assert(property, { seed: 1, numRuns: 200 }) }, what)
+  t.doesNotThrow(() => { fc.assert(property, { seed: oneSeed(1), numRuns: 200 }) }, what)
 }
 
 function same (a: unknown, b: unknown): boolean { return JSON.stringify(a) === JSON.stringify(b) }

@@ -12,6 +12,7 @@ import { encodeGroup } from '../../../lib/wire/group.ts'
 import type { Lasting, Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { StoreMedium } from '../../../lib/store/store-medium.ts'
+import { hasDefaultSeeds, seedsOr } from '../../support/seeds.ts'
 import { scaled } from '../../support/tier.ts'
 import type { Batch, RecordingStore } from './store-setup.ts'
 import { bytes, nodeA, nothingApplied, recordingStore, unexpected } from './store-setup.ts'
@@ -136,7 +137,7 @@ async function run (store: RecordingStore, random: Random): Promise<{ applier: A
 tape('whatever a power cut takes of what is not synced, the data are those of the position that they say once it is applied again', timeout, async (t) => {
   let unsynced = 0
   let again = 0
-  for (let seed = 1; seed <= scaled(200); seed++) {
+  for (const seed of seedsOr(1, scaled(200))) {
     const random = new Random(seed)
     const store = await slowStore(random)
     const { applier, groups, cuts } = await run(store, random)
@@ -160,7 +161,7 @@ tape('whatever a power cut takes of what is not synced, the data are those of th
     const { position, durable } = decodeApplied(await store.get(appliedKey) as Uint8Array)
     if (durable !== position || store.batches.some(({ sync }) => !sync)) return t.fail(`seed ${seed}: at the end, ${durable} of ${position} is durable`)
   }
-  t.ok(unsynced > scaled(1000) && again > scaled(1000), `${unsynced} batches that were not synced, and ${again} times something was applied again`)
+  if (hasDefaultSeeds) t.ok(unsynced > scaled(1000) && again > scaled(1000), `${unsynced} batches that were not synced, and ${again} times something was applied again`)
 })
 
 tape('what is applied again does not go back, and can begin anew', timeout, async (t) => {

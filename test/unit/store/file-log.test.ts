@@ -10,6 +10,7 @@ import { FormatError, encodeGroup } from '../../../lib/wire/group.ts'
 import { toHex } from '../../../lib/wire/hex.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
+import { seedsOr } from '../../support/seeds.ts'
 import { sampler, scaled } from '../../support/tier.ts'
 import { bytes, group, groups, settled } from './store-setup.ts'
 
@@ -250,7 +251,7 @@ const SEEDS = scaled(250)
 
 tape('whatever happens, what was acknowledged is there, and nothing else', timeout, async (t) => {
   const broken: string[] = []
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seedsOr(1, SEEDS)) {
     await new Story(seed).run(12).catch((error: Error) => { broken.push(`seed ${seed}: ${error.stack}`) })
   }
   t.deepEqual(broken.slice(0, 3), [])

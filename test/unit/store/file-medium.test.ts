@@ -11,6 +11,7 @@ import { encodeGroup } from '../../../lib/wire/group.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import type { RecordingStore } from './store-setup.ts'
 import { ends, group, groups, identity, logPositions, nodeA, nothingApplied, persist, recordingStore, settled, unexpected } from './store-setup.ts'
+import { hasDefaultSeeds, seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 60_000 }
 const vow = { epoch: 2, to: nodeA, members: [nodeA], cluster: '' }
@@ -46,7 +47,7 @@ const appended = { begin: null, cut: null, operations: [], truncate: null, sync:
 tape('a log is moved into files and back, and is where it was, or where it is to be, if that is interrupted', timeout, async (t) => {
   let interrupted = 0
   const found = { files: 0, store: 0 }
-  for (let seed = 1; seed <= 150; seed++) {
+  for (const seed of seedsOr(1, 150)) {
     const random = new Random(seed)
     const one = await disk(random)
     const base = random.chance(0.5) ? 0 : 4
@@ -82,7 +83,7 @@ tape('a log is moved into files and back, and is where it was, or where it is to
       await result.log.close()
     }
   }
-  t.ok(interrupted > 100 && found.files > 100 && found.store > 100, `interrupted ${interrupted} times; found ${JSON.stringify(found)}`)
+  if (hasDefaultSeeds) t.ok(interrupted > 100 && found.files > 100 && found.store > 100, `interrupted ${interrupted} times; found ${JSON.stringify(found)}`)
 })
 
 tape('a log that finds no room in files leaves no more there with each start', timeout, async (t) => {
@@ -103,7 +104,7 @@ tape('a log that finds no room in files leaves no more there with each start', t
 
 tape('a log that begins anew is the old one until that is noted', timeout, async (t) => {
   const seen = { old: 0, new: 0 }
-  for (let seed = 1; seed <= 100; seed++) {
+  for (const seed of seedsOr(1, 100)) {
     const random = new Random(seed)
     const one = await disk(random)
     const { medium } = await start(one, random, true)
@@ -126,7 +127,7 @@ tape('a log that begins anew is the old one until that is noted', timeout, async
     const names = await one.files.list()
     if (names.filter(name => name.endsWith('.log')).length > 2) return t.fail(`seed ${seed}: ${names.join(', ')}`)
   }
-  t.ok(seen.old > 10 && seen.new > 10, JSON.stringify(seen))
+  if (hasDefaultSeeds) t.ok(seen.old > 10 && seen.new > 10, JSON.stringify(seen))
 })
 
 tape('groups are durable before the records that follow them, and those before the groups that follow', timeout, async (t) => {

@@ -10,6 +10,7 @@ import { SimProcess } from '../../../lib/tools/sim/process.ts'
 import type { Store } from '../../../lib/store/store.ts'
 import { DelayingGate } from '../database/delaying-gate.ts'
 import { bytes } from './store-setup.ts'
+import { seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 30_000 }
 
@@ -117,7 +118,7 @@ async function lostAfterFlush (seed: number): Promise<string[]> {
 
 tape('what was written before a flush survives a power cut after it, whatever else is written', timeout, async (t) => {
   const lost: string[] = []
-  for (let seed = 0; seed < 500; seed++) {
+  for (const seed of seedsOr(0, 499)) {
     const missing = await lostAfterFlush(seed)
     if (missing.length > 0) lost.push(`seed ${seed}: ${missing.join()}`)
   }

@@ -1,4 +1,4 @@
-/** No change to the offer of an image makes a read wrong. `TEST_SEED` chooses the data and the flipped bits. */
+/** No change to the offer of an image makes a read wrong. `SEEDS` chooses the data and the flipped bits. */
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -14,10 +14,11 @@ import type { LevelDbClass } from '../../../lib/store/leveldb/staged-image.ts'
 import { StagedImage } from '../../../lib/store/leveldb/staged-image.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { WireError } from '../../../lib/wire/bytes.ts'
+import { oneSeed } from '../../support/seeds.ts'
 import { sampler } from '../../support/tier.ts'
 import { tempDirectory } from '../../support/toolkit.ts'
 
-const seed = Number(process.env.TEST_SEED ?? 1)
+const seed = oneSeed(1)
 const timeout = 180_000
 const keys = ['a', 'b'].flatMap(range => Array.from({ length: 40 }, (_, i) => `${range}${i}`))
 
@@ -52,7 +53,7 @@ async function imageOf (t: Test, random: Random): Promise<Image> {
   const manifest = new Manifest(directory)
   await manifest.update()
   const tables = [...manifest.tables.values()].sort((a, b) => a.number - b.number)
-  t.deepEqual(tables.map(({ level }) => level), [2, 2, 1, 1, 0, 0], `the levels, with TEST_SEED=${seed}`)
+  t.deepEqual(tables.map(({ level }) => level), [2, 2, 1, 1, 0, 0], `the levels, with SEEDS=${seed}`)
   return {
     layout: { tables, sequence: manifest.sequence },
     files: await Promise.all(tables.map(({ number }) => fs.readFile(join(directory, nameOf(number))))),

@@ -6,14 +6,14 @@ import type { Branch, Restored } from '../../../../lib/add-ons/archive/index.ts'
 import type { ArchiveFile, Point } from '../../../../lib/add-ons/archive/names.ts'
 import { readName } from '../../../../lib/add-ons/archive/names.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import type { RandomArchive, Recorded, Step } from './random-archive.ts'
 import { DAY, randomArchive, textOf } from './random-archive.ts'
 
 const timeout = 600_000
-/** For a wider search, set ARCHIVE_SEEDS=FIRST-LAST. */
-const [FIRST = 1, LAST = FIRST] = process.env.ARCHIVE_SEEDS?.split('-').map(Number) ?? [6, 5 + scaled(8)]
+const seeds = seedsOr(6, 5 + scaled(8))
 const rare = ['container', 'fork', 'view', 'clock'] as const
 
 type Loss = readonly ['remove' | 'damage', string]
@@ -138,7 +138,7 @@ async function faultsOfPruning (made: RandomArchive, late: readonly string[]): P
 
 test('any one or two files are lost, or come late for prune()', { timeout }, async (t) => {
   const seen = new Set<string>()
-  for (let seed = FIRST; seed <= LAST; seed++) {
+  for (const seed of seeds) {
     const random = new Random(seed)
     const made = await randomArchive(random, 10, rare[seed % rare.length] as Step)
     const names = [...made.folder.files.keys()]
@@ -155,6 +155,6 @@ test('any one or two files are lost, or come late for prune()', { timeout }, asy
     t.deepEqual(faults.slice(0, 3), [], `seed ${seed}: ${names.length} files, ${made.steps.join(' ')}`)
     for (const word of [...made.steps, ...names.map(name => name.split('.')[1] as string)]) seen.add(word)
   }
-  if (LAST - FIRST < 7) return
+  if (!hasDefaultSeeds || seeds.length < 8) return
   for (const word of ['restart', 'view', 'fork', 'clock', 'container', 'mark', 'origin', 'gone']) t.ok(seen.has(word), `some archive had: ${word}`)
 })

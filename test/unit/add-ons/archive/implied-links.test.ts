@@ -13,6 +13,7 @@ import { Random } from '../../../../lib/tools/sim/index.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { MemoryFolder } from './memory-folder.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 120_000
 
@@ -49,7 +50,7 @@ async function restored (folder: MemoryFolder, options = {}): Promise<number[]> 
 }
 
 test('the files of one log are one history, whichever lines its writers skip', { timeout }, async t => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (const seed of seedsOr(1, 60)) {
     const [folder, random] = [await begin(), new Random(seed)]
     const lines = [10, 20, 30, 40, 50, 60]
     const writes = lines.filter(() => random.chance(0.3)).map(first => first + 1)

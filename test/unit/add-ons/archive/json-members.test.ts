@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import test from 'tape'
 import { membersOf } from '../../../../lib/add-ons/archive/json-members.ts'
+import { oneSeed } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 
 const timeout = 60_000
@@ -24,6 +25,6 @@ test('members are read as JSON.parse() reads them, also from a damaged text', { 
     const expected = outcomeOf(() => JSON.parse(text).value ?? null)
     outcomes.add(expected === 'SyntaxError')
     return outcomeOf(() => JSON.parse(membersOf(text, ['value']).get('value')?.json ?? 'null')) === expected
-  }), { numRuns: scaled(3000), seed: 1 })
+  }), { numRuns: scaled(3000), seed: oneSeed(1) })
   t.equal(outcomes.size, 2, 'valid and invalid texts')
 })

@@ -9,6 +9,7 @@ import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { deskOf, startNode, valuesOf } from '../../../support/admin.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 import { eventually, manual } from '../../../support/toolkit.ts'
 
@@ -42,7 +43,7 @@ async function drain (jobs: Queue<number>): Promise<number[]> {
 }
 
 test('no acknowledged job is lost to a restore of any range', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(24); seed++) {
+  for (const seed of seedsOr(1, scaled(24))) {
     const random = new Random(seed)
     const way = ['command', 'node', 'client'][seed % 3]
     const served = way === 'client' && { secret: 'made-up-for-the-nodes-of-this-test' }

@@ -5,6 +5,7 @@ import { archive, restoreRange } from '../../../../lib/add-ons/archive/index.ts'
 import type { RestoredRange } from '../../../../lib/add-ons/archive/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { secrets, servedCluster } from '../../../support/served.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { rejection, verdict } from '../../replicator/trio.ts'
@@ -16,7 +17,7 @@ const hex = { keyEncoding: 'hex', valueEncoding: 'hex' } as const
 const countsOf = ({ missing, changed, same, written }: RestoredRange): number[] => [missing, changed, same, written]
 
 test('any range comes back byte for byte, with any memory and write limit', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(20); seed++) {
+  for (const seed of seedsOr(1, scaled(20))) {
     const random = new Random(seed)
     const { db, replicator } = alone(t, { writeBytesMax: 2000 })
     const folder = new MemoryFolder()

@@ -16,13 +16,14 @@ import { realEnvironment } from '../../../../lib/base/env.ts'
 import { duplexPair } from '../../../../lib/net/duplex-pair.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { clients, secrets } from '../../../support/served.ts'
+import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { defer, tempDirectory } from '../../../support/toolkit.ts'
 import { HOUR, Programs } from './programs.ts'
 
 const timeout = 600_000
 const STEPS = 150
-const seeds = searchSeeds(40, 2, process.env.PROGRAM_SEEDS)
+const seeds = searchSeeds(40, 2)
 
 const reversed = {
   name: 'reversed',
@@ -158,5 +159,5 @@ test('a program gets the same results and errors through a client as on a node',
     if (difference !== undefined) t.comment(difference)
   }
   const common = ['none', 'TypeError', 'LEVEL_CONDITION_FAILED', 'LEVEL_DECODE_ERROR', 'LEVEL_INVALID_KEY', 'LEVEL_ABORTED']
-  if (seeds.length > 1) t.deepEqual(common.filter(code => !codes.has(code)), [], `the programs reach ${[...codes].join(', ')}`)
+  if (hasDefaultSeeds) t.deepEqual(common.filter(code => !codes.has(code)), [], `the programs reach ${[...codes].join(', ')}`)
 })

@@ -9,6 +9,7 @@ import { compatLevel } from '../../../../lib/add-ons/compat/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { oldStores } from '../../../support/old-stores.ts'
 import { defer, tempDirectory } from '../../../support/toolkit.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 300_000
 
@@ -65,7 +66,7 @@ for (const name of ['RocksLevel', 'MemoryLevel1', 'MemoryLevel2'] as const) {
       seen.push(...await iterator.all())
       return isBare ? seen.length : JSON.stringify(seen)
     }
-    const seeds = Array.from({ length: 40 }, (_, i) => i + 1)
+    const seeds = seedsOr(1, 40)
     const wrong = []
     for (const seed of seeds) if (await run(db, seed) !== await run(plain, seed)) wrong.push(seed)
     t.deepEqual(wrong, [])

@@ -1,9 +1,9 @@
 import test from 'tape'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import { seededStore } from '../../../sim/harness/seeded-store.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 120_000
-const seeds = Number(process.env.EVENTUAL_SEEDS ?? 3)
 
 /** Runs the world until all machines hold the same, and returns that; null if they never do. */
 async function converge (cluster: SimCluster, keys: number): Promise<Array<[string, string]> | null> {
@@ -16,7 +16,7 @@ async function converge (cluster: SimCluster, keys: number): Promise<Array<[stri
 }
 
 test('nodes write through cuts, kills and power cuts, and converge with every write', { timeout }, async (t) => {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seedsOr(1, 3)) {
     // b relays.
     const cluster = new SimCluster({ seed, disk: seededStore(seed), replicator: { consistency: 'eventual' }, peers: { a: ['b'], b: [], c: ['b'] } }).start()
     const { random } = cluster.world

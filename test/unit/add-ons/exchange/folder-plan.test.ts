@@ -5,6 +5,7 @@ import { allowanceFor, DELTAS_MAX, importsFor, nextCompaction, reachOf, replaces
 import type { Vector } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { countBeyond, covers, EMPTY, intersection, union } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 
 const timeout = 60_000
@@ -97,7 +98,7 @@ test('the vector of a folder is what an empty site reaches', { timeout }, async 
 
 test('sites that compact at once, crash, and see old listings lose nothing', { timeout }, async (t) => {
   let [compactions, overlaps] = [0, 0]
-  for (let seed = 1; seed <= scaled(8); seed++) {
+  for (const seed of seedsOr(1, scaled(8))) {
     const random = new Random(seed)
     const folder = new Set<Delta>()
     // With few large keys, the deltas soon outweigh the state.
@@ -134,7 +135,7 @@ test('sites that compact at once, crash, and see old listings lose nothing', { t
     t.ok(folder.size <= 3 * DELTAS_MAX, `${folder.size} files`)
     compactions += sites.reduce((sum, site) => sum + site.compactions, 0)
   }
-  t.ok(compactions > scaled(10) && overlaps > scaled(10), `${compactions} compactions, ${overlaps} deletions beside another round`)
+  if (hasDefaultSeeds) t.ok(compactions > scaled(10) && overlaps > scaled(10), `${compactions} compactions, ${overlaps} deletions beside another round`)
 })
 
 test('a delta replaces no file that it depends on, nor one that has more', { timeout }, async (t) => {

@@ -11,10 +11,10 @@ import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import { rejection } from '../../replicator/trio.ts'
 import type { SimSite } from './folder-sites.ts'
 import { INTERVAL_MS, SimSites, systemError, WatchedFolder } from './folder-sites.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 60_000
 const [KEY, OTHER_KEY] = ['ab'.repeat(32), 'cd'.repeat(32)]
-const seeds = Number(process.env.FOLDER_SEEDS ?? 2)
 const ID = '0123456789abcdef'
 
 /** One file for each key. */
@@ -425,7 +425,7 @@ test('close() ends flush() and the rounds, although the folder hangs', { timeout
 })
 
 test('a synchronised directory delivers in any order, loses and tears files, while sites are killed', { timeout }, async (t) => {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seedsOr(1, 2)) {
     const sites = new SimSites(seed)
     const { world } = sites.cluster
     const random = world.random.fork()

@@ -11,10 +11,10 @@ import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import { sharedMemoryTickets } from '../../../../lib/replicator/shared-memory-tickets.ts'
 import { Random } from '../../../../lib/tools/sim/index.ts'
 import { defer, tempDirectory } from '../../../support/toolkit.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 120_000
 const isLinux = process.platform === 'linux'
-const SEEDS = Number(process.env['EXCHANGE_SEEDS'] ?? 1)
 
 /** A site that stays, and a job that writes one new key in each run. */
 async function setUp (t: Test, courier: 'folder' | 'streams') {
@@ -63,7 +63,7 @@ for (const courier of ['folder', 'streams'] as const) {
 
   test(`${courier}: no write is lost when a stopped job's machine is rolled back`, { timeout }, async t => {
     if (!isLinux) return t.equal(sharedMemoryTickets('db'), null)
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seedsOr(1, 1)) {
       const { run, snapshot, written, problems, hubDb } = await setUp(t, courier)
       const random = new Random(seed)
       await run()

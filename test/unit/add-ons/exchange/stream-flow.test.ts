@@ -2,6 +2,7 @@ import test from 'tape'
 import { codes, ReplicatorError } from '../../../../lib/base/errors.ts'
 import { EMPTY } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { fixedLimits } from '../../../../lib/config/limits.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 import type { RigNode } from './stream-rig.ts'
 import { codesOf, flushOf, has, Rig } from './stream-rig.ts'
@@ -337,7 +338,7 @@ test('stream: close() waits for the replica, and leaves no delta open', { timeou
 })
 
 test('stream: sites converge whatever is cut and fails meanwhile', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(40); seed++) {
+  for (const seed of seedsOr(1, scaled(40))) {
     const rig = new Rig({ delayMaxMs: 50 }, seed)
     const { random } = rig.world
     const names = ['a', 'b', 'c', 'd']

@@ -1,6 +1,7 @@
 import test from 'tape'
 import { Random } from '../../../support/check/random.ts'
 import { setAdminLimits, startTableApi } from '../../../support/table-api.ts'
+import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 
 const timeout = 120_000
@@ -41,7 +42,7 @@ test('a typed bound finds what it means, or is refused, or warns of a row', { ti
   const { call, create } = await startTableApi(t)
   const seen = { right: 0, warned: 0, refused: 0 }
   const faults = []
-  for (let seed = 0; seed < 10 + scaled(60); seed++) {
+  for (const seed of seedsOr(0, 10 + scaled(60) - 1)) {
     const random = new Random(seed)
     const kind = (['times', 'milliseconds', 'numbers', 'untidy times', 'untidy numbers'] as const)[seed % 5]!
     const isTime = !kind.endsWith('numbers')
@@ -87,7 +88,7 @@ test('a typed bound finds what it means, or is refused, or warns of a row', { ti
     }
   }
   t.deepEqual(faults.slice(0, 3), [])
-  t.ok(Object.values(seen).every(count => count > 0), JSON.stringify(seen))
+  if (hasDefaultSeeds) t.ok(Object.values(seen).every(count => count > 0), JSON.stringify(seen))
 })
 
 test('a bound that may be misread says why', { timeout }, async (t) => {

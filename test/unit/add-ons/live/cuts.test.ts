@@ -5,12 +5,13 @@ import type { Test } from 'tape'
 import type { Copy } from '../../../../lib/add-ons/live/client/index.ts'
 import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { CollectionJudge } from './collection-judge.ts'
 import type { Fetch, Site } from './support.ts'
 import { bytesOf, createSite, fetchOf, url } from './support.ts'
 
-const seeds = searchSeeds(Number(process.env.LIVE_SEEDS ?? 20), 4)
+const seeds = searchSeeds(20, 4)
 const timeout = 120_000 + 1000 * seeds.length
 const users = ['ann', 'bob'] as const
 const hex = (text: string): string => Buffer.from(text).toString('hex')
@@ -154,7 +155,7 @@ async function run (t: Test, seed: number, counts: Record<string, number>, bug: 
 test('a copy is never mixed, and ends equal to its range', { timeout }, async (t) => {
   const counts: Record<string, number> = {}
   for (const seed of seeds) t.deepEqual(await run(t, seed, counts), [], `seed ${seed}`)
-  t.deepEqual(Object.keys(counts).sort(), ['cuts', 'deaths', 'resumed halfway', 'syncs'], JSON.stringify(counts))
+  if (hasDefaultSeeds) t.deepEqual(Object.keys(counts).sort(), ['cuts', 'deaths', 'resumed halfway', 'syncs'], JSON.stringify(counts))
 })
 
 const bugs: Record<string, Bug> = {

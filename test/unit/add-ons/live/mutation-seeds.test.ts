@@ -14,13 +14,14 @@ import { SKIP } from '../../../../lib/add-ons/live/format.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { servedCluster } from '../../../support/served.ts'
+import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { eventually } from '../../../support/toolkit.ts'
 import { CollectionJudge } from './collection-judge.ts'
 import type { Fetch } from './support.ts'
 import { secret, url } from './support.ts'
 
-const seeds = searchSeeds(Number(process.env.LIVE_SEEDS ?? 20), 5)
+const seeds = searchSeeds(20, 5)
 const timeout = 180_000 + 10_000 * seeds.length
 const json = { valueEncoding: 'json' }
 
@@ -261,10 +262,10 @@ test('each mutation shows once at all times, and is applied once and in order', 
     'applied', 'no', 'failed', 'unknown', 'cancelled'
   ].filter(each => !seen.has(each))
   for (const seed of seeds) t.deepEqual(await run(t, seed, seen), [], `seed ${seed}`)
-  for (let seed = 1; missing().length > 0 && seed <= 50; seed++) {
+  for (let seed = 1; hasDefaultSeeds && missing().length > 0 && seed <= 50; seed++) {
     if (!seeds.includes(seed)) t.deepEqual(await run(t, seed, seen), [], `seed ${seed}`)
   }
-  t.deepEqual(missing(), [])
+  if (hasDefaultSeeds) t.deepEqual(missing(), [])
 })
 
 let renumbered = 0

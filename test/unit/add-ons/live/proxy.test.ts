@@ -5,12 +5,13 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { mirror } from '../../../../lib/add-ons/live/client/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { eventually } from '../../../support/toolkit.ts'
 import type { Fetch } from './support.ts'
 import { bytesOf, createSite, fetchOf, url } from './support.ts'
 
-const seeds = searchSeeds(Number(process.env.LIVE_SEEDS ?? 20), 2)
+const seeds = searchSeeds(20, 2)
 const timeout = 120_000 + 5000 * seeds.length
 const REQUESTS = 60
 const sse = { headers: { 'content-type': 'text/event-stream' } }
@@ -113,5 +114,5 @@ test('a copy stays readable whatever a proxy answers, catches up, and ends at a 
   t.teardown(() => { shortened.mock.restore() })
   const drawn = new Set<string>()
   for (const seed of seeds) t.deepEqual(await run(t, seed, drawn), [], `seed ${seed}`)
-  if (seeds.length >= 20) t.deepEqual(Object.keys(faults).filter(name => !drawn.has(name)), [], 'each fault was drawn')
+  if (hasDefaultSeeds && seeds.length >= 20) t.deepEqual(Object.keys(faults).filter(name => !drawn.has(name)), [], 'each fault was drawn')
 })

@@ -6,6 +6,7 @@ import { runOnOne } from '../../../../lib/add-ons/lock/index.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import type { SimMachine } from '../../../../lib/tools/sim/index.ts'
 import { MemoryFolder } from '../archive/memory-folder.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 120_000
 
@@ -37,7 +38,7 @@ class Service {
   get writers (): number { return [...this.#backups.values()].filter(backup => backup.stats().running).length }
 }
 
-for (let seed = 1; seed <= 3; seed++) {
+for (const seed of seedsOr(1, 3)) {
   test(`seed ${seed}: the dead holder is removed, and a new node joins later`, { timeout }, async (t) => {
     const cluster = new SimCluster({ seed, replicator: { minConsensus: 1 } }).start()
     const service = new Service()

@@ -1,21 +1,17 @@
-/** Ids that die again and again, and workers that crash again and again. `QUEUE_SEEDS=1-200` runs other seeds. */
+/** Ids that die again and again, and workers that crash again and again. `SEEDS=1-200` runs other seeds. */
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import { PermanentError, queue } from '../../../../lib/add-ons/queue/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { simulatedClients } from '../handle/support.ts'
 import { never, quiet, simulatedQueue } from './support.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 600_000
 const SEPARATOR = '\0death\0'
 /** In the order of their bytes, which is not that of JavaScript's strings. */
 const IDS = ['x', 'xy', '\uffee', '\u{1f600}']
 const refuse = () => { throw new PermanentError('no') }
-
-function seedsUpTo (count: number): number[] {
-  const [first = 1, last = first] = process.env.QUEUE_SEEDS?.split('-').map(Number) ?? [1, count]
-  return Array.from({ length: last - first + 1 }, (_, i) => first + i)
-}
 
 /** Reads all pages. */
 async function paged<Item> (read: (last: Item | undefined) => Promise<Item[]>): Promise<Item[]> {
@@ -26,7 +22,7 @@ async function paged<Item> (read: (last: Item | undefined) => Promise<Item[]>): 
 
 test('each call agrees with a model of the deaths of ids, also of those that 0.7.0 has stored', { timeout }, async (t) => {
   const { cluster, db, sleep, until } = await simulatedQueue()
-  for (const seed of seedsUpTo(4)) {
+  for (const seed of seedsOr(1, 4)) {
     const random = new Random(seed)
     const name = `jobs${seed}`
     const jobs = queue<number>(seed % 2 === 0 ? db : cluster.machine('a').replicator, name)
@@ -154,7 +150,7 @@ test('dead() passes an id that has many deaths, and finds the ids whose keys lie
 
 test('after two kills, jobs with an attempt to spare run together, and no job dies of a crashing one', { timeout }, async (t) => {
   const { db, open, until, pass } = await simulatedQueue()
-  for (const seed of seedsUpTo(8)) {
+  for (const seed of seedsOr(1, 8)) {
     const random = new Random(seed)
     const [hasPoison, isPlain] = [seed % 2 === 0, seed % 8 < 5]
     const attempts = [5, 4, 3][seed % 3]!

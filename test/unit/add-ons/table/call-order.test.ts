@@ -6,6 +6,7 @@ import type { Table } from '../../../../lib/add-ons/table/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { servedCluster } from '../../../support/served.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 
 const timeout = 120_000
@@ -39,7 +40,7 @@ function randomCall (random: Random, isAsync: boolean): Call {
 test('random calls in Promise.all() equal the same calls in a loop', { timeout }, async (t) => {
   const { a, client } = await servedCluster(t)
   const owners = [a.replicator, client()]
-  for (let seed = 0; seed < scaled(80); seed++) {
+  for (const seed of seedsOr(0, scaled(80) - 1)) {
     const random = new Random(seed)
     const owner = owners[seed % 2] as typeof a.replicator
     const isAsync = seed % 8 >= 6
@@ -69,7 +70,7 @@ test('functions and schemas may await any read of the transaction, whoever has m
   const { a, client } = await servedCluster(t)
   const owners = [a.replicator, client()]
   const ids = [1, 2, 3]
-  for (let seed = 0; seed < scaled(100); seed++) {
+  for (const seed of seedsOr(0, scaled(100) - 1)) {
     const random = new Random(seed)
     const owner = owners[seed % 2] as typeof a.replicator
     const names = ['left', 'right'].map(name => `${name}${seed}`)

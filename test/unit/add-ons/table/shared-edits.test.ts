@@ -1,10 +1,11 @@
-/** Two releases of a program and a tool edit the same rows in turn. `EDIT_SEEDS=500` runs more seeds. */
+/** Two releases of a program and a tool edit the same rows in turn. `SEEDS=1-500` runs more seeds. */
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import { z } from 'zod'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { startTableApi } from '../../../support/table-api.ts'
+import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
 import { caught, onBoth } from './support.ts'
 
@@ -45,7 +46,7 @@ test('no edit locks a row, and no update moves a field to another element', { ti
   const { replicator, write } = await startTableApi(t)
   const faults: string[] = []
   const seen = new Set<string>()
-  for (const seed of searchSeeds(Number(process.env.EDIT_SEEDS ?? 80), 2)) {
+  for (const seed of searchSeeds(80, 2)) {
     const random = new Random(seed)
     const schemas = schemaOf(random)
     const open = (schema: z.ZodType, strict = true): any =>
@@ -101,7 +102,7 @@ test('no edit locks a row, and no update moves a field to another element', { ti
     }
   }
   t.deepEqual(faults.slice(0, 5), [])
-  for (const outcome of ['tool accepted', 'program accepted', 'program LEVEL_INVALID_ROW', 'a value that the schema would change']) t.ok(seen.has(outcome), outcome)
+  if (hasDefaultSeeds) for (const outcome of ['tool accepted', 'program accepted', 'program LEVEL_INVALID_ROW', 'a value that the schema would change']) t.ok(seen.has(outcome), outcome)
 })
 
 onBoth('unknown fields follow their elements, or the update is refused', async (t, { users }) => {

@@ -6,6 +6,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
 import { isQuick, scaled } from '../../../support/tier.ts'
 import { caught, served, timeout } from './support.ts'
 
@@ -72,7 +73,7 @@ test('a write is refused, or survives any update of another field', { timeout },
   await node.ready()
   const faults: string[] = []
   const seen = new Set<string>()
-  for (let seed = 1; seed <= scaled(400); seed++) {
+  for (const seed of seedsOr(1, scaled(400))) {
     const random = new Random(seed)
     const library = seed % 2 === 0 ? 'zod' : 'valibot'
     const all = Object.entries(kindsOf(random))
@@ -124,5 +125,5 @@ test('a write is refused, or survives any update of another field', { timeout },
     }
   }
   t.deepEqual(faults.slice(0, 5), [])
-  t.ok(seen.size >= (isQuick ? 8 : 10), `each library reaches each outcome: ${[...seen]}`)
+  if (hasDefaultSeeds) t.ok(seen.size >= (isQuick ? 8 : 10), `each library reaches each outcome: ${[...seen]}`)
 })

@@ -9,6 +9,7 @@ import { ByteWriter, WireError } from '../../../../lib/wire/bytes.ts'
 import type { WireMessage } from '../../../../lib/wire/messages.ts'
 import { writeMessage } from '../../../../lib/wire/messages.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 
 const timeout = 60_000
@@ -48,7 +49,7 @@ function connect (world: World, line: { bandwidth: number, delayMs: number }): {
 }
 
 tape('flow control: all data arrive, once and in order, however the line changes', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(20); seed++) {
+  for (const seed of seedsOr(1, scaled(20))) {
     const [world, random, line] = [new World(seed), new Random(seed), { bandwidth: 1, delayMs: 0 }]
     const { outbox, received } = connect(world, line)
     const sent = Array.from({ length: 60 }, (_, i) => submitOf(i + 1, Math.floor(random.skewed(1, 200_000))))

@@ -12,6 +12,7 @@ import { Stretch } from '../../../../lib/replicator/feeds/stretch.ts'
 import { compareBytes } from '../../../../lib/wire/bytes.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
+import { oneSeed } from '../../../support/seeds.ts'
 
 const timeout = 120_000
 const FEEDS = 1000
@@ -103,7 +104,7 @@ test('a stretch gives the same writes whether it is sorted or not, while it grow
       }
     }
     return true
-  }), { seed: 1, numRuns: 100 })
+  }), { seed: oneSeed(1), numRuns: 100 })
   t.pass('in all runs')
 })
 
@@ -143,6 +144,6 @@ test('the range index finds exactly the ranges that hold a key', { timeout }, as
       index.visit(key, value => found.push(value))
       return String(found.sort((a, b) => a - b)) === String([...model.keys()].filter(value => isIn(key, model.get(value)!)))
     })
-  }), { seed: 1, numRuns: 100 })
+  }), { seed: oneSeed(1), numRuns: 100 })
   t.pass('in all runs')
 })

@@ -1,7 +1,7 @@
 /**
  * Overwrites and deletions on real classic-level with small tables, under long iterators, snapshots, transactions, a
  * join and an archive. Every read is compared with a model. The store begins with a displaced counter, which is used
- * during the first check. Each seed also runs on a subclass that encrypts. `SPLIT_SEEDS=1-50` runs more.
+ * during the first check. Each seed also runs on a subclass that encrypts. `SEEDS=1-50` runs more.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,9 +14,9 @@ import { defer, eventually, tempDirectory } from '../../../support/toolkit.ts'
 import type { Level } from './support.ts'
 import { labelOf, pauseChecks, smallTables, splitsIn, valueOf, writeFaultyStore } from './support.ts'
 import { Encrypted } from './transforming-stores.ts'
+import { chosenSeeds } from '../../../support/seeds.ts'
 
 const timeout = 600_000
-const [first = 1, last = first] = (process.env.SPLIT_SEEDS ?? '1').split('-').map(Number)
 const ROUNDS = { iterators: 12, all: 40 }
 const KEYS = Array.from({ length: 400 }, (_, i) => `key ${String(i).padStart(3, '0')}`)
 const options = { failureTimeoutMs: 60_000, writeTimeoutMs: 120_000, readTimeoutMs: 120_000, logBytesMax: 2 ** 23 }
@@ -49,7 +49,7 @@ async function compare (what: string, reader: Reader, model: Model, read = {}): 
   ]
 }
 
-const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i)
+const seeds = chosenSeeds ?? [1]
 
 for (const { seed, Store } of seeds.flatMap(seed => [ClassicLevel, Encrypted].map(Store => ({ seed, Store })))) {
   test(`no read is wrong while LevelDB splits keys, on ${Store.name}, seed ${seed}`, { timeout }, async t => {

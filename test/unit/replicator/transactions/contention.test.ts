@@ -4,6 +4,7 @@ import { sleep } from '../../../../lib/base/wait.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import type { SimMachine } from '../../../../lib/tools/sim/index.ts'
 import { Random } from '../../../support/check/random.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { scaled } from '../../../support/tier.ts'
 import { allReady, createTrio, verdict } from '../trio.ts'
 
@@ -29,7 +30,7 @@ function count (machine: SimMachine, keys: string[], ms = 0, options = {}): Prom
 }
 
 test('whatever contends, each transaction commits once, after a few runs', { timeout }, async (t) => {
-  for (let seed = 1; seed <= scaled(8); seed++) {
+  for (const seed of seedsOr(1, scaled(8))) {
     const random = new Random(seed)
     const [cluster, ...machines] = await started(seed, { writeTimeoutMs: 60_000 })
     const keys = Array.from({ length: random.pick([1, 1, 3, 20]) }, (_, i) => `k${i}`)

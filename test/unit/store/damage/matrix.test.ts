@@ -1,6 +1,6 @@
 /**
  * One fault in one file of one member, on real LevelDB directories: each kind of file and fault, on a stopped or a
- * running node, which follows or coordinates. `TEST_SEED` chooses the places; `CELL` selects cells by their names.
+ * running node, which follows or coordinates. `SEEDS` chooses the places; `CELL` selects cells by their names.
  */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -10,6 +10,7 @@ import type { ReplicatorOptions } from '../../../../index.ts'
 import { archive, restore } from '../../../../lib/add-ons/archive/index.ts'
 import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
+import { oneSeed } from '../../../support/seeds.ts'
 import { sampler } from '../../../support/tier.ts'
 import type { TestCluster, TestNode } from '../../../support/toolkit.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
@@ -18,7 +19,7 @@ import { faultKinds, fileKinds, inflict } from './faults.ts'
 import { flush, valueOf } from './files.ts'
 
 const timeout = 60_000
-const seed = Number(process.env.TEST_SEED ?? 1)
+const seed = oneSeed(1)
 const clearStops = ['LEVEL_CORRUPTION', 'LEVEL_LOG_CORRUPT', 'LEVEL_LOG_TORN', 'LEVEL_STALE_IDENTITY']
 
 interface Cell {
@@ -64,7 +65,7 @@ async function damaged (t: Test, cell: Cell, random: Random, options: Replicator
   }))
   const scene = { nodes, truth, victim, others: nodes.nodes.filter(node => node !== victim) }
   if (cell.state === 'stopped') await stop(victim)
-  t.comment(`${cell.title}, TEST_SEED=${seed}: ${inflict(victim.directory as string, cell.file, cell.fault, random)}`)
+  t.comment(`${cell.title}, SEEDS=${seed}: ${inflict(victim.directory as string, cell.file, cell.fault, random)}`)
   if (cell.state === 'stopped') await start(scene)
   return scene
 }

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import test from 'tape'
 import { readLine } from '../../../../lib/tools/command/serve/access-line.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 30_000
 const bytesOf = (seed: number, outputLength: number): Buffer => createHash('shake256', { outputLength }).update(String(seed)).digest()
@@ -67,7 +68,7 @@ test('wrapped base64 is doubtful, and separate secrets are not', { timeout }, as
 
 test('the secrets of generators and of people are accepted', { timeout }, async (t) => {
   const secrets = ['correct-horse-battery!', '$uper-secret-password', '"a-secret-in-quotes"', 'пароль-для-клиентов', 'x'.repeat(16)]
-  for (let seed = 0; seed < 10_000; seed++) {
+  for (const seed of seedsOr(0, 9999)) {
     const bytes = bytesOf(seed, 16)
     secrets.push(
       bytes.toString('hex'), `{${bytes.toString('hex')}}`, bytes.toString('base64'), bytes.toString('base64url'),
