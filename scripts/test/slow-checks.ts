@@ -67,6 +67,7 @@ const subjects: Readonly<Record<string, readonly string[]>> = {
   'browser/board': ['lib/browser', 'lib/base/page', 'examples/browser'],
   'browser/data-page': ['lib/add-ons/data-page', 'lib/add-ons/http-api'],
   'browser/deployment': ['lib/add-ons/live', 'docs/live.md'],
+  'browser/react': ['lib/add-ons/live/client', 'docs/react.md', 'test/support/react-guide.ts'],
   'interop/prometheus': ['lib/add-ons/monitor', 'docs/alerts.yml', 'docs/monitor.md'],
   'level/trio-classic': ['lib/database'],
   'released/compare/known-breaks': ['test/released/compare'],

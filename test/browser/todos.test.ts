@@ -89,7 +89,9 @@ test('two tabs write offline, reload, come back, and are refused once', { timeou
   await photograph(first, 'offline')
 
   await click(bob, 'Buy milk', 'Claim')
-  await shows([bob], 'Live | Buy milk bob', 'another user is first')
+  // Only another device shows that the server has the claim: Bob's page lists it as pending a moment after its row.
+  const witness = await visit(await (home.browser() as Browser).newContext(), 'bob')
+  await shows([witness, bob], 'Live | Buy milk bob', 'another user is first')
   await setOffline(false)
   const list = 'Buy milk bob | Water <b>plants</b> ann'
   await shows([first, second], `Live | Could not claim “Buy milk”: bob was first | ${list}`, 'one write is refused')

@@ -1,6 +1,6 @@
 import { BrowserLevel } from 'browser-level'
 import type { Mutation } from 'quorum-level/live/client'
-import { mirror } from 'quorum-level/live/client'
+import { collection, copyState, mirror } from 'quorum-level/live/client'
 import type { Todo } from '../mutators.ts'
 import { mutators } from '../mutators.ts'
 import { offlineSwitch } from './offline-switch.ts'
@@ -12,6 +12,8 @@ const user = new URLSearchParams(location.search).get('user') ?? 'ann'
 const local = new BrowserLevel<string, Todo>(`todos-${user}`, { valueEncoding: 'json' })
 const network = offlineSwitch($('offline'), user)
 const copy = await mirror(local, `/live/${user}`, { user, mutators, fetch: network.fetch })
+const todos = collection<string, Todo>(copy)
+const state = copyState(copy)
 
 // A call of sync() ends the pause between two attempts to connect.
 network.onBack(() => { copy.sync().catch(showError) })
@@ -28,20 +30,17 @@ $('add').addEventListener('submit', event => {
   change('add', `${Date.now()}-${crypto.randomUUID()}`, input.value).then(() => { input.value = '' }, showError)
 })
 
-let renders = 0
-
-async function render (): Promise<void> {
-  const turn = ++renders
-  const hasEnded = copy.status === 'failed'
-  const [todos, { pending, rejected }] = await Promise.all([hasEnded ? [] : copy.db.iterator().all(), copy.outbox()])
-  if (turn !== renders) return
-  const state = hasEnded ? copy.error?.message : copy.status === 'live' ? 'Live' : copy.error === null ? 'Connecting' : 'Offline'
-  $('status').textContent = pending.length === 0 ? `${state}` : `${state}, ${pending.length} pending`
+function render (): void {
+  const { ready, keys, values, error: readError } = todos.getSnapshot()
+  const { status, error, pending, rejected } = state.getSnapshot()
+  const label = status === 'failed' ? error?.message : status === 'live' ? 'Live' : error === null ? 'Connecting' : 'Offline'
+  $('status').textContent = pending.length === 0 ? `${label}` : `${label}, ${pending.length} pending`
   // A copy that is live has an error only if its writes wait.
-  if (copy.status === 'live' && copy.error !== null) $('status').append(`: ${copy.error.message}`)
-  $('status').className = copy.status
-  $<HTMLInputElement>('text').disabled = !copy.complete
-  update($('todos'), todos.map(([id, todo]) => todoRow(id, todo, pending.some(({ args }) => args.id === id))))
+  if (status === 'live' && error !== null) $('status').append(`: ${error.message}`)
+  $('status').className = status
+  if (readError !== null) showError(readError)
+  $<HTMLInputElement>('text').disabled = !ready
+  update($('todos'), keys.map((id, i) => todoRow(id, values[i] as Todo, pending.some(({ args }) => args.id === id))))
   update($('rejected'), rejected.map(rejectionRow))
 }
 
@@ -95,6 +94,7 @@ function showError (error: Error): void {
 }
 
 $('user').textContent = user
-copy.addEventListener('change', () => { render().catch(showError) })
-await render()
+todos.subscribe(render)
+state.subscribe(render)
+render()
 await navigator.serviceWorker.register('/service-worker.js')

@@ -9,7 +9,7 @@ import test from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../../index.ts'
 import { exchange } from '../../../lib/add-ons/exchange/index.ts'
-import { mirror } from '../../../lib/add-ons/live/client/index.ts'
+import { collection, copyState, mirror } from '../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../lib/add-ons/live/index.ts'
 import { defer, eventually, manual, tempDirectory } from '../../support/toolkit.ts'
 
@@ -61,6 +61,8 @@ test('docs/sync.md: two pages share their notes, also one that was added while t
     const copy = await page.run<{ close (): Promise<void>, sync (): Promise<void> }>('page.mjs', {
       BrowserLevel: function () { return local },
       mirror: (db: MemoryLevel, path: string, options: any) => mirror(db, `http://127.0.0.1:${port}${path}`, options),
+      collection,
+      copyState,
       document: { querySelector: (name: 'pre' | 'input') => elements[name] },
       alert: t.error,
       mutators

@@ -5,7 +5,7 @@ import express from 'express'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Copy } from '../../../../lib/add-ons/live/client/index.ts'
-import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
+import { collection, copyState, mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { manual } from '../../../support/toolkit.ts'
@@ -47,11 +47,13 @@ test('the examples of the manual', { timeout }, async (t) => {
       return new MemoryLevel(options)
     },
     mirror: (db: MemoryLevel, path: string, options: never) => mirror(db, origin + path, options),
+    collection,
+    copyState,
     me: { id: 'ann' },
     render: (...args: unknown[]) => { shown = JSON.stringify(args) }
   }, 'copy') as Copy
   t.deepEqual(await run('write', { copy, fetch: (path: string, init: object) => fetch(origin + path, init) }, 'milk'), { litres: 2 })
-  await poll(() => shown === '[[["milk",{"litres":2}]],"live"]')
+  await poll(() => shown === '[["milk"],[{"litres":2}],"live"]')
   await copy.close()
 })
 

@@ -10,7 +10,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator as EventualReplicator } from '../../../../lib/add-ons/eventual/index.ts'
 import type { Copy } from '../../../../lib/add-ons/live/client/index.ts'
-import { mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
+import { collection, copyState, mirror, purge } from '../../../../lib/add-ons/live/client/index.ts'
 import type { MutatorContext, Mutators, StreamOptions } from '../../../../lib/add-ons/live/index.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import { servedCluster } from '../../../support/served.ts'
@@ -320,6 +320,8 @@ test('the examples of the manual', { timeout }, async (t) => {
   const { copy, take } = await page.run<{ copy: Copy<string, any>, take: any }>('page', {
     BrowserLevel: function (_: string, options: object) { return new MemoryLevel(options) },
     mirror: (db: MemoryLevel, path: string, options: never) => mirror(db, origin + path, options),
+    collection,
+    copyState,
     me: { id: 'ann' },
     render: (view: object) => { shown = view },
     mutators,
@@ -331,7 +333,7 @@ test('the examples of the manual', { timeout }, async (t) => {
   t.deepEqual(told.splice(0), ['sold out'], 'the page itself refuses')
   await take('milk')
   await eventually(() => shown.rejected.length > 0)
-  t.deepEqual([shown.stock, shown.pending, shown.rejected[0].reason], [[['milk', 0]], [], 'sold out'])
+  t.deepEqual([shown.keys, shown.values, shown.pending, shown.rejected[0].reason], [['milk'], [0], [], 'sold out'])
   await page.run('outbox', { copy, tell })
   t.deepEqual([told, await settled(copy)], [['Could not take milk: sold out'], []])
   await page.run('cancel', { copy, id: 'decided', tell })
