@@ -14,7 +14,7 @@ const presets = {
   warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two; the warm-up of each row is in proportion' },
   warmUpWrites: { full: 10_000, quick: 10_000, about: 'lone writes after the start of a cluster; the warm-up of each row is in proportion' },
   warmUpReads: { full: 30_000, quick: 30_000, about: 'of each kind, by each caller\'s process, before they are measured' },
-  repeats: { full: 3, quick: 3, about: 'of each measurement in replacement, table-bulk and live; the median counts' },
+  repeats: { full: 3, quick: 3, about: 'of each measurement in replacement, table-bulk, live and collection; the median counts' },
   mixedKeys: { full: 10_000, quick: 10_000, about: 'that the mixed workloads read and overwrite' },
   warmUpMs: { full: 300, quick: 150, about: 'before writes are measured' },
   windowMs: { full: 1500, quick: 500, about: 'for which writes are measured' },
@@ -43,6 +43,7 @@ const presets = {
   scalingUses: { full: 10_000, quick: 50, about: 'of locks, and then ten times as many' },
   scalingCallers: { full: 100, quick: 20, about: 'of transactions on one key, and then ten times as many' },
   liveClients: { full: 5000, quick: 500, about: 'that follow live copies on one node' },
+  listRows: { full: 20_000, quick: 2000, about: 'in the page of the part list-small; list-large has ten times as many' },
   clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
   tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and half of that' },
   bulkRows: { full: 200_000, quick: 20_000, about: 'that are imported into a table' },
@@ -86,7 +87,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'costs', 'checkout', 'embedded', 'tables', 'queues', 'stores']
+const withRounds = ['compare', 'client', 'costs', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 

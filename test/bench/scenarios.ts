@@ -6,6 +6,7 @@ import { catchUp } from './scenarios/catch-up.ts'
 import { changes } from './scenarios/changes.ts'
 import { checkout } from './scenarios/checkout.ts'
 import { client } from './scenarios/client.ts'
+import { collection } from './scenarios/collection.ts'
 import { compare } from './scenarios/compare.ts'
 import { costs } from './scenarios/costs.ts'
 import { embedded } from './scenarios/embedded.ts'
@@ -33,4 +34,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, checkout, embedded, tables, tableBulk, queues, changes, live, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

@@ -108,6 +108,13 @@ const following: Target[] = [
   ratio('live copies, a write to one range for all / bare', (find) => find('live', 'one range for all: ratio', 'p50Ms'), { atMost: 2.5 })
 ]
 
+const listing: Target[] = ([
+  ['an edit / Dexie', 'collection / Dexie', 'editMs', 2.5],
+  ['a remote change / Dexie', 'collection / Dexie', 'remoteMs', 2.5],
+  ['an edit under TanStack DB / Dexie', 'TanStack DB / Dexie', 'editMs', 1],
+  ['the lag after 20 changes / after one', 'collection', 'burstRatio', 2]
+] as const).map(([name, row, key, atMost]) => ratio(`collection, ${name}`, (find) => find('collection', `20,000 rows: ${row}`, key), { atMost }))
+
 const clients: Target[] = [
   ...([
     ['get, c=1', 'etcd3', 2.5],
@@ -148,4 +155,4 @@ const indexing: Target[] = [
 const queueing: Target[] =
   Object.values(queueRatios).map(({ name, target }) => ratio(`queue, ${name}`, (find) => find('queues', name, 'ratio'), target))
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving]
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving]

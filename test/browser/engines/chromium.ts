@@ -6,7 +6,7 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { promisify } from 'node:util'
 import { chromium } from 'playwright-core'
-import type { Browser, LaunchOptions } from 'playwright-core'
+import type { Browser, BrowserContext, LaunchOptions } from 'playwright-core'
 import type { Lifetime } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/folders.ts'
 import { INSECURE_HOST } from './driver.ts'
@@ -26,6 +26,12 @@ export async function launch (lifetime: Lifetime, options: LaunchOptions = {}): 
   const browser = await chromium.launch({ executablePath, args, ...options })
   lifetime.teardown(async () => { await browser.close() })
   return browser
+}
+
+/** A browser whose IndexedDB is on the disk, in `profile`. The caller closes it. */
+export async function launchWithProfile (profile: string): Promise<BrowserContext> {
+  await install()
+  return await chromium.launchPersistentContext(profile, { executablePath, args })
 }
 
 /** Opens a URL in a browser of its own. Chromium prerenders no page while a driver is attached. */
