@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import { Random } from '../../lib/tools/sim/random.ts'
+import { oneSeed } from '../support/seeds.ts'
 import { partOf } from '../support/tier.ts'
 import { canFreeze, engine } from './engines.ts'
 import { goesOn, startSite } from './suspension-site.ts'
@@ -15,6 +16,10 @@ test('pages are suspended while they write', { timeout }, async (t) => {
   const { site, open } = await startSite(t)
   const tab = await open('/both')
   await goesOn(tab, 'node', 'copy')
+  const hasAllRows = async (): Promise<void> => {
+    const keys = JSON.stringify(await tab.evaluate('harness.live.db.keys().all()'))
+    await tab.waitForFunction(`${keys}.every(key => harness.rows.get(key) === 1)`)
+  }
 
   await tab.follow('/both?next')
   await goesOn(tab, 'node', 'copy')
@@ -22,10 +27,11 @@ test('pages are suspended while they write', { timeout }, async (t) => {
   // Other engines may drop a cached page, as when another page posts a message to it.
   if (engine === 'webkit') t.equal(arrival, 'restored', 'the page comes from the cache')
   await goesOn(tab, 'node', 'copy')
-  t.pass('the next page writes, and so does the first after Back')
+  await hasAllRows()
+  t.pass('the next page writes, and so does the first after Back, whose collection catches up')
 
   const other = await open('/copy')
-  const seed = Number(process.env.TEST_SEED ?? 1)
+  const seed = oneSeed(1)
   const random = new Random(seed)
   const moment = () => sleep(random.below(200))
   const steps: Record<string, () => Promise<unknown>> = {
@@ -53,6 +59,7 @@ test('pages are suspended while they write', { timeout }, async (t) => {
     await steps[name]!()
     await goesOn(tab, 'node', 'copy')
     await goesOn(other, 'copy')
+    await hasAllRows()
   }
 
   for (const each of [tab, other]) await each.evaluate("(sessionStorage.setItem('stop', ''), harness.ended)")
@@ -68,6 +75,18 @@ test('pages are suspended while they write', { timeout }, async (t) => {
     t.deepEqual(Object.fromEntries(await each.evaluate<any>('harness.live.sync().then(() => harness.live.db.iterator().all())')), server)
   }
   await other.close()
+
+  // The next page writes a batch and dies before its message, which would make some engines drop the cached page.
+  await tab.follow('/rows')
+  await tab.evaluate("harness.mirror('cached', 'ann').then(copy => { harness.rows = harness.collection(copy) })")
+  await tab.waitForFunction('harness.rows.getSnapshot().ready')
+  await tab.follow('/silent')
+  await tab.evaluate('void (BroadcastChannel.prototype.postMessage = () => {})')
+  await tab.evaluate("harness.mirror('cached', 'ann').then(copy => copy.mutate('add', 'meanwhile').then(() => copy.close()))")
+  const isRestored = await tab.back() === 'restored'
+  // Firefox loads a page with a mirror anew.
+  if (engine !== 'firefox') t.true(isRestored, 'a page with a collection comes from the cache')
+  if (isRestored) await tab.waitForFunction("harness.rows.get('meanwhile') === 1")
 
   // A login on the next page, while the page of the last user is in the cache.
   await tab.follow('/help')

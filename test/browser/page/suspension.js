@@ -1,14 +1,14 @@
 /** A page that writes without end, to an eventual node and to a live copy, and has no code for its suspension. */
 import { BrowserLevel } from 'browser-level'
 import { Replicator } from 'quorum-level/eventual'
-import { mirror, purge } from 'quorum-level/live/client'
+import { collection, mirror, purge } from 'quorum-level/live/client'
 
 const { localStorage, sessionStorage } = globalThis
 const json = { valueEncoding: 'json' }
 const mutators = { async add (tx, key) { tx.put(key, (await tx.get(key) ?? 0) + 1) } }
 const pause = () => new Promise(resolve => setTimeout(resolve, 20))
 const problem = text => { localStorage.setItem(`problem ${text}`, '') }
-const harness = globalThis.harness = { node: 0, copy: 0, BrowserLevel, Replicator, purge }
+const harness = globalThis.harness = { node: 0, copy: 0, BrowserLevel, Replicator, collection, purge }
 
 harness.mirrorIn = (db, user) => mirror(db, `/live/${user}`, { user, mutators })
 harness.mirror = (name, user) => harness.mirrorIn(new BrowserLevel(name, json), user)
@@ -45,6 +45,11 @@ async function runNode () {
 
 async function runCopy () {
   const copy = harness.live = await harness.mirror('counts', 'ann')
+  harness.rows = collection(copy)
+  // Each key is written once, and stays.
+  harness.rows.subscribe(({ updated, deleted }) => {
+    if (updated.length + deleted.length > 0 && copy.complete) problem('a collection went back')
+  })
   await copy.sync()
   await keepWriting('copy', key => copy.mutate('add', key))
 }

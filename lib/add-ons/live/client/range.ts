@@ -38,8 +38,8 @@ export class Range<K, V> {
       if (each == null) throw new TypeError("The option 'db' must be a sublevel of copy.db")
     }
     const prefix = this.#prefix = db.prefixKey('', 'utf8', false).slice(view.prefixKey('', 'utf8', false).length)
-    this.#keys = db.keyEncoding(range.keyEncoding as string).createViewTranscoder()
-    this.#values = db.valueEncoding(range.valueEncoding as string).createViewTranscoder()
+    this.#keys = db.keyEncoding(range.keyEncoding as any).createViewTranscoder()
+    this.#values = db.valueEncoding(range.valueEncoding as any).createViewTranscoder()
     const [gt, gte, lt, lte] = bounds.map(name => {
       if (!(name in range)) return undefined
       if (range[name] == null) throw new TypeError(`The option '${name}' cannot be null or undefined`)
