@@ -152,7 +152,7 @@ tape('whatever reads first after deferred writes sees them, and no later write',
         if (isAhead(machine)) ahead.add(name)
         const entries = keys.filter(key => model.has(key)).map((key): [string, string] => [key, model.get(key)!])
         await probe({ machine, random, entries, values: keys.map(key => model.get(key)), overwrite })
-      })()).catch((error: Error) => { t.fail(`seed ${seed}, ${name}: ${error.message}`) })
+      })()).then(() => { t.pass(`seed ${seed}, ${name}`) }, (error: Error) => { t.fail(`seed ${seed}, ${name}: ${error.message}`) })
     }
   }
   if (hasDefaultSeeds) t.deepEqual([...ahead].sort(), Object.keys(probes).sort(), 'each probe has met writes that were not applied')

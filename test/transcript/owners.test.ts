@@ -135,6 +135,7 @@ tape('no log has the end of an owner that counts on its keys, while views and li
     }
   }
   if (hasDefaultSeeds) t.ok(ends > 0, `${ends} times, it has ended`)
+  else t.pass('no seed fails')
 })
 
 tape('an owner whose first key comes late, after it was excluded, keeps it', { timeout }, async (t) => {

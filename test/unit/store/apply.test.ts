@@ -162,6 +162,7 @@ tape('whatever a power cut takes of what is not synced, the data are those of th
     if (durable !== position || store.batches.some(({ sync }) => !sync)) return t.fail(`seed ${seed}: at the end, ${durable} of ${position} is durable`)
   }
   if (hasDefaultSeeds) t.ok(unsynced > scaled(1000) && again > scaled(1000), `${unsynced} batches that were not synced, and ${again} times something was applied again`)
+  else t.pass('no seed fails')
 })
 
 tape('what is applied again does not go back, and can begin anew', timeout, async (t) => {

@@ -84,6 +84,7 @@ tape('a log is moved into files and back, and is where it was, or where it is to
     }
   }
   if (hasDefaultSeeds) t.ok(interrupted > 100 && found.files > 100 && found.store > 100, `interrupted ${interrupted} times; found ${JSON.stringify(found)}`)
+  else t.pass('no seed fails')
 })
 
 tape('a log that finds no room in files leaves no more there with each start', timeout, async (t) => {
@@ -128,6 +129,7 @@ tape('a log that begins anew is the old one until that is noted', timeout, async
     if (names.filter(name => name.endsWith('.log')).length > 2) return t.fail(`seed ${seed}: ${names.join(', ')}`)
   }
   if (hasDefaultSeeds) t.ok(seen.old > 10 && seen.new > 10, JSON.stringify(seen))
+  else t.pass('no seed fails')
 })
 
 tape('groups are durable before the records that follow them, and those before the groups that follow', timeout, async (t) => {

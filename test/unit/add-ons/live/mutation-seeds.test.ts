@@ -262,10 +262,11 @@ test('each mutation shows once at all times, and is applied once and in order', 
     'applied', 'no', 'failed', 'unknown', 'cancelled'
   ].filter(each => !seen.has(each))
   for (const seed of seeds) t.deepEqual(await run(t, seed, seen), [], `seed ${seed}`)
-  for (let seed = 1; hasDefaultSeeds && missing().length > 0 && seed <= 50; seed++) {
+  if (!hasDefaultSeeds) return
+  for (let seed = 1; missing().length > 0 && seed <= 50; seed++) {
     if (!seeds.includes(seed)) t.deepEqual(await run(t, seed, seen), [], `seed ${seed}`)
   }
-  if (hasDefaultSeeds) t.deepEqual(missing(), [])
+  t.deepEqual(missing(), [])
 })
 
 let renumbered = 0
