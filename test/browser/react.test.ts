@@ -61,7 +61,6 @@ for (const [name, issues] of Object.entries(queries)) {
   test(`${name}: two tabs edit, start offline, and show a rejection`, { timeout }, async (t) => {
     const [{ url, startServer }, browser] = await Promise.all([startProject(t, issues), launch(t)])
     const complaints: string[] = []
-    defer(t, () => { t.deepEqual(complaints, [], 'no library has warned') })
     const visit = async (context: BrowserContext): Promise<Page> => {
       const page = await context.newPage()
       page.on('pageerror', error => complaints.push(error.message)).setDefaultTimeout(60_000)
@@ -133,5 +132,6 @@ for (const [name, issues] of Object.entries(queries)) {
     t.deepEqual(stored.map(({ title }) => title).sort(), ['Fix the login', 'Test offline'], 'with its new title')
     await second.getByRole('button', { name: 'Dismiss' }).first().click()
     await shows(tabs, `live, 0 unsent | ${refusal} | Fix the login`, 'a rejection is dismissed in both tabs')
+    t.deepEqual(complaints, [], 'no library has warned')
   })
 }
