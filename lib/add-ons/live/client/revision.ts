@@ -15,9 +15,9 @@ export type Records = [state: string | undefined, head: Head | undefined]
 /** A tab of 0.9.0 or earlier keeps unknown fields when it stores the state again, but drops this white space. */
 const SEAL = '\n'
 
-/** The text to store for a state. It differs at each call. */
+/** The text to store for a state. It differs at each call. A copy that only reads must work without `crypto`. */
 export function seal (state: State): string {
-  return JSON.stringify({ ...state, nonce: crypto.getRandomValues(new Uint32Array(2)).join('-') }) + SEAL
+  return JSON.stringify({ ...state, nonce: String(Math.random()) }) + SEAL
 }
 
 export function isSealed ([state]: Records): boolean { return state?.endsWith(SEAL) === true }

@@ -131,6 +131,16 @@ test('a burst of chunks is stored in few batches', { timeout }, async (t) => {
   t.ok(calls <= 2, `${calls} batches`)
 })
 
+test('a copy that only reads needs no global crypto', { timeout }, async (t) => {
+  const shop = createShop(t)
+  await shop.stock.put('a', 1)
+  const descriptor = Object.getOwnPropertyDescriptor(globalThis, 'crypto') as PropertyDescriptor
+  t.teardown(() => { Object.defineProperty(globalThis, 'crypto', descriptor) })
+  Reflect.deleteProperty(globalThis, 'crypto')
+  const rows = await loaded(collection(await shop.synced({ mutators: undefined })))
+  t.equal(rows.get('a'), 1)
+})
+
 for (const [ending, code] of [['purge', 'LEVEL_REPLICATOR_CLOSED'], ['logout', 'LEVEL_UNAUTHORIZED']]) {
   test(`a collection is ready offline, and empty in each tab after a ${ending}`, { timeout }, async (t) => {
     const shop = createShop(t)
