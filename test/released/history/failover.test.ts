@@ -21,7 +21,7 @@ for (const { release, program } of loaded) {
   test(`with ${release.name}: the others go on after a kill`, { timeout }, async (t) => {
     for (const nodes of [3, 5]) {
       for (const leads of [true, false]) {
-        const ms = await pauseAfter({ seed: FROM, nodes, failureTimeoutMs, downgrade }, leads, machine => { machine.kill() })
+        const ms = await pauseAfter({ seed: 1, nodes, failureTimeoutMs, downgrade }, leads, machine => { machine.kill() })
         t.ok(ms <= pauseBound(1, failureTimeoutMs), `${leads ? 'the coordinator' : 'a participant'} of ${nodes}: ${Math.round(ms)} ms`)
       }
     }
