@@ -38,3 +38,6 @@ jobs:
         with:
           node-version: 24
       - run: npm run search -- --minutes 60
+        env:
+          # These groups need root, or packages of Debian.
+          TEST_LEAVE_OUT: browser cluster

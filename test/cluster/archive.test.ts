@@ -19,7 +19,7 @@ import { Random } from '../../lib/tools/sim/index.ts'
 import { bundle } from '../support/cluster/compile.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
 import { credentials, serveBucket } from '../unit/add-ons/archive/s3-server.ts'
-import { rootTest } from '../support/root-test.ts'
+import { rootTest } from '../support/conditional-test.ts'
 import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 150_000

@@ -20,7 +20,7 @@ import { RemoteError } from '../support/cluster/cluster-node.ts'
 import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { SmallDisk } from '../support/cluster/small-disk.ts'
-import { rootTest } from '../support/root-test.ts'
+import { rootTest } from '../support/conditional-test.ts'
 import { oneSeed } from '../support/seeds.ts'
 
 const timeout = 300_000

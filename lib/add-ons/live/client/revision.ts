@@ -1,6 +1,5 @@
 /** Names the states of a stored copy, so that a reader can tell whether it has missed a batch. See `spec/live.md`. */
 import type { Change } from '../format.ts'
-import type { Head, State } from './store.ts'
 
 /** One committed batch, with the revisions before and after it. */
 export interface Delta {
@@ -10,13 +9,13 @@ export interface Delta {
 }
 
 /** The state as it is stored, and the head of the outbox, at one moment. */
-export type Records = [state: string | undefined, head: Head | undefined]
+export type Records = [state: string | undefined, head: { readonly done: number, readonly last: number } | undefined]
 
 /** A tab of 0.9.0 or earlier keeps unknown fields when it stores the state again, but drops this white space. */
 const SEAL = '\n'
 
 /** The text to store for a state. It differs at each call. A copy that only reads must work without `crypto`. */
-export function seal (state: State): string {
+export function seal (state: object): string {
   return JSON.stringify({ ...state, nonce: String(Math.random()) }) + SEAL
 }
 
@@ -26,7 +25,7 @@ export function isSealed ([state]: Records): boolean { return state?.endsWith(SE
 export function revisionOf ([state, head]: Records): string { return [state, head?.done, head?.last].join() }
 
 /** Whether a tab of 0.9.0 or earlier could change the data, and leave this revision. */
-export function isAmbiguous (records: Records, { position }: State): boolean {
+export function isAmbiguous (records: Records, { position }: { readonly position: string }): boolean {
   const [, head] = records
   return !isSealed(records) && (position === '' || head?.done !== head?.last)
 }

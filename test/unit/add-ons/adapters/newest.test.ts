@@ -1,19 +1,18 @@
 /** The stores below the newest versions of their libraries, which it installs once a day. Plain CI skips this file. */
 import { EventEmitter, once } from 'node:events'
 import lockedFastifySession from '@fastify/session'
-import tape from 'tape'
 import type { Test } from 'tape'
 import { KeyvStore } from '../../../../lib/add-ons/adapters/keyv.ts'
 import { fastifyStore, RateLimitStore } from '../../../../lib/add-ons/adapters/rate-limit.ts'
 import { SessionStore } from '../../../../lib/add-ons/adapters/session.ts'
 import type { Backend } from '../../../../lib/add-ons/adapters/table.ts'
+import { testIf } from '../../../support/conditional-test.ts'
 import { importFromNpm } from '../../../support/from-npm.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { isWhole } from '../../../support/tier.ts'
 import { defer } from '../../../support/toolkit.ts'
 
-const test = (name: string, options: tape.TestOptions, body: tape.TestCase) =>
-  tape(name, options, isWhole ? body : async t => { t.skip(`"${name}" depends on the latest packages, and runs with --all`) })
+const test = testIf(isWhole, 'the latest packages, which only --all installs')
 
 const timeout = 180_000
 const [host, secret, maxAge] = ['127.0.0.1', 'a secret of at least thirty-two characters', 3_600_000]

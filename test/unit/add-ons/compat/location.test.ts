@@ -18,7 +18,7 @@ class Unlocated extends RocksLevel {
 
 /** Starts a node, adds `count` keys, and closes it. Gives the number of its keys, or its error. */
 async function run (directory: string, location: string | undefined, count = 0, options: object = {}): Promise<string> {
-  const db = compatLevel(new Unlocated(directory), { location })
+  const db = compatLevel(new (Unlocated as typeof RocksLevel)(directory), { location })
   try {
     await Replicator(db, options).on('error', () => {}).ready()
     const { length } = await db.keys().all()
